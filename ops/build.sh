@@ -1,9 +1,8 @@
 #!/bin/sh
-# Compiles the sources into dist/, and bundles the programs there, unless it was made of the very same
-# sources: sh ops/build.sh
-# What dist/ was made of stands in dist/.sources, by content, not by time: a change of branch, a
-# deleted file and a copied folder are all noticed. The new build takes the place of the old one when
-# it is whole, so an interrupted one changes nothing, and nothing is left of deleted sources.
+# Compiles and bundles the sources into dist/, unless dist/ is up to date: sh ops/build.sh
+# dist/.sources holds a checksum of the sources' contents, not their times, so a change of branch, a
+# deleted file and a copied folder are all noticed. The build goes to a new folder that replaces
+# dist/ once complete: an interrupted build changes nothing, and deleted sources leave no output.
 
 cd "$(dirname "$0")/.." || exit 1
 [ -f tsconfig.build.json ] || exit 0 # an installed package: it came compiled
@@ -13,8 +12,8 @@ sources() {
     \( -name '*.ts' -o -name '*.tsx' -o -name '*.json' \) -exec cksum {} + | LC_ALL=C sort | cksum
 }
 
-# For --version: from git, or as `git archive` filled it in. Without a .git here, git would report on
-# some repository further up.
+# Records the commit for --version, from git or as `git archive` filled it in. Without a .git here,
+# git would describe an enclosing repository.
 record_commit() {
   commit=$(grep -so '^[0-9a-f]\{7\}' ops/build/archived-commit)
   if [ -z "$commit" ] && [ -e .git ]; then

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The command of the installed package: npx shardglass start. Node takes the place of this shell, so
-# signals reach it, also as the first process of a container.
+# The `shardglass` command of the installed package. The shell execs Node, so signals reach the
+# program, even as the first process of a container.
 
 usage='usage: shardglass start [--data DIR]   run a local cluster with its data in DIR (default: data)
        shardglass reset [--data DIR]   delete the data of that cluster

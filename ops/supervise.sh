@@ -1,8 +1,8 @@
 #!/bin/sh
 # Keeps one process of the local cluster alive: sh ops/supervise.sh NAME [COMMAND…]
-# Foreman and its like end everything when one process ends; so each line of the Procfile runs this,
-# which starts its process again when that dies. TERM, INT, HUP: the process gets one TERM, 4 s to
-# end, then KILL. Ends also when the one that started it is gone. Exit code 0 after a signal.
+# Foreman and similar tools stop everything when one process exits, so each Procfile line runs this
+# script, which restarts its process with backoff. On TERM, INT or HUP the process gets one TERM,
+# and KILL after 4 s; the script then exits with 0. It also exits when its starter is gone.
 
 name=${1:?usage: supervise.sh NAME [COMMAND…]}
 shift
@@ -14,7 +14,7 @@ if [ $# -eq 0 ]; then
   case $name in
     sm*) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-shardmaster.js" --local "$name" ;;
     kv*) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-shardkv.js" --local "$name" ;;
-    # It stands back anyway once it runs; the others are to start first.
+    # The archive lowers its own priority once it runs; `nice` lets the nodes start first, too.
     archive) set -- nice -n 10 sh "$folder/node.sh" "$folder/../dist/ops/start-archive.js" --local "$name" ;;
     dashboard) set -- sh "$folder/node.sh" "$folder/../dist/dashboard/start.js" --local ;;
     prometheus) set -- sh "$folder/node.sh" "$folder/../dist/ops/observe/start-prometheus.js" ;;
@@ -23,7 +23,7 @@ if [ $# -eq 0 ]; then
 fi
 
 parent=$PPID
-# The process looks after these two as well: it ends when both of us were killed at once.
+# The child watches both pids, so it exits even if supervisor and starter are killed together.
 SHARDGLASS_SUPERVISOR=$$
 SHARDGLASS_STARTER=${SHARDGLASS_STARTER:-$parent}
 export SHARDGLASS_SUPERVISOR SHARDGLASS_STARTER
@@ -32,7 +32,7 @@ is_stopping=
 
 say() { echo "$name supervisor: $*"; }
 
-# The second signal of an impatient foreman changes nothing.
+# Foreman may signal twice; only the first signal counts.
 stop() {
   [ -z "$is_stopping" ] || return 0
   is_stopping=yes
@@ -56,7 +56,7 @@ starter_is_gone() {
   [ "$(parent_now)" != "$parent" ] || ! is_alive "$SHARDGLASS_STARTER"
 }
 
-# In short steps: a signal is looked at when a sleep has ended. The argument is in fifths of a second.
+# Sleeps for $1 fifths of a second, in short steps, because traps run only between commands.
 pause() {
   left=$1
   while [ "$left" -gt 0 ] && [ -z "$is_stopping" ]; do
@@ -65,7 +65,7 @@ pause() {
   done
 }
 
-# A wait is cut short by every signal; once more until the child is really gone.
+# Any signal interrupts `wait`, so poll until the child has exited, and kill it after 4 s.
 end_child() {
   left=40
   while [ $left -gt 0 ] && kill -0 "$child" 2>/dev/null; do
@@ -76,7 +76,7 @@ end_child() {
   wait "$child" 2>/dev/null
 }
 
-# `npm start` has a file there until the first groups serve. The processors are theirs until then.
+# Leave the CPUs to the first groups: `npm start` removes this file once they serve.
 case $name in
   kv3* | dashboard)
     while [ -e "${SHARDGLASS_LOADING:-}" ] && [ -z "$is_stopping" ] && ! starter_is_gone; do
@@ -99,7 +99,7 @@ while [ -z "$is_stopping" ]; do
   child=
   if starter_is_gone; then say 'the parent process is gone'; break; fi
   [ $(($(date +%s) - started)) -lt 10 ] || attempt=0
-  if [ $code -eq 78 ]; then # it refuses to start: no use in hurrying
+  if [ $code -eq 78 ]; then # the process refused to start, so a quick retry is pointless
     attempt=9
     refusals=$((refusals + 1))
   else

@@ -1,4 +1,4 @@
-// The archive's app: its own routes, and health and description as every node has them.
+// The archive's HTTP app: its own routes, plus the health and OpenAPI routes that every node has.
 
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import type { Route } from '../../server/http/route.ts'

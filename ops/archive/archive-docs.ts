@@ -1,4 +1,4 @@
-// What openapi.json says about the routes of the archive: shapes from the schemas of its answers.
+// The OpenAPI entries of the archive's routes, generated from the schemas of their responses.
 
 import * as z from 'zod'
 import type { OperationDoc } from '../../server/http/route.ts'
@@ -92,7 +92,10 @@ export const STATUS_DOC: OperationDoc = {
 
 const binary = { schema: { type: 'string', format: 'binary' } }
 
-/** OTLP reports an error as a Status in the encoding of the request; a request in neither encoding gets a problem. */
+/**
+ * OTLP reports an error as a Status in the encoding of the request. A request in neither encoding
+ * gets problem+json.
+ */
 const exportError = (description: string) => ({
   description,
   content: {

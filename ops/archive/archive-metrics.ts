@@ -1,4 +1,4 @@
-// The archive's metrics: sources for each family that the catalog gives to it.
+// The archive's metrics: one source for each of its families in the metric catalog.
 
 import { Histogram, LATENCY_SECONDS } from '../../server/base/histogram.ts'
 import {
@@ -14,10 +14,10 @@ export class ArchiveMetrics {
   readonly registry: MetricRegistry
   private readonly process: ReturnType<typeof watchProcess>
   private readonly writes = new Histogram(LATENCY_SECONDS)
-  /** Status code → exports that got it. */
+  /** HTTP status → number of export requests that ended with it. */
   private readonly exports = new Map<number, number>()
 
-  /** `isBare`: without what prom-client knows of the process. */
+  /** `isBare` omits prom-client's default process metrics. */
   constructor(
     archive: Pick<Archive, 'status' | 'audit'>,
     version: string,
@@ -61,7 +61,7 @@ export class ArchiveMetrics {
     this.exports.set(status, (this.exports.get(status) ?? 0) + 1)
   }
 
-  /** One transaction. */
+  /** Records the duration of one write transaction. */
   onWritten(seconds: number): void {
     this.writes.add(seconds)
   }
@@ -71,7 +71,7 @@ export class ArchiveMetrics {
   }
 }
 
-/** 0 for an empty class, and at most the retention period. */
+/** How far back a class's spans reach: 0 for an empty class, and at most the retention period. */
 function reachSeconds({ oldestMicros }: ClassRetention, ageMsMax: number): number {
   if (oldestMicros === null) return 0
   return Math.max(0, Math.min(Date.now() - oldestMicros / 1000, ageMsMax)) / 1000

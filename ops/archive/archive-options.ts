@@ -1,4 +1,4 @@
-// Flags of the archive: like those of the nodes, each with its environment variable.
+// The archive's flags. As with the nodes, each flag has an environment variable.
 
 import type * as z from 'zod'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
@@ -17,10 +17,10 @@ import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 const GB = 1024 ** 3
 const UNITS: Readonly<Record<string, number>> = { K: 1024, M: 1024 ** 2, G: GB, T: 1024 * GB }
 
-/** A few of the largest batches. */
+/** The smallest allowed archive holds a few of the largest batches. */
 const BYTES_MIN = 16 * 1024 ** 2
 
-/** What Node keeps of a text in one piece is about twice that. */
+/** A JSON body is decoded as one string, and Node's strings end at about twice this size. */
 const BODY_BYTES_MOST = 256 * 1024 ** 2
 
 export const ARCHIVE_FLAGS = {

@@ -1,4 +1,4 @@
-// Parameters of the archive's questions, read strictly: what is not understood is refused.
+// Parses the parameters of the archive's queries. Anything that cannot be parsed is rejected.
 
 import type { ByteString } from '../../server/base/bytes.ts'
 import { isProblem, type Problem, problem } from '../../server/http/gate/problem.ts'
@@ -11,14 +11,14 @@ import type { Filter } from './segment-reader.ts'
 import { endOf, TIME_FORMS, timeOf } from './times.ts'
 
 const LIMIT = 100
-/** Lines of one answer. */
+/** The largest page size. */
 export const LIMIT_MAX = 1_000
 
 const NAME = /^[\w.:/ {}-]{1,128}$/
 
 export type Listing = { readonly filter: Filter; readonly page: Page }
 
-/** Every parameter that a list may have; a route takes those that it names. */
+/** Parses the parameters of all lists. Each route declares the subset that it accepts. */
 export function listingOf(query: Query, nowMs: number): Listing | Problem {
   const times = interval(query, nowMs)
   if (isProblem(times)) return times
@@ -87,7 +87,7 @@ export function twoNumbers(path: string, prefix: string): readonly [number, numb
 
 /** 32 hex digits at the end of a path. */
 export function traceIdOf(path: string, prefix: string): string | Problem {
-  // To the router the path without its last segment is the same route.
+  // The router also matches the path without its last segment.
   if (!path.startsWith(prefix)) return problem('not-found', 'there is no such resource')
   const id = path.slice(prefix.length).toLowerCase()
   return /^[0-9a-f]{32}$/.test(id) ? id : problem('bad-request', 'a trace id has 32 hex digits')
@@ -98,18 +98,18 @@ type Interval = Pick<Filter, 'fromMicros' | 'toMicros'>
 function interval(query: Query, nowMs: number): Interval | Problem {
   const [from, to] = [textOf(query.get('from')), textOf(query.get('to'))]
   const fromMicros = from === null ? 0 : timeOf(from, nowMs * 1e3)
-  // Clocks of nodes may be ahead: without a bound nothing is left out.
+  // No upper bound by default, because the clocks of nodes may be ahead.
   const toMicros = to === null ? LAST : endOf(to, fromMicros ?? 0, nowMs * 1e3)
   if (fromMicros === null || toMicros === null) {
     return problem('bad-request', `from and to must be ${TIME_FORMS}`)
   }
-  // What is told in ms means all of that ms.
+  // An end given in milliseconds includes that whole millisecond.
   return { fromMicros, toMicros: toMicros % 1e3 === 0 ? toMicros + 999 : toMicros }
 }
 
 const LAST = Number.MAX_SAFE_INTEGER
 
-/** Characters of bytes as text: a µ is two of them. */
+/** Query values arrive as bytes; decode them as UTF-8, so that a unit such as µs is recognized. */
 function textOf(bytes: ByteString | undefined): string | null {
   return bytes === undefined ? null : Buffer.from(bytes, 'latin1').toString('utf8')
 }

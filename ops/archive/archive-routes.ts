@@ -1,4 +1,4 @@
-// The HTTP API of the archive, behind the same gate as that of every node.
+// The HTTP API of the archive. Authentication and error handling are the same as on a node.
 
 import { PEER_GRANT } from '../../server/http/app.ts'
 import type { Exchange, HttpResponse } from '../../server/http/exchange.ts'
@@ -15,9 +15,9 @@ import type { Question } from './question.ts'
 export type ArchiveRoutesOptions = {
   readonly archive: Pick<Archive, 'store' | 'ask' | 'status' | 'audit'>
   readonly nowMs: () => number
-  /** Of an export, as it comes and inflated. */
+  /** The largest export request, both before and after decompression. */
   readonly bodyBytesMax?: number
-  /** What became of an export, for metrics. */
+  /** Reports the HTTP status of each export request, for metrics. */
   readonly onExport?: (status: number) => void
 }
 
@@ -57,7 +57,7 @@ function exportRoute(options: ArchiveRoutesOptions): Route {
   }
 }
 
-/** As OTLP wants errors; null where the request has no type that it knows. */
+/** Encodes an error as an OTLP Status; null if the request is neither JSON nor protobuf. */
 function statusOfOtlp(found: Problem, exchange: Exchange): HttpResponse | null {
   const encoding = encodingOf(exchange.header('content-type') ?? '')
   if (encoding === null) return null

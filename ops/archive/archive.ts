@@ -1,4 +1,5 @@
-// The archive as its routes see it: batches go to the writing thread, questions to the reading one.
+// The main thread's handle on the archive: passes batches to the writer thread and queries to the
+// reader thread, and bounds both queues.
 
 import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
@@ -22,19 +23,19 @@ import {
 
 export type ArchiveOptions = WriterData & {
   readonly version: string
-  /** A sentence for the log. */
+  /** Receives a message for the log. */
   readonly onNote: (text: string) => void
-  /** For the audit. */
+  /** The audit's logger. */
   readonly log?: Log
-  /** A thread has ended by itself: nothing can be stored or found any more. */
+  /** A thread has exited unexpectedly, so the archive can no longer store or query. */
   readonly onFatal: (error: unknown) => void
-  /** A transaction, for metrics. */
+  /** Reports the duration of each write transaction, for metrics. */
   readonly onWritten?: (seconds: number) => void
 }
 
-/** Bytes of batches that wait to be written, but for the first; an exporter comes back later. */
+/** Bytes queued for the writer. A single batch may exceed this; rejected exporters retry. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
-/** Questions that wait for the reading thread: about as many as it answers within a client's patience. */
+/** Queries queued for the reader: about as many as it completes within a client's timeout. */
 const QUESTIONS_MAX = 64
 const CLOSE_MS_MAX = 2_500
 
@@ -59,7 +60,7 @@ export class Archive {
   private isFull = false
   private isClosing = false
 
-  /** Resolves when it can store and answer. */
+  /** Resolves once the segments are open. */
   static async start(options: ArchiveOptions): Promise<Archive> {
     const archive = new Archive(options)
     await archive.opened()
@@ -84,7 +85,7 @@ export class Archive {
     const id = this.nextId++
     const result = await new Promise<StoreResult>(resolve => {
       this.stores.set(id, resolve)
-      // A copy of its own, which goes over to the thread: the body may be a part of a larger buffer.
+      // Copy before transferring to the thread: the body may be a view of a larger buffer.
       const body = new Uint8Array(batch.body)
       this.tellWriter({ type: 'store', delivery: { ...batch, id, body } }, body)
     })
@@ -123,7 +124,7 @@ export class Archive {
     }
   }
 
-  /** Writes what waits. */
+  /** Writes the queued batches first. */
   async close(): Promise<void> {
     this.isClosing = true
     const ended = [this.writer, this.reader].map(
@@ -140,7 +141,7 @@ export class Archive {
     return new Promise((resolve, reject) => {
       let isOpen = false
       const fail = (error: unknown): void => {
-        reject(error) // who starts it says so
+        reject(error) // during startup, the caller of `start` reports the error
         if (isOpen && !this.isClosing) this.options.onFatal(error)
       }
       for (const worker of [this.writer, this.reader]) {
@@ -168,7 +169,7 @@ export class Archive {
         this.show(message.segments)
         return
       case 'results':
-        // The reader hears of new segments before anyone hears that something is stored in them.
+        // Tell the reader about new segments first, so that an acknowledged span can be queried.
         this.show(message.segments)
         this.options.onWritten?.(message.seconds)
         for (const { id, result } of message.results) {
@@ -208,7 +209,7 @@ export class Archive {
   private count(result: StoreResult): void {
     if (result.type === 'noRoom' && !this.isFull) this.options.onNote('the disk is full')
     if (result.type === 'noRoom') this.isFull = true
-    // How many spans it was meant to hold, nobody knows.
+    // The number of spans in a malformed batch is unknown: count it as one.
     if (result.type === 'bad') this.fates.rejected += 1
     if (result.type !== 'stored') return
     if (this.isFull) this.options.onNote('disk space is available again')

@@ -1,6 +1,6 @@
-// Bytes written and read one after the other: numbers in as many bytes as they need, texts, ids.
+// Sequential writing and reading of varints, doubles, strings and hex ids.
 
-/** Grows by doubling, is used again and again. */
+/** A reusable buffer that grows by doubling. */
 export class ByteWriter {
   length = 0
   private buffer = Buffer.allocUnsafe(64 * 1024)
@@ -9,25 +9,25 @@ export class ByteWriter {
     this.length = 0
   }
 
-  /** What was written, until the next write. */
+  /** A view of the written bytes, valid until the next write. */
   bytes(): Buffer {
     return this.buffer.subarray(0, this.length)
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** A varint: an integer from 0 to 2^53 - 1. */
   number(value: number): void {
     this.reserve(8)
     const { buffer } = this
     let rest = value
     while (rest >= 0x80) {
-      // Above 31 bits a bitwise operation would cut the number.
+      // Bitwise shifts would truncate numbers of more than 31 bits.
       buffer[this.length++] = (rest % 128) | 0x80
       rest = rest < 0x7fffffff ? rest >>> 7 : Math.floor(rest / 128)
     }
     buffer[this.length++] = rest
   }
 
-  /** A whole number of either sign, below 2^52: 0, -1, 1, -2, … */
+  /** A zigzag varint (0, -1, 1, -2, …): an integer whose magnitude is below 2^52. */
   signed(value: number): void {
     this.number(value < 0 ? -2 * value - 1 : 2 * value)
   }

@@ -1,5 +1,5 @@
-// Asks the archive, for commands and pages. Never rejects: an archive that is away, refuses or says
-// something odd is a result with a reason, since nothing but looking depends on it.
+// The archive client of shardctl and the dashboard. Calls never reject: an unreachable archive, a
+// rejection or a malformed response is a result with a reason, because traces are only diagnostic.
 
 import type { z } from 'zod'
 import { Connections } from '../../server/client/connections.ts'
@@ -11,12 +11,12 @@ import type { Silence } from './silence.ts'
 
 /** Longer than the archive spends on any search. */
 const TIMEOUT_MS = 2_000
-/** A page may ask for several things at once. */
+/** A dashboard page may run several queries at once. */
 const CONNECTIONS = 4
 
 export type Found<T> =
   | { readonly type: 'found'; readonly value: T }
-  /** The archive answers, and has nothing of that name (any more). */
+  /** The archive responded, but never had the item or no longer retains it. */
   | { readonly type: 'absent'; readonly reason: string }
   | {
       readonly type: 'failed'
@@ -77,7 +77,7 @@ export type ArchiveClientOptions = {
   readonly url: string
   readonly token: string
   readonly timeoutMs?: number
-  /** Shared with others that ask the same archive; default: every question waits for its answer. */
+  /** Shared by all clients of one archive. Without it, every query waits for its own timeout. */
   readonly silence?: Silence
 }
 
@@ -95,7 +95,7 @@ export class ArchiveClient {
     this.silence = options.silence ?? null
   }
 
-  /** 32 hex digits. */
+  /** `traceId` has 32 hex digits. */
   trace(traceId: string): Promise<Found<shape.TraceAnswer>> {
     return this.get(`/v1/traces/${encodeURIComponent(traceId)}`, {}, shape.traceAnswer)
   }
@@ -124,12 +124,12 @@ export class ArchiveClient {
     return this.get('/v1/spans', query, shape.spansAnswer)
   }
 
-  /** `absent` from the archive of an earlier release. */
+  /** An archive of an earlier release lacks this route, which gives `absent`. */
   slowRequests(query: SlowRequestsQuery = {}): Promise<Found<shape.SlowRequestsAnswer>> {
     return this.get('/v1/slow-requests', query, shape.slowRequestsAnswer)
   }
 
-  /** `absent` from the archive of an earlier release. */
+  /** An archive of an earlier release lacks this route, which gives `absent`. */
   scan(query: ScanQuery = {}): Promise<Found<shape.ScanAnswer>> {
     return this.get('/v1/archive/spans', query, shape.scanAnswer)
   }

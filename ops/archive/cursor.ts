@@ -1,13 +1,13 @@
-// The `next` of a page: the place of its last span, as text.
+// The pagination cursor (`next`): the position of a page's last span, encoded as text.
 
 import type { Place } from './segment-reader.ts'
 
-/** Opaque to those who send it back. */
+/** Clients treat the result as opaque. */
 export function cursorText({ segment, id, startMicros, durationMicros }: Place): string {
   return [segment, id, startMicros, durationMicros].map(part => part.toString(36)).join('.')
 }
 
-/** Null: not a text of `cursorText`. */
+/** The inverse of `cursorText`; null for a malformed cursor. */
 export function cursorPlace(text: string): Place | null {
   if (!/^[0-9a-z]{1,11}(?:\.[0-9a-z]{1,11}){3}$/.test(text)) return null
   const [segment = 0, id = 0, startMicros = 0, durationMicros = 0] = text

@@ -1,5 +1,6 @@
-// Writes spans into one plain SQLite file that needs no Shardglass code to read (docs/on-call/trace-archive.md).
-// An attribute that has a column is moved there; all others stay in a JSON object.
+// Writes spans into one plain SQLite file that needs no Shardglass code to read
+// (docs/on-call/trace-archive.md). An attribute that has a column is moved there; all others stay
+// in a JSON object.
 
 import Database from 'better-sqlite3'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -56,12 +57,12 @@ CREATE INDEX events_by_span ON events (span);
 CREATE INDEX links_by_span ON links (span);`
 
 export class ExportFile {
-  /** Spans written. One that is added twice counts once. */
+  /** Spans written so far, without duplicates. */
   count = 0
   private readonly db: Database.Database
   private readonly inserts = new Map<string, Database.Statement<[readonly Cell[]]>>()
 
-  /** `path` must be a new temporary file: it is not crash-safe, and is complete only after `finish`. */
+  /** `path` must be a new temporary file. Writing is not crash-safe, and ends with `finish`. */
   constructor(path: string) {
     this.db = new Database(path)
     this.db.pragma('synchronous = OFF')

@@ -39,7 +39,7 @@ export async function* scanPages(
   }
 }
 
-/** The archive tells the unit of a timestamp by its length. */
+/** Pads to 16 digits, because the archive infers the unit of a timestamp from its length. */
 function microsText(micros: number): string {
   return String(micros).padStart(16, '0')
 }

@@ -1,4 +1,4 @@
-// From stored spans to what the archive answers: whole spans, and the lines of its lists.
+// Converts stored spans for the archive's responses: whole spans, and the rows of its lists.
 
 import type {
   ArchivedSpan,
@@ -16,7 +16,7 @@ import { pauseOf } from './pause.ts'
 import { eventsOf } from './thinned.ts'
 import { timelineText } from './timeline-text.ts'
 
-/** What a timeline is made of: all that is rare and concerns a whole replica, group or cluster. */
+/** The spans on the timeline: rare events that concern a whole replica, group or cluster. */
 export const TIMELINE_NAMES: readonly string[] = [
   SPAN.election,
   SPAN.leadership,
@@ -102,7 +102,9 @@ export function instanceLine(span: OtlpSpan): InstanceLine {
   }
 }
 
-/** Both sides of a shard's move; a side that was written by several leaders shows its last one. */
+/**
+ * Merges both sides of a handoff. If several leaders traced a side, the last one's span is used.
+ */
 export function handoffLine(
   config: number,
   shard: number,
@@ -153,12 +155,13 @@ export function timelineLine(span: OtlpSpan): TimelineLine {
   }
 }
 
-/** Own members only, whatever their names: `__proto__` is one like any other. */
+/** `Object.fromEntries` creates own properties, so an attribute named `__proto__` is safe. */
 function record(list: AttributeList): Attributes {
   const entries: [string, AttributeValue][] = []
   for (let at = 0; at < list.length; at += 2) {
     const name = String(list[at])
-    if (name !== ATTR.packed) entries.push([name, list[at + 1] ?? '']) // the events say it
+    // Packed timings are returned as events instead.
+    if (name !== ATTR.packed) entries.push([name, list[at + 1] ?? ''])
   }
   return Object.fromEntries(entries)
 }

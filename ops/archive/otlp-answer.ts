@@ -1,5 +1,5 @@
-// The answer to an export, in the encoding in which the request came: an ExportTraceServiceResponse, or a
-// Status (google/rpc/status.proto) where it failed.
+// The response to an export request, in the request's encoding: an ExportTraceServiceResponse, or
+// on failure a Status (google/rpc/status.proto).
 
 import { ByteWriter } from './byte-stream.ts'
 
@@ -9,7 +9,7 @@ export type PartialSuccess = {
   readonly reason: string
 }
 
-/** An empty message says that everything is stored. */
+/** An empty response means that all spans were stored. */
 export function exportAnswer(
   encoding: 'json' | 'protobuf',
   partial: PartialSuccess,
@@ -17,7 +17,7 @@ export function exportAnswer(
   return encoding === 'json' ? asJson(partial) : asProtobuf(partial)
 }
 
-/** A Status with nothing but words for people: clients go by the code of HTTP. */
+/** A Status with a message only: clients act on the HTTP status code. */
 export function statusAnswer(encoding: 'json' | 'protobuf', message: string): string | Buffer {
   if (encoding === 'json') return JSON.stringify({ message })
   const status = new ByteWriter()

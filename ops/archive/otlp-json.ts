@@ -1,6 +1,6 @@
-// OTLP/HTTP in JSON: the protobuf JSON mapping with hex ids and enums as numbers, as OTLP defines it.
-// 64-bit numbers come as text from most, as numbers from others; both are taken. Whatever has another
-// shape than it should counts as absent.
+// Decodes OTLP/HTTP in JSON: the protobuf JSON mapping, with hex ids and numeric enums. Exporters
+// send 64-bit integers as strings or as numbers; both are accepted. A field of the wrong type is
+// treated as absent.
 
 import { isRecord } from '../../server/base/json.ts'
 import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -52,8 +52,8 @@ export function decodeJsonSpans(body: Buffer): Received {
 }
 
 /**
- * 64-bit numbers that came as numbers, with more digits than JSON.parse keeps: they become text, which the
- * mapping allows as well. Inside of a text its quotes are escaped, so that nothing there looks like this.
+ * Matches 64-bit integers that JSON.parse would round, so that they can be quoted first. The
+ * pattern cannot match inside a string, where quotes are escaped.
  */
 const LARGE_NUMBERS = /"(intValue|[a-zA-Z]*[tT]imeUnixNano)"\s*:\s*(-?\d{16,20})(?![\d.eE])/g
 
@@ -143,7 +143,7 @@ function readValue(value: unknown, depth: number): AttributeValue | null {
   return typeof bytesValue === 'string' ? cut(bytesValue, TEXT_LENGTH_MAX) : null
 }
 
-/** Elements that are arrays themselves become text. */
+/** Nested arrays are converted to strings. */
 function readArray(values: unknown, depth: number): AttributeValue | null {
   if (depth > VALUE_DEPTH_MAX) return null
   const found: (string | number | boolean)[] = []
@@ -169,13 +169,13 @@ function integerFrom(value: unknown): number | string | null {
   return typeof value === 'string' && /^-?\d{1,20}$/.test(value) ? exact(BigInt(value)) : null
 }
 
-/** The mapping writes what JSON has no numbers for as text: NaN, Infinity. */
+/** The JSON mapping writes NaN and Infinity as strings. */
 function doubleFrom(value: unknown): number | string | null {
   if (typeof value === 'number') return finite(value)
   return typeof value === 'string' && /^(?:NaN|-?Infinity)$/.test(value) ? value : null
 }
 
-/** Nanoseconds, exact only as text; NaN for anything that is no time. */
+/** Converts nanoseconds, which are exact only as a string. Returns NaN for an invalid time. */
 function microsFrom(nanos: unknown): number {
   if (typeof nanos === 'string') {
     return /^\d{1,20}$/.test(nanos) ? Number(nanos.slice(0, -3)) : Number.NaN
@@ -183,7 +183,7 @@ function microsFrom(nanos: unknown): number {
   return typeof nanos === 'number' && nanos >= 0 ? Math.floor(nanos / 1000) : Number.NaN
 }
 
-/** 0 for anything that is no small whole number. */
+/** Returns 0 for anything but a non-negative integer. */
 function wholeFrom(value: unknown): number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 ? value : 0
 }

@@ -1,6 +1,6 @@
-// OTLP/HTTP in protobuf: ExportTraceServiceRequest → spans. Field numbers are those of opentelemetry-
-// proto (collector/trace/v1/trace_service.proto, trace/v1/trace.proto, common/v1/common.proto,
-// resource/v1/resource.proto); fields that the archive has no use for are passed over.
+// Decodes OTLP/HTTP in protobuf: ExportTraceServiceRequest → spans. Field numbers come from
+// opentelemetry-proto (collector/trace/v1/trace_service.proto, trace/v1/trace.proto,
+// common/v1/common.proto, resource/v1/resource.proto). Unused fields are skipped.
 
 import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN_FIELDS } from '../../server/telemetry/otlp/otlp-fields.ts'
@@ -56,7 +56,7 @@ export class ProtobufDecoder {
   }
 }
 
-/** The resource may come after its spans: who wrote them is read first, then all again. */
+/** Takes two passes, because the resource may follow its spans. */
 function readResourceSpans(reader: ProtobufReader, received: Received): void {
   const outer = reader.enter()
   const start = reader.at
@@ -107,7 +107,7 @@ function readSpan(reader: ProtobufReader, author: Author, received: Received): v
   reader.leave(outer)
   received.eventsLeft -= draft.events.length
   const { traceId, spanId, parentSpanId, name, kind, startMicros, events, links } = draft
-  // No spread in front of further fields: with one, this object costs as much as all else here.
+  // Fields are listed one by one: a spread here would double the cost of decoding a span.
   admit(received, {
     traceId,
     spanId,
@@ -125,7 +125,7 @@ function readSpan(reader: ProtobufReader, author: Author, received: Received): v
   })
 }
 
-/** A span while its fields come in, in any order. */
+/** A span under construction. Protobuf fields may arrive in any order. */
 class Draft {
   traceId = ''
   spanId = ''
@@ -138,11 +138,11 @@ class Draft {
   readonly attributes = new Attributes(ATTRIBUTES_MAX)
   readonly events: OtlpEvent[] = []
   readonly links: OtlpLink[] = []
-  /** What its events may still have of attributes. */
+  /** How many more attributes the span's events may have in total. */
   readonly budget = { left: EVENT_ATTRIBUTES_MAX }
 }
 
-/** False: the field is none of these. */
+/** Reads a scalar field; returns false for any other field. */
 function readPlain(reader: ProtobufReader, draft: Draft): boolean {
   switch (reader.field) {
     case SPAN_FIELDS.traceId:
@@ -235,7 +235,7 @@ function readStatus(reader: ProtobufReader): { code: number; message: string } {
   return { code: code <= 2 ? code : 0, message }
 }
 
-/** Key-value pairs up to a bound; the rest is passed over. */
+/** Collects key-value pairs up to a limit, and skips the rest. */
 class Attributes {
   readonly list: AttributeValue[] = []
   private readonly lengthMax: number
@@ -266,7 +266,7 @@ class Attributes {
   }
 }
 
-/** Null: an empty value, or one nested too deeply. */
+/** Returns null for a value that is empty or nested too deeply. */
 function readValue(reader: ProtobufReader, depth: number): AttributeValue | null {
   const outer = reader.enter()
   let value: AttributeValue | null = null
@@ -306,7 +306,7 @@ function skipped(reader: ProtobufReader): null {
   return null
 }
 
-/** Elements that are arrays themselves become text. */
+/** Nested arrays are converted to strings. */
 function readArray(reader: ProtobufReader, depth: number): AttributeValue {
   const outer = reader.enter()
   const values: (string | number | boolean)[] = []

@@ -1,5 +1,5 @@
-// How long clients waited for a shard on its way. Neither side can tell alone: the giver hears late that
-// the taker serves, and the taker does not know when the giver froze. So it follows from both.
+// How long a shard was unavailable during a handoff. This takes the spans of both sides: the source
+// learns late that the destination serves, and the destination does not know when the source froze.
 
 import { EVENT } from '../../server/telemetry/otlp/span-model.ts'
 
@@ -7,7 +7,7 @@ type Told = {
   readonly events: readonly { readonly name: string; readonly atMicros: number }[]
 }
 
-/** µs from the giver's freeze until the taker served; null where one of them is not told. */
+/** µs from the source's freeze to the destination's install; null if either event is missing. */
 export function pauseOf(spans: readonly Told[]): number | null {
   const first = (name: string): number =>
     Math.min(...spans.flatMap(({ events }) => events.filter(of => of.name === name)).map(atOf))

@@ -1,4 +1,4 @@
-// What can be asked of the archive, and how each question is answered from its segments.
+// The archive's queries, and how each is executed against the segments.
 
 import type {
   HandoffAnswer,
@@ -43,13 +43,13 @@ export type Question =
   | ({ readonly type: 'slowRequests' } & SlowRequests)
   | ({ readonly type: 'scan' } & Scan)
 
-/** Instances that one request's answer holds: it may have been part of many batches. */
+/** Linked traces returned for one request, which may have been part of many batches. */
 const LINKED_TRACES_MAX = 64
 
-/** No question takes much longer, however many searches it is: one segment more at most. */
+/** A query's time budget over all its searches. It may overrun by one segment's search. */
 const QUESTION_MS_MAX = 1_000
 
-/** Null: there is nothing of that name. A list may be empty. */
+/** Returns null if the requested item does not exist. A list is empty instead. */
 export function answer(
   search: Search,
   question: Question,
@@ -84,7 +84,7 @@ function trace(search: Search, traceId: string): TraceAnswer | null {
   return found.length === 0 ? null : { traceId, spans: inOrder(found) }
 }
 
-/** Newest formation first: another formation of the group is another log, in another trace. */
+/** A group that was formed anew has another log, with its own trace. The newest log comes first. */
 function instance(search: Search, gid: number, slot: number): InstanceAnswer | null {
   const found = paxosOf(search, gid, slot)
   if (found.length === 0) return null
@@ -96,7 +96,7 @@ function instance(search: Search, gid: number, slot: number): InstanceAnswer | n
   return { gid, slot, spans: ordered.flatMap(inOrder) }
 }
 
-/** Changes and snapshots name a slot as well. */
+/** Filters by name, because the spans of changes and snapshots also carry a slot. */
 function paxosOf(search: Search, gid: number, slot: number): readonly OtlpSpan[] {
   return search
     .ofSlot(gid, slot)
@@ -127,7 +127,7 @@ function request(search: Search, traceId: string, isOver: IsOver): RequestAnswer
   return { traceId, spans: inOrder(found), instances: inOrder([...bySpan.values()]), isPartial }
 }
 
-/** A node of another group knows in which slot a write was decided, but not the ids there. */
+/** A node of another group records the slot of a write, but cannot link to that slot's trace. */
 function decidedIn(search: Search, span: OtlpSpan): readonly OtlpSpan[] {
   const gid = numberAt(span.attributes, ATTR.decidedGroup)
   const slot = numberAt(span.attributes, ATTR.decidedSlot)
@@ -150,7 +150,7 @@ function spans(search: Search, { filter, page }: Listing, isOver: IsOver): Spans
   return { spans: spansOf(search, found).map(spanLine), ...ending(found) }
 }
 
-/** Both sides of a move are spans of their own: a move is listed where its newest one stands. */
+/** Each side of a handoff has its own span. The handoff is listed once, at its newest span. */
 function handoffs(search: Search, { filter, page }: Listing, isOver: IsOver): HandoffsAnswer {
   const wanted = { ...filter, names: [SPAN.handoff] }
   const listed: HandoffLine[] = []
@@ -165,7 +165,7 @@ function handoffs(search: Search, { filter, page }: Listing, isOver: IsOver): Ha
       if (line !== null && !known.has(name)) listed.push(line)
       known.add(name)
       before = place
-      // A page may be short; the next one goes on where this one had no more time.
+      // Out of time: return a short page, whose cursor continues from here.
       if (listed.length < page.limit && !isOver()) continue
       return { handoffs: listed, next: cursorText(place), isPartial: found.isPartial }
     }
@@ -178,7 +178,7 @@ function handoffs(search: Search, { filter, page }: Listing, isOver: IsOver): Ha
 
 type Ended = { readonly startMicros: number; readonly spanId: string | null }
 
-/** Null: not a whole handoff, or one that an earlier page had because of its other side. */
+/** Returns null if the span names no handoff, or an earlier page listed its other side. */
 function joined(search: Search, place: Place, ended: Ended | null): HandoffLine | null {
   const span = search.span(place)
   const config = numberAt(span.attributes, ATTR.config)

@@ -1,4 +1,4 @@
-// The thread that answers questions, one after the other; each has a bound (search.ts).
+// The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
 import { parentPort } from 'node:worker_threads'
 import { answer } from './question.ts'
@@ -17,11 +17,11 @@ parentPort?.on('message', (message: ToReader) => {
       return
     case 'close':
       search.close()
-      process.exit(0) // this thread alone
+      process.exit(0) // in a worker, this ends only the thread
   }
 })
 
-/** A damaged segment concerns the question that met it, not the next one. */
+/** A damaged segment fails only the query that reads it. */
 function answered({ id, question }: Extract<ToReader, { readonly type: 'ask' }>): FromReader {
   try {
     const found = answer(search, question)

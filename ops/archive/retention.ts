@@ -1,8 +1,9 @@
 // The retention policy: which class a span belongs to, and how fast a class may grow.
 //
-// Rare, failed and slow spans each have a reserved share of the archive. A class admits spans no faster
-// than it can keep them for the whole retention period, so tonight's flood never evicts yesterday's
-// incident. What it does not admit becomes `overflow`, which is evicted along with ordinary spans.
+// Rare, failed and slow spans each have a reserved share of the archive. A class admits spans no
+// faster than it can keep them for the whole retention period, so tonight's flood never evicts
+// yesterday's incident. Spans over that rate become `overflow`, which is evicted along with
+// ordinary spans.
 
 import {
   type ClassRetention,
@@ -15,7 +16,7 @@ import { textAt } from './lines.ts'
 import { type Extent, extentOf } from './segment-writer.ts'
 
 export type Bounds = {
-  /** All files together. */
+  /** The total size of all segment files. */
   readonly bytesMax: number
   /** The retention period. Classes without a reserved share are evicted sooner if space runs out. */
   readonly ageMsMax: number
@@ -73,7 +74,7 @@ export function isFailed({ name, status, attributes }: OtlpSpan): boolean {
   return outcome !== 'ok' && outcome !== 'late'
 }
 
-/** What one segment of a class has used. */
+/** The space used by one segment of a class. */
 export type Usage = { readonly createdMs: number; readonly bytes: number }
 
 /**
@@ -124,7 +125,10 @@ function headroom(name: ReservedClass, span: OtlpSpan): number {
   }
 }
 
-/** On disk, with indexes. It only limits one batch: the next sees the real size. */
+/**
+ * A span's size on disk, with indexes. Only the current batch is estimated; later ones see the real
+ * size.
+ */
 function estimatedBytes({ events, links }: OtlpSpan): number {
   return 200 + 16 * events.length + 24 * links.length
 }

@@ -1,5 +1,5 @@
-// Whole spans of an interval in storage order, page by page, for exports. Nothing is sorted, so a page
-// costs the same however large the interval is.
+// Reads the whole spans of an interval in storage order, page by page, for exports. Nothing is
+// sorted, so a page costs the same however large the interval is.
 
 import type { ArchivedSpan, ScanAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { cursorText } from './cursor.ts'

@@ -1,5 +1,5 @@
-// Questions over all segments: which of them can have an answer is known from their extents, so most
-// are never opened.
+// Searches across all segments. Each segment's time range is known in advance, so a search by time
+// leaves most segments unopened.
 
 import { existsSync } from 'node:fs'
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -13,7 +13,7 @@ import {
   slowerFirst,
 } from './segment-reader.ts'
 
-/** A segment as readers see it; an active one may get spans of any time. */
+/** A segment as the reader thread sees it. The time range of an active segment is unbounded. */
 export type Readable = {
   readonly number: number
   readonly path: string
@@ -25,27 +25,27 @@ export type Readable = {
 export type Page = {
   readonly order: 'newest' | 'slowest'
   readonly limit: number
-  /** Where the page before ended. */
+  /** Where the previous page ended. */
   readonly before: Place | null
 }
 
 export type FoundPage = {
   readonly places: readonly Place[]
-  /** The last one; null when there is nothing after it. */
+  /** The cursor for the next page; null on the last page. */
   readonly next: Place | null
-  /** The time was over before everything was looked at, and `next` cannot go on from there. */
+  /** Time ran out before all segments were searched, and no cursor can resume the search. */
   readonly isPartial: boolean
 }
 
-/** When a question has had its time: asked between two steps of a search. */
+/** Whether a query has used up its time budget. Checked between the steps of a search. */
 export type IsOver = () => boolean
 
-/** Segments kept open, the last used: each is three files of those that a process may have open. */
+/** Segments kept open. Each takes three file descriptors. */
 const READERS_MAX = 160
 
 export class Search {
   private segments: readonly Readable[] = []
-  /** Last used last. */
+  /** An LRU cache: the most recently used reader comes last. */
   private readonly readers = new Map<number, SegmentReader>()
   private readonly readersMax: number
 
@@ -53,7 +53,7 @@ export class Search {
     this.readersMax = readersMax
   }
 
-  /** Replaces the list, oldest first; what is not in it any more is closed. */
+  /** Replaces the segment list (given oldest first), and closes the readers of removed segments. */
   update(segments: readonly Readable[]): void {
     const numbers = new Set(segments.map(({ number }) => number))
     for (const [number, reader] of this.readers) {
@@ -87,7 +87,7 @@ export class Search {
     return reader.span(place.id)
   }
 
-  /** Null: it is not there any more. */
+  /** Returns null if the span has been evicted. */
   spanId(place: Place): string | null {
     return this.has(place.segment) && place.id > 0 ? this.span(place).spanId : null
   }
@@ -112,8 +112,8 @@ export class Search {
     for (const segment of within) {
       const last = found.length > limit ? found[limit] : undefined
       if (last !== undefined && last.startMicros > segment.startMax) break
-      // Segments of different classes overlap in time. Stopping here leaves out nothing newer than
-      // this one's end, which must lie below the cursor for the next page to make progress.
+      // Segments of different classes overlap in time. The results are complete down to this
+      // segment's end, which must lie below the cursor for the next page to make progress.
       if (segment.startMax < top - 1 && isOver()) return cutAt(found, segment.startMax, limit)
       found.push(...(this.reader(segment)?.newest(filter, { before, limit: limit + 1 }) ?? []))
       found.sort(newerFirst)
@@ -152,7 +152,7 @@ export class Search {
     return found.slice(0, SPANS_OF_ONE_MAX)
   }
 
-  /** Null: it was removed a moment ago, which the next `update` will tell. */
+  /** Returns null if the segment was just removed and `update` has not reported that yet. */
   reader(segment: Readable): SegmentReader | null {
     const known = this.readers.get(segment.number)
     const reader = known ?? this.opened(segment)
@@ -171,7 +171,7 @@ export class Search {
     try {
       return new SegmentReader(segment.number, segment.path)
     } catch (error) {
-      // A file that is there and cannot be opened may have the answer: "nothing" would be untrue.
+      // An existing file that fails to open may hold a match, so "not found" would be wrong.
       if (existsSync(segment.path)) throw error
       return null
     }
@@ -184,7 +184,7 @@ function wholePage(found: readonly Place[], limit: number): FoundPage {
   return { places, next, isPartial: false }
 }
 
-/** Of what was found until the time was over, all that is newer than anything not looked at. */
+/** The page of a search that ran out of time: only matches newer than every unsearched segment. */
 function cutAt(found: readonly Place[], reachedMicros: number, limit: number): FoundPage {
   const places = found.filter(place => place.startMicros > reachedMicros).slice(0, limit)
   if (places.length === limit) {

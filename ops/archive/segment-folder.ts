@@ -6,7 +6,7 @@ import { type Db, lockFolder, NewerSegment, type OpenOptions } from './segment-s
 import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
 import { DamagedBlock } from './span-block.ts'
 
-/** The disk takes nothing now. The batch may be stored in part, and is safe to retry. */
+/** The disk rejects writes. The batch may be partly stored, and is safe to retry. */
 export class NoRoom extends Error {
   override readonly name = 'NoRoom'
 }
@@ -19,7 +19,7 @@ export class SegmentFolder {
   readonly options: OpenOptions
   readonly note: (text: string) => void
   private readonly folder: string
-  /** Held for as long as this process lives: two must not write into one folder. */
+  /** Held for the lifetime of the process, so that no second archive writes to the folder. */
   private readonly lock: Db
   private lastNumber: number
 
@@ -63,7 +63,7 @@ export class SegmentFolder {
     this.note(`quarantined a segment as ${this.path(number)}.${suffix}: ${error.message}`)
   }
 
-  /** Including SQLite's write-ahead log. */
+  /** A segment's size, including SQLite's write-ahead log. */
   bytes(number: number): number {
     const sizes = this.files(number).map(file => statSync(file, { throwIfNoEntry: false })?.size)
     return sizes.reduce((sum: number, size = 0) => sum + size, 0)
@@ -96,7 +96,7 @@ function lockOf(folder: string): Db {
   }
 }
 
-/** Runs a write; what the disk refuses becomes NoRoom. */
+/** Runs a write, and converts disk errors to DiskFull. */
 export function attempt<T>(work: () => T): T {
   try {
     return work()

@@ -1,4 +1,4 @@
-// Finds spans in one segment. Reads only; the segment may be the one that is being written.
+// Read-only queries on one segment, which the writer thread may be appending to.
 
 import type Database from 'better-sqlite3'
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -7,7 +7,7 @@ import { COMMON_NAMES, type Db, openForReading } from './segment-schema.ts'
 import { traceKey } from './segment-writer.ts'
 import { Block } from './span-block.ts'
 
-/** What is asked for; undefined: any. Times in µs since 1970, both ends included. */
+/** An undefined field matches any span. Times are in µs since 1970, both ends included. */
 export type Filter = {
   readonly fromMicros: number
   readonly toMicros: number
@@ -23,7 +23,7 @@ export type Filter = {
   readonly minMicros?: number | undefined
 }
 
-/** Where a span is, and what it is sorted by. */
+/** A span's location, and the values that lists are sorted by. */
 export type Place = {
   readonly segment: number
   readonly id: number
@@ -31,7 +31,7 @@ export type Place = {
   readonly durationMicros: number
 }
 
-/** Newest first: by start, then by segment and id, so that pages never repeat or leave out one. */
+/** Orders by start, then segment and id: a total order, so pages never repeat or skip a span. */
 export function newerFirst(one: Place, other: Place): number {
   return other.startMicros - one.startMicros || laterFirst(one, other)
 }
@@ -44,7 +44,7 @@ function laterFirst(one: Place, other: Place): number {
   return other.segment - one.segment || other.id - one.id
 }
 
-/** Columns of all statements here; a row has those that its statement names. */
+/** The columns of all statements in this file. A row has only those that its statement selects. */
 type Row = {
   readonly id?: number
   readonly start?: number
@@ -58,17 +58,17 @@ type Row = {
 }
 type Condition = { readonly text: string; readonly values: readonly number[] }
 
-/** Number of the name that nearly all spans have, in every segment. */
+/** The text id of the instance span's name, the same in every segment (COMMON_NAMES). */
 const INSTANCE = 1
 const ALL_IDS = [0, Number.MAX_SAFE_INTEGER]
 const BLOCKS_CACHED = 24
-/** A search that is not done after so many blocks is faster as one pass over all rows. */
+/** After this many blocks, one scan over all rows is faster than continuing block by block. */
 const BLOCKS_WALKED_MAX = 128
 
 export class SegmentReader {
   readonly number: number
   private readonly db: Db
-  /** By text, which therefore has no number of the question in it: else there would be no end of them. */
+  /** Cached by SQL text. Query values must be bound parameters, or the cache would grow forever. */
   private readonly statements = new Map<string, Database.Statement<(number | string)[], Row>>()
   private readonly blocks = new Map<number, Block>()
   private readonly texts = new Map<string, number>()
@@ -120,14 +120,14 @@ export class SegmentReader {
     return this.all(text, [bound, ...condition.values, limit]).map(({ id = 0 }) => id)
   }
 
-  /** The newest spans in question that come after `before` in that order, at most `limit`. */
+  /** Up to `limit` matching spans, newest first, continuing from the cursor `before`. */
   newest(filter: Filter, query: { before: Place | null; limit: number }): readonly Place[] {
     const condition = this.condition(filter, query.before)
     if (condition === null) return []
-    // A name that this segment does not have takes nothing away from the others' being rare.
+    // Ignore names that this segment lacks; the index of rare spans still serves the others.
     const numbers = (filter.names ?? []).flatMap(name => this.textId(name) ?? [])
     const isRare = numbers.length > 0 && numbers.every(number => number > COMMON_NAMES.length)
-    // One view of the segment: blocks that come meanwhile would move the later ones.
+    // Read in one transaction, so that concurrent appends do not change the list of blocks.
     const view = this.db.transaction(() => this.newestByBlock(filter, condition, query))
     if (!isRare) return view()
     const text = `SELECT id, start, duration FROM spans WHERE ${condition.text}
@@ -135,7 +135,7 @@ export class SegmentReader {
     return this.places(text, [...condition.values, query.limit])
   }
 
-  /** The slowest, for each name by itself: the index is by name first. */
+  /** The slowest spans of each name, queried per name because the index is on (name, duration). */
   slowest(filter: Filter, query: { before: Place | null; limit: number }): readonly Place[] {
     const condition = this.condition({ ...filter, names: undefined }, null)
     if (condition === null) return []
@@ -155,7 +155,10 @@ export class SegmentReader {
     })
   }
 
-  /** Instances: blocks are walked from that with the slowest one until none can hold a slower. */
+  /**
+   * Instances have no duration index: walk the blocks, slowest first, until none can improve the
+   * result.
+   */
   private slowestByBlock(condition: Condition, limit: number): readonly Place[] {
     const found: Place[] = []
     const text = `SELECT id, start, duration FROM spans
@@ -205,7 +208,7 @@ export class SegmentReader {
     return this.places(`${text} ORDER BY start DESC, id DESC LIMIT ?`, values)
   }
 
-  /** Null: nothing here can meet it. */
+  /** The filter as SQL; null if no span in this segment can match. */
   private condition(filter: Filter, before: Place | null): Condition | null {
     const base = this.base()
     if (base === null) return null
@@ -278,7 +281,7 @@ export class SegmentReader {
     return this.baseMicros
   }
 
-  /** Texts are added while the segment grows: asked for until found. */
+  /** Misses are not cached, because an active segment gains texts. */
   private textId(text: string): number | null {
     const known = this.texts.get(text)
     if (known !== undefined) return known
@@ -306,14 +309,14 @@ export class SegmentReader {
   }
 }
 
-/** Spans of one trace, slot or handoff in one answer: a hostile trace may have any number. */
+/** Spans returned for one trace, slot or handoff. A hostile trace may have any number. */
 export const SPANS_OF_ONE_MAX = 2_000
 
 function isBelow(found: readonly Place[], limit: number, micros: number): boolean {
   return (found[limit - 1]?.startMicros ?? Number.NEGATIVE_INFINITY) > micros
 }
 
-/** Rows of this segment after a place in an order by `column`, then segment and id, all descending. */
+/** Selects the rows that follow the cursor in descending order of `column`, segment and id. */
 function beforeCondition(
   before: Place | null,
   segment: number,

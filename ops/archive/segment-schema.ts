@@ -1,21 +1,23 @@
-// The tables of one segment: a SQLite file with the spans of some hours. Its version is SQLite's
-// `user_version`; a file of an older version is brought up to date, step by step, when it is opened, and
-// one of a newer version is left alone.
+// The schema of a segment: one SQLite file with the spans of a few hours. The schema version is
+// SQLite's `user_version`. Opening a file migrates it from an older version; a file of a newer
+// version is left untouched.
 
 import Database from 'better-sqlite3'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
 export type Db = Database.Database
 
-/** Names that nearly all spans have; each segment gives them the first numbers, in this order. */
+/** The names of nearly all spans. Every segment gives them the first text ids, in this order. */
 export const COMMON_NAMES = [SPAN.instance, SPAN.request, SPAN.accept] as const
 
 /**
- * Step n makes version n + 1 out of version n. Never change one that was released: add the next.
+ * Migration n turns version n into n + 1. Never change a released migration: append a new one.
  *
- * blocks: what spans hold (span-block.ts); `first` is the id of its first span. spans: what is asked for,
- * `start` in µs after the segment's base, `trace` the first 48 bits of the trace id, names and
- * outcomes as numbers of texts. `name > 3` tells the rare spans from the common ones.
+ * - facts: segment metadata, such as the base time and the retention class.
+ * - texts: ids for span names, outcomes and origins.
+ * - blocks: the spans' contents (span-block.ts). `first` is the id of the block's first span.
+ * - spans: the searchable columns. `start` is in µs after the base time, `trace` is the first 48
+ *   bits of the trace id, and `name > 3` selects the rare spans.
  */
 export const STEPS: readonly string[] = [
   `CREATE TABLE facts (key TEXT PRIMARY KEY, value INTEGER NOT NULL) STRICT, WITHOUT ROWID;
@@ -36,8 +38,9 @@ export const STEPS: readonly string[] = [
    CREATE INDEX spans_by_duration ON spans (name, duration);
    CREATE INDEX rare_spans_by_shard ON spans (shard, config) WHERE shard IS NOT NULL AND name > 3;
    CREATE INDEX rare_spans_by_start ON spans (name, start) WHERE name > 3;`,
-  // Nine spans of ten are instances, and an index of their durations is written all over at every
-  // batch: blocks know their slowest one instead. Of older blocks it is not known: they come first.
+  // Nine in ten spans are instances, and every batch would rewrite pages all over an index of their
+  // durations. Each block records its slowest instance instead. Older blocks get the maximum, so
+  // they are searched first.
   `ALTER TABLE blocks ADD COLUMN slowest INTEGER NOT NULL DEFAULT ${Number.MAX_SAFE_INTEGER};
    CREATE INDEX blocks_by_slowest ON blocks (slowest);
    DROP INDEX spans_by_duration;
@@ -46,29 +49,31 @@ export const STEPS: readonly string[] = [
 
 export const SCHEMA_VERSION = STEPS.length
 
-/** The file is of a later release; nothing in it was touched. */
+/** The file was written by a later release, and has not been modified. */
 export class NewerSegment extends Error {
   override readonly name = 'NewerSegment'
 }
 
 export type OpenOptions = {
   /**
-   * `full`: each batch is synced to the disk. `normal`: written, and synced now and then; kill -9
-   * loses nothing, a power cut the batches of the last seconds.
+   * `full` syncs each batch to disk. `normal` syncs only occasionally: kill -9 loses nothing, but a
+   * power cut loses the last seconds.
    */
   readonly sync: 'normal' | 'full'
-  /** How large the segment is to become. */
+  /** The size at which the segment is sealed. */
   readonly bytesMax: number
   readonly steps?: readonly string[]
 }
 
 const PAGE_BYTES = 4096
-/** The log is written back when it is half as long as the segment: a page that changes often is then
- * written once, and both together stay within bounds. At most this: it is read at a start. */
+/**
+ * SQLite's log is checkpointed at half the segment's size, so that a hot page is written back once
+ * and the total size stays bounded. This cap limits how much a restart must read.
+ */
 const CHECKPOINT_PAGES_MAX = 4_000
 const CACHE_KIB = 32 * 1024
 
-/** Opens for writing, makes what is missing, and brings an older file up to date. */
+/** Opens a segment for writing, creating or migrating it as needed. */
 export function openSegment(path: string, options: OpenOptions): Db {
   const db = new Database(path)
   try {
@@ -86,7 +91,7 @@ export function openSegment(path: string, options: OpenOptions): Db {
   return db
 }
 
-/** An empty file whose lock goes with the process, however it ends. Throws SQLITE_BUSY. */
+/** Locks an empty file until the process ends, even by a crash. Throws SQLITE_BUSY if locked. */
 export function lockFolder(path: string): Db {
   const db = new Database(path, { timeout: 0 })
   try {
@@ -98,7 +103,7 @@ export function lockFolder(path: string): Db {
   return db
 }
 
-/** For reading alone; each of many has a small cache, and reads the file by mapping it. */
+/** Many segments are open at once, so each gets a small cache and relies on memory mapping. */
 export function openForReading(path: string): Db {
   const db = new Database(path, { readonly: true, fileMustExist: true })
   db.pragma('cache_size = -512')
@@ -106,7 +111,7 @@ export function openForReading(path: string): Db {
   return db
 }
 
-/** One transaction per step, so that a stop in between leaves a whole version. */
+/** Each migration is one transaction, so a crash leaves the file at a complete version. */
 function migrate(db: Db, steps: readonly string[]): void {
   const version = versionOf(db)
   if (version > steps.length) {
@@ -122,7 +127,7 @@ function migrate(db: Db, steps: readonly string[]): void {
   }
 }
 
-/** Of the file when its log is written back. */
+/** The size that the file will have after a checkpoint. */
 export function bytesOf(db: Db): number {
   return Number(db.pragma('page_count', { simple: true })) * PAGE_BYTES
 }

@@ -1,4 +1,4 @@
-// The segments of one retention class: sealed ones, oldest first, and at most one that takes new spans.
+// The segments of one retention class: the sealed ones, oldest first, and at most one active one.
 
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
@@ -12,7 +12,7 @@ export type SegmentView = Extent & {
   readonly path: string
   readonly bytes: number
   readonly class: RetentionClass
-  /** It still takes spans, so its extent may grow. */
+  /** The segment still accepts spans, so its extent may grow. */
   readonly isActive: boolean
 }
 
@@ -21,14 +21,17 @@ export type Sealed = SegmentView & { readonly createdMs: number; readonly sealed
 type Active = {
   readonly number: number
   readonly writer: SegmentWriter
-  /** Its span ids: nearly every lookup is answered without SQLite. */
+  /** The segment's span ids, so that most duplicate checks need no SQLite query. */
   readonly spanIds: Set<string>
 }
 
-/** Segments per retention period: 6 hours or a day of 7 days. A lookup by id opens them all. */
+/**
+ * Segments per retention period: of 7 days, 6 hours each, or a day in a reserved class. Fewer are
+ * faster, because a lookup by id opens them all.
+ */
 const SEGMENTS_PER_AGE = 28
 const RESERVED_SEGMENTS_PER_AGE = 7
-/** Sealed segments kept open to see whether a span is in them already. */
+/** Sealed segments kept open for duplicate checks. */
 const PROBES_MAX = 4
 
 export class SegmentSeries {
@@ -38,7 +41,7 @@ export class SegmentSeries {
   private readonly activeMsMax: number
   private active: Active | null = null
   private readonly probes = new Map<number, SegmentWriter>()
-  /** Sealed segments that cannot tell what they have; what can be read of them stays until they leave. */
+  /** Damaged sealed segments. Duplicate checks skip them, but they stay readable until evicted. */
   private readonly unsure = new Set<number>()
 
   constructor(name: RetentionClass, folder: SegmentFolder, ageMsMax: number) {
@@ -47,7 +50,7 @@ export class SegmentSeries {
     this.activeMsMax = ageMsMax / (isReserved(name) ? RESERVED_SEGMENTS_PER_AGE : SEGMENTS_PER_AGE)
   }
 
-  /** Takes over an existing segment at startup. Call it for the newest first, which may be continued. */
+  /** Takes over an existing segment at startup. Call it newest first: that one may stay active. */
   adopt(number: number, writer: SegmentWriter, nowMs: number): void {
     const isNewest = this.active === null && this.sealed.length === 0
     if (isNewest && this.name !== 'unclassified' && !this.isFull(writer, nowMs)) {
@@ -60,7 +63,7 @@ export class SegmentSeries {
     this.sealed = [this.asSealed(number, writer, sealedMs), ...this.sealed]
   }
 
-  /** One transaction, or NoRoom. If the active segment turns out to be damaged, into a new one. */
+  /** Appends in one transaction, or throws DiskFull. A damaged active segment is replaced. */
   append(spans: readonly OtlpSpan[], nowMs: number): void {
     attempt(() => {
       try {
@@ -73,14 +76,14 @@ export class SegmentSeries {
     })
   }
 
-  /** Those of `spans` that it holds. Segment by segment, so that each is opened at most once. */
+  /** The `spans` that are already stored. Goes segment by segment, to open each at most once. */
   duplicates(spans: readonly OtlpSpan[]): readonly OtlpSpan[] {
     const found = spans.filter(
       span => this.active?.spanIds.has(span.spanId) && this.activeHas(span),
     )
     for (const segment of this.sealed) {
       for (const span of spans) {
-        // The same span has the same start: only segments that reach there can have it.
+        // A duplicate has the same start time, so only segments that cover that time can hold it.
         if (span.startMicros > segment.startMax || span.startMicros < segment.startMin) continue
         if (!this.unsure.has(segment.number) && this.sealedHas(segment, span)) found.push(span)
       }
@@ -116,7 +119,7 @@ export class SegmentSeries {
     return active === null ? sealed : [...sealed, this.view(active.number, active.writer)]
   }
 
-  /** Oldest first, and without the write-ahead log, which is temporary. */
+  /** The space used by each segment, oldest first, without the temporary write-ahead log. */
   usage(): readonly Usage[] {
     if (this.active === null) return this.sealed
     const { label, bytes } = this.active.writer
@@ -152,7 +155,7 @@ export class SegmentSeries {
     }
   }
 
-  /** A span stored twice is better than an archive that ends whenever it is asked for that one. */
+  /** On damage, report "not stored": a duplicate is better than crashing on every resend. */
   private sealedHas(segment: Sealed, { traceId, spanId }: OtlpSpan): boolean {
     try {
       return this.probe(segment).has(traceId, spanId)

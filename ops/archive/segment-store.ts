@@ -1,7 +1,7 @@
-// All segments of the archive, in one series per retention class. Spans are told apart by (trace id, span
-// id), so that a batch sent again adds nothing. What is too old, or too much, leaves as whole segments:
-// each a small step, and the disk has its bytes back at once. Deleting rows would write as many pages of
-// the indexes as inserting them did.
+// All segments of the archive, in one series per retention class. Spans are deduplicated by trace
+// id and span id, so a resent batch adds nothing. Eviction by age or size deletes whole segment
+// files, which is quick and frees the space at once; deleting rows would write as many index pages
+// as inserting them did.
 
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AHEAD_MS_MAX, type OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
@@ -25,16 +25,16 @@ export type ShelfOptions = Bounds & {
   readonly folder: string
   readonly sync: 'normal' | 'full'
   readonly nowMs: () => number
-  /** Something that people should know, in a sentence. */
+  /** Receives a message for the operator's log. */
   readonly onNote?: (text: string) => void
 }
 
 export type Stored = {
   readonly stored: number
   readonly duplicate: number
-  /** Older than what is kept. */
+  /** Spans older than the retention period. */
   readonly expired: number
-  /** From clocks too far ahead. */
+  /** Spans that start too far in the future. */
   readonly rejected: number
 }
 
@@ -76,7 +76,10 @@ export class Shelf {
     for (const number of [...this.folder.existing].reverse()) this.recall(number)
   }
 
-  /** Stores what is new of several batches, one transaction per class, or throws NoRoom. Counts for each batch. */
+  /**
+   * Stores the new spans of several batches, in one transaction per class, and returns each batch's
+   * counts. Throws DiskFull.
+   */
   store(batches: readonly (readonly OtlpSpan[])[]): readonly Stored[] {
     const nowMs = this.options.nowMs()
     const all = batches.flat()
@@ -89,10 +92,12 @@ export class Shelf {
     return counts
   }
 
-  /** Seals full segments and removes what is beyond the bounds. True when segments changed. */
+  /**
+   * Seals full segments and evicts those beyond the bounds. Returns whether any segment changed.
+   */
   tidy(): boolean {
     const nowMs = this.options.nowMs()
-    // First: on a full disk a segment cannot be sealed, but one can be removed.
+    // Evict first: on a full disk a segment cannot be sealed, but it can be removed.
     const expired = this.sealed().filter(({ sealedMs }) => nowMs - sealedMs > this.options.ageMsMax)
     for (const segment of expired) this.series[segment.class].drop(segment)
     let hasChanged = expired.length > 0
@@ -105,7 +110,7 @@ export class Shelf {
     return hasChanged
   }
 
-  /** In order of creation. */
+  /** All segments, in order of creation. */
   segments(): readonly SegmentView[] {
     return this.allSeries
       .flatMap(series => series.views())
@@ -117,7 +122,7 @@ export class Shelf {
     this.folder.close()
   }
 
-  /** A file that is damaged, or of a later release, must not keep the others from being read. */
+  /** Quarantines a file that is damaged or from a later release, so that the others still open. */
   private recall(number: number): void {
     let writer: SegmentWriter | null = null
     try {
@@ -130,7 +135,7 @@ export class Shelf {
     }
   }
 
-  /** Adds what is new to `fresh`, and counts what is not and why. */
+  /** Adds the new spans to `fresh`, and counts the others by reason. */
   private sift(spans: readonly OtlpSpan[], { nowMs, known, fresh }: Sieve): Stored {
     const oldest = (nowMs - this.options.ageMsMax) * 1000
     const newest = (nowMs + AHEAD_MS_MAX) * 1000
@@ -149,7 +154,7 @@ export class Shelf {
     return { stored, duplicate, expired, rejected }
   }
 
-  /** Where these spans go, rare ones first. */
+  /** Groups spans by the class that will store them, rare ones first. */
   private classified(
     spans: readonly OtlpSpan[],
     nowMs: number,
@@ -180,7 +185,9 @@ export class Shelf {
     return this.allSeries.flatMap(series => series.sealed)
   }
 
-  /** Null if the archive fits. A class exceeds its reserved share when `bytesMax` has been lowered. */
+  /**
+   * Null if the archive fits. A class exceeds its reserved share only if `bytesMax` was lowered.
+   */
   private nextToEvict(): Sealed | null {
     const { bytesMax } = this.options
     if (bytesIn(this.segments()) <= bytesMax) return null
@@ -192,7 +199,7 @@ export class Shelf {
     return candidates.sort((one, other) => one.startMax - other.startMax)[0] ?? null
   }
 
-  /** Earlier releases mixed all spans: copies the rare, failed and slow ones out before eviction. */
+  /** Segments of earlier releases mix all classes: copy out the reserved ones before eviction. */
   private salvage(segment: Sealed, nowMs: number): void {
     try {
       for (const block of this.series.unclassified.blocksOf(segment)) {

@@ -1,4 +1,4 @@
-// Writes spans into one segment: their contents in blocks, and a small row for each by which it is found.
+// Writes spans into one segment: their contents in blocks, plus one small searchable row per span.
 
 import type Database from 'better-sqlite3'
 import {
@@ -10,14 +10,14 @@ import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { bytesOf, type Db, type OpenOptions, openSegment } from './segment-schema.ts'
 import { BLOCK_SPANS_MAX, Block, BlockEncoder } from './span-block.ts'
 
-/** Different texts (names, outcomes) that one segment numbers; more is no name but noise. */
+/** Distinct texts (names, outcomes) that get an id in one segment. Any more are likely noise. */
 const TEXTS_MAX = 1_000
 const TEXT_LENGTH_MAX = 64
 
-/** What of the spans of a segment is known without asking it. */
+/** A segment's span count and time range, kept in memory so that it need not be opened. */
 export type Extent = {
   readonly spans: number
-  /** µs; of no span: +∞ and −∞. */
+  /** The range of start times, in µs; +∞ and −∞ for an empty segment. */
   readonly startMin: number
   readonly startMax: number
 }
@@ -28,7 +28,7 @@ export const NO_EXTENT: Extent = {
   startMax: Number.NEGATIVE_INFINITY,
 }
 
-/** Of all segments together. */
+/** The combined extent of several segments. */
 export function extentOf(segments: readonly Extent[]): Extent {
   return segments.reduce(
     (sum: Extent, { spans, startMin, startMax }) => ({
@@ -40,7 +40,9 @@ export function extentOf(segments: readonly Extent[]): Extent {
   )
 }
 
-/** Stored in `facts`, which earlier releases ignore. Their own segments are `unclassified`. */
+/**
+ * Stored in the `facts` table. Earlier releases ignore it, and their segments are `unclassified`.
+ */
 export type SegmentLabel = { readonly class: RetentionClass; readonly createdMs: number }
 
 const INSERT_SPAN = `INSERT INTO spans
@@ -66,7 +68,7 @@ export class SegmentWriter {
   private nextId = 1
   private baseMicros: number | null = null
 
-  /** `label` is for a new file. */
+  /** Pass `label` only when creating the file. */
   constructor(path: string, options: OpenOptions, label?: SegmentLabel) {
     this.path = path
     const db = openSegment(path, options)
@@ -89,12 +91,12 @@ export class SegmentWriter {
     }
   }
 
-  /** Of the file, without its log. */
+  /** The file's size, without its write-ahead log. */
   get bytes(): number {
     return bytesOf(this.db)
   }
 
-  /** All or nothing; durable against the end of this process when it returns. */
+  /** Atomic. Once this returns, the spans survive a crash of the process. */
   append(spans: readonly OtlpSpan[]): void {
     const before = { nextId: this.nextId, base: this.baseMicros, extent: this.extent }
     const known = new Map(this.texts)
@@ -121,7 +123,7 @@ export class SegmentWriter {
     return false
   }
 
-  /** Ids of all spans, in no order that matters. */
+  /** The ids of all spans, in any order. */
   *spanIds(): Generator<string> {
     const all = this.db.prepare<[], { data: Buffer }>('SELECT data FROM blocks')
     for (const { data } of all.iterate()) {
@@ -136,7 +138,7 @@ export class SegmentWriter {
     for (const { data } of all.iterate()) yield new Block(data).spans()
   }
 
-  /** Writes the log back into the file and empties it: nothing more is added to this segment. */
+  /** Checkpoints and truncates the write-ahead log. Nothing is appended after this. */
   seal(): void {
     this.db.pragma('wal_checkpoint(TRUNCATE)')
   }
@@ -164,7 +166,9 @@ export class SegmentWriter {
     this.extent = { spans, startMin: base + low, startMax: base + high }
   }
 
-  /** Before anyone else's: a sender of a thousand odd names must not make ours impossible to find. */
+  /**
+   * Gives the nodes' span names their ids first, so that foreign names cannot exhaust TEXTS_MAX.
+   */
   private numberOwnNames(): void {
     for (const name of Object.values(SPAN)) this.textId(name)
   }
@@ -241,7 +245,7 @@ export class SegmentWriter {
     return base
   }
 
-  /** Null for what has no number: then nothing can be asked about it. */
+  /** Returns null for a text that gets no id, and therefore cannot be searched for. */
   private textId(text: unknown): number | null {
     if (typeof text !== 'string' || text.length > TEXT_LENGTH_MAX) return null
     const known = this.texts.get(text)
@@ -265,7 +269,7 @@ function readLabel(db: Db): SegmentLabel {
   return { class: name, createdMs: fact.get('created') ?? 0 }
 }
 
-/** µs; 0 where there is none. */
+/** The longest instance's duration in µs; 0 if there is no instance. */
 function slowestInstance(spans: readonly OtlpSpan[]): number {
   let slowest = 0
   for (const { name, durationMicros } of spans) {
@@ -276,7 +280,7 @@ function slowestInstance(spans: readonly OtlpSpan[]): number {
 
 const NO_FIELDS: readonly (number | null)[] = [null, null, null, null, null]
 
-/** The first 48 bits: exact as a number, and few enough bytes for an index. */
+/** The trace id's first 48 bits: exact as a JavaScript number, and compact in an index. */
 export function traceKey(traceId: string): number {
   return Number.parseInt(traceId.slice(0, 12), 16)
 }

@@ -5,14 +5,17 @@ import { ATTRIBUTES_MAX, type OtlpSpan } from '../../server/telemetry/otlp/otlp-
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
 export type Sender = {
-  /** Of its token. */
+  /** The name of the sender's token. */
   readonly name: string
   /** An admin token, with which a collector may forward the nodes' own spans. */
   readonly mayForward: boolean
 }
 
 const NODE_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
-/** All that treats a span as a node's goes by its name: lists, retention classes and the support report. */
+/**
+ * Lists, retention and the support report recognize a node's span by name, so a foreign span with
+ * such a name gets this prefix.
+ */
 const EXTERNAL_PREFIX = 'external:'
 
 export function withSender(span: OtlpSpan, { name, mayForward }: Sender): OtlpSpan {

@@ -1,12 +1,12 @@
-// What all who ask one archive know of its silence: when it hangs, one of them waits for it, and the
-// others go on without it at once. After a rest one question is tried again, and not waited for long.
+// A circuit breaker shared by the clients of one archive. Once a query has hung, later queries fail
+// at once. After a cooldown, one query probes the archive again, and its caller waits only briefly.
 
 import type { Found } from './client.ts'
 
-/** A refused connection fails sooner, and may be tried again at every look. */
+/** A quicker failure, such as a refused connection, is cheap to retry and does not count. */
 const HUNG_MS = 250
 const REST_MS = 5_000
-/** An archive that is well again answers within this; a slower answer still ends the silence. */
+/** A recovered archive responds within this time. A slower response still closes the breaker. */
 const TRY_MS = 250
 
 const STILL: Found<never> = {
@@ -17,7 +17,7 @@ const STILL: Found<never> = {
 
 export class Silence {
   private readonly nowMs: () => number
-  /** When it was last found to hang; null: it answers. */
+  /** When a query last hung; null while the archive responds. */
   private since: number | null = null
   private isTrying = false
 
@@ -25,7 +25,7 @@ export class Silence {
     this.nowMs = nowMs
   }
 
-  /** `ask` as it is while the archive answers; never rejects if `ask` does not. */
+  /** Runs `request` unless the breaker is open. Rejects only if `request` does. */
   async around<T>(ask: () => Promise<Found<T>>): Promise<Found<T>> {
     if (this.since === null) return this.noted(ask)
     if (this.isTrying || this.nowMs() - this.since < REST_MS) return STILL

@@ -1,5 +1,5 @@
-// Requests that failed or were slow, by time or by key hash. Status and key hash are not columns, so the
-// candidates are decoded; skipping the ordinary class keeps them few.
+// Finds failed or slow requests, by time or by key hash. Status and key hash are not columns, so
+// the candidates must be decoded; skipping the ordinary class keeps them few.
 
 import {
   type ArchivedSpan,
@@ -15,7 +15,7 @@ import type { IsOver, Page, Search } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 
 export type SlowRequests = {
-  /** Its `minMicros` says what is slow. A failed request matches at any duration. */
+  /** `minMicros` is the threshold for slow. A failed request matches at any duration. */
   readonly filter: Filter
   readonly page: Page
   readonly only?: 'slow' | 'failed' | undefined

@@ -1,10 +1,10 @@
-// How spans lie in the archive: blocks of up to 256, deflated. Inside, texts are numbers into a table
-// of the block, times are steps from the one before, and numbers take as many bytes as they need; so
-// an instance with its events is about 100 bytes. The ids, which nothing makes smaller, stand before
-// the deflated part: a span is found without inflating.
+// The storage format of spans: deflated blocks of up to 256. Strings are indexes into the block's
+// table, times are deltas, and integers are varints, so an instance with its events takes about 100
+// bytes. The ids, which do not compress, precede the deflated part, so a span can be found without
+// inflating.
 //
-//   block   = count, count × (trace id 16, span id 8), deflated(table, author table, lengths, spans)
-//   numbers = 7 bits per byte, lowest first, the high bit on all but the last
+//   block  = count, count × (trace id 16, span id 8), deflated(strings, authors, lengths, spans)
+//   varint = 7 bits per byte, lowest first, the high bit set on all bytes but the last
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -19,9 +19,9 @@ import { ByteReader, ByteWriter } from './byte-stream.ts'
 
 export const BLOCK_SPANS_MAX = 256
 const ID_BYTES = 24
-/** A block of the largest spans that are taken; beyond, a file of ours was tampered with. */
+/** Fits a block of the largest accepted spans. Anything larger means that the file was altered. */
 const BLOCK_BYTES_MAX = 512 * 1024 * 1024
-/** Most of what there is to gain, for a fifth of the time of the default. */
+/** Deflate level 1 achieves most of the compression in a fifth of the default's time. */
 const LEVEL = 1
 
 const VALUE = { text: 0, natural: 1, negative: 2, double: 3, yes: 4, no: 5, array: 6 } as const
@@ -134,12 +134,12 @@ export class BlockEncoder {
   }
 }
 
-/** The bytes are no block: the file lost some of them, or was tampered with. */
+/** The bytes are not a valid block: the file was truncated or altered. */
 export class DamagedBlock extends Error {
   override readonly name = 'DamagedBlock'
 }
 
-/** A block that is read span by span. Throws DamagedBlock where its ids cannot all be there. */
+/** Decodes a block's spans on demand. Throws DamagedBlock if the data is too short for its ids. */
 export class Block {
   readonly count: number
   private readonly data: Buffer
@@ -148,7 +148,7 @@ export class Block {
 
   constructor(data: Buffer) {
     const reader = new ByteReader(data)
-    // Without an end of the number, there is no count.
+    // An unterminated varint gives an infinite count, which fails the check below.
     this.count = data.some(byte => byte < 0x80) ? reader.number() : Number.POSITIVE_INFINITY
     this.idsAt = reader.at
     this.data = data
@@ -167,7 +167,7 @@ export class Block {
     return this.data.toString('hex', at, at + 8)
   }
 
-  /** All of them, or DamagedBlock. */
+  /** Decodes all spans, or throws DamagedBlock. */
   spans(): readonly OtlpSpan[] {
     try {
       return Array.from({ length: this.count }, (_, index) => this.span(index))
@@ -184,7 +184,7 @@ export class Block {
     const name = text()
     const author = authors[reader.number()] ?? NOBODY
     const kindAndStatus = reader.number()
-    reader.signed() // the step from the span before, added up in starts
+    reader.signed() // skip the start delta, which `starts` has already summed
     const startMicros = starts[index] ?? 0
     const durationMicros = reader.number()
     return {

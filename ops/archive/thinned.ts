@@ -1,6 +1,6 @@
-// Instances that nodes wrote without events: these are packed into numbers or, by a node under pressure,
-// their gist is in attributes (span-model.ts). Those who read them get the events back, so that one
-// shape is enough for all.
+// Restores the events of instance spans that were sent without them. Nodes pack the events into one
+// array of numbers or, under pressure, summarize them in attributes (span-model.ts). Readers then
+// need to handle only one shape.
 
 import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
 import {
@@ -11,7 +11,7 @@ import {
 } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 
-/** The span's own, or those that it stands for. */
+/** The span's own events, or those restored from its attributes. */
 export function eventsOf(span: OtlpSpan): readonly OtlpEvent[] {
   if (span.events.length > 0 || span.name !== SPAN.instance) return span.events
   const packed = attributeOf(span, ATTR.packed)
@@ -38,10 +38,10 @@ function gistEvents(span: OtlpSpan): readonly OtlpEvent[] {
   return [...accepted, ...others]
 }
 
-/** Of each acceptor's answer among the packed numbers. */
+/** Numbers per acceptor in the packed array. */
 const ANSWER_NUMBERS = 5
 
-/** None where these are no such numbers as a node packs. */
+/** Returns no events if the array is malformed. */
 function packedEvents(span: OtlpSpan, packed: AttributeValue): readonly OtlpEvent[] {
   if (!Array.isArray(packed) || !packed.every(isMicros)) return []
   const quorum = attributeOf(span, ATTR.quorum)
@@ -77,7 +77,10 @@ function acceptedAttributes(
   ]
 }
 
-/** `replica:arrived after the start/durable/answered`, in µs; `/asked` where that was later. */
+/**
+ * Parses `replica:arrived/durable/answered[/asked]`, in µs. `arrived` counts from the span's start;
+ * `asked` is present if the accept was sent late.
+ */
 function acceptedEvent(
   text: string,
   startMicros: number,

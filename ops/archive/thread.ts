@@ -1,5 +1,5 @@
-// The archive's two threads, and what is said between them and the main one. One writes, one reads: the
-// main thread only speaks HTTP, so that neither a large batch nor a long search makes others wait.
+// The messages between the archive's main thread and its writer and reader threads. The main thread
+// only handles HTTP, so neither a large batch nor a long search delays other requests.
 
 import { Worker } from 'node:worker_threads'
 import type { Evidence } from '../audit/evidence.ts'
@@ -9,19 +9,19 @@ import type { Bounds, SegmentView, Stored } from './segment-store.ts'
 import type { Sender } from './sender.ts'
 
 /**
- * Decoded spans that are held before they are written: what is sent is small, what comes out of it need not
- * be. The largest request may come on top.
+ * Decoded spans buffered before a write, since a small request can decode to many spans. One more
+ * request may exceed the limit.
  */
 export const HELD_SPANS_MAX = 20_000
 
-/** A body of POST /v1/traces as it came. */
+/** An undecoded body of POST /v1/traces. */
 export type Delivery = {
   readonly id: number
   readonly encoding: 'json' | 'protobuf'
   readonly isGzip: boolean
   /** Sent with the peer token. Only such spans are evidence for the audit. */
   readonly isFromNode?: boolean
-  /** Of any other token. */
+  /** Set for any token other than the peer token. */
   readonly sender?: Sender | undefined
   readonly body: Uint8Array
 }
@@ -35,7 +35,7 @@ export type DeliveryResult =
 export type WriterData = Bounds & {
   readonly folder: string
   readonly sync: 'normal' | 'full'
-  /** Of one request, after inflating. */
+  /** The largest request, after decompression. */
   readonly bodyBytesMax?: number
 }
 
@@ -49,7 +49,7 @@ export type FromWriter =
       readonly type: 'results'
       readonly results: readonly { readonly id: number; readonly result: DeliveryResult }[]
       readonly segments: readonly SegmentView[]
-      /** Of the transaction. */
+      /** The duration of the write transaction. */
       readonly seconds: number
     }
   | { readonly type: 'evidence'; readonly evidence: readonly Evidence[] }
@@ -62,11 +62,11 @@ export type ToReader =
   | { readonly type: 'close' }
 
 export type FromReader =
-  /** Null: there is nothing of that name. */
+  /** `json` is null if the requested item does not exist. */
   | { readonly type: 'answer'; readonly id: number; readonly json: string | null }
   | { readonly type: 'failed'; readonly id: number; readonly reason: string }
 
-/** From a build it is a file; from source, TypeScript needs its loader in the new thread too. */
+/** Starts the built file, or, when run from source, the TypeScript file with the tsx loader. */
 export function startThread(name: 'writer-thread' | 'reader-thread', workerData: unknown): Worker {
   if (!import.meta.url.endsWith('.ts')) {
     return new Worker(new URL(`${name}.js`, import.meta.url), { workerData })

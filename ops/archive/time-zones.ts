@@ -1,8 +1,8 @@
-// Time zones as people name them: UTC+2, CEST, Europe/Berlin. All texts are in lower case.
+// Parses time zones as people write them: UTC+2, CEST, Europe/Berlin. All input is in lower case.
 
 import { DAY, HOUR } from '../../server/base/duration.ts'
 
-/** A zone's distance from UTC at a time, ms. */
+/** A zone's offset from UTC at a given time, in ms. */
 export type Offset = (atMs: number) => number
 
 export const localOffset: Offset = atMs => -60_000 * new Date(atMs).getTimezoneOffset()
@@ -10,7 +10,7 @@ export const localOffset: Offset = atMs => -60_000 * new Date(atMs).getTimezoneO
 const DAY_MS = DAY / 1000
 const HOUR_MS = HOUR / 1000
 
-/** What `date` prints → hours ahead of UTC. Some stand for several zones. */
+/** Abbreviations that `date` prints → hours ahead of UTC. Some stand for several zones. */
 const ABBREVIATIONS: ReadonlyMap<string, readonly number[]> = new Map(
   Object.entries({
     ...{ wet: [0], west: [1], bst: [1], cet: [1], cest: [2], eet: [2], eest: [3], msk: [3] },
@@ -24,8 +24,8 @@ const ABBREVIATIONS: ReadonlyMap<string, readonly number[]> = new Map(
 )
 
 /**
- * Rewrites a final UTC+2 or CEST as +02:00. An abbreviation of several zones is understood only if one of them
- * is the local zone, whose distance from UTC is `localMs`.
+ * Rewrites a trailing UTC+2 or CEST as +02:00. An ambiguous abbreviation is accepted only if it can
+ * mean the local zone, whose offset from UTC is `localMs`.
  */
 export function withNumericZone(text: string, localMs: number): string {
   return text
@@ -59,7 +59,10 @@ export function splitNamedZone(text: string): { wall: string; offsetAt: Offset }
   }
 }
 
-/** The zone's offset when its clocks show `wallMs`. An hour that daylight saving time repeats is taken the first time. */
+/**
+ * The zone's offset when its clocks show `wallMs`. An hour that is repeated at the end of daylight
+ * saving time means its first occurrence.
+ */
 export function offsetAtWall(wallMs: number, offsetAt: Offset): number {
   const before = offsetAt(wallMs - DAY_MS)
   return offsetAt(wallMs - before) === before ? before : offsetAt(wallMs + DAY_MS)

@@ -1,4 +1,4 @@
-// One entry of the timeline in a few words. What a span does not say is left out.
+// Summarizes a span as one timeline entry. Missing attributes are left out of the sentence.
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'

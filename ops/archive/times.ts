@@ -1,10 +1,10 @@
-// Times and durations as people type them, and as this product prints them: whatever stands in an
-// answer, a table, a page or a log line can be given back. UTC unless a zone is named.
+// Parses times as people type them and as Shardglass prints them, so that any time in a response,
+// table, page or log line can be pasted back. Times are in UTC unless a zone is named.
 
 import { ambiguityOf, DAY, durationOf, HOUR, MINUTE, SECOND } from '../../server/base/duration.ts'
 import { localOffset, offsetAtWall, splitNamedZone, withNumericZone } from './time-zones.ts'
 
-/** What can be said where a text is none of them. */
+/** The accepted forms, for help and error messages. */
 export const TIME_FORMS =
   'a time in UTC (2026-11-25 10:42, 10:42) or with its zone (2026-11-25T10:42+01:00), or ' +
   'a duration ago (30m, 1h 30min, 2 days)'
@@ -19,8 +19,8 @@ const MONTH = new RegExp(`^(?:${MONTHS.join('|')})[a-z]*$`)
 const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? +/
 
 /**
- * µs since 1970. A time without a date is the last one before now. Null for what is no time.
- * Encoders of forms write a space as a plus sign: that one is read as a space.
+ * Returns µs since 1970, or null for invalid input. A time without a date means its most recent
+ * occurrence. A plus sign between words is read as a space, as in form encoding.
  */
 export function timeOf(text: string, nowMicros: number): number | null {
   if (text.trim().length > TEXT_MAX || ambiguityOf(text) !== null) return null
@@ -32,8 +32,8 @@ export function timeOf(text: string, nowMicros: number): number | null {
 }
 
 /**
- * In lower case, with the date as in ISO 8601, the 24-hour clock, and a numeric zone in place of an
- * abbreviation. `localMs`: the local zone's distance from UTC.
+ * Normalizes to lower case, an ISO 8601 date, the 24-hour clock and a numeric zone. `localMs` is
+ * the local zone's offset from UTC.
  */
 export function standardForm(text: string, localMs: number): string {
   const plain = text
@@ -46,7 +46,7 @@ export function standardForm(text: string, localMs: number): string {
   return withNumericZone(withIsoDate(plain), localMs)
 }
 
-/** The output of `date`, `date -R` and `git log`, and HTTP's dates: the same words in varying order. */
+/** Handles `date`, `date -R`, `git log` and HTTP dates, which differ only in word order. */
 function withIsoDate(text: string): string {
   const words = text.replace(WEEKDAY, '').split(/[\s,]+/)
   const take = (pattern: RegExp): string | undefined => {
@@ -72,8 +72,8 @@ function standardTimeOf(text: string, nowMicros: number): number | null {
 }
 
 /**
- * The end of an interval, told as its start may be. A time without a date is the first one after the
- * start, where the last one before now would end it before it began.
+ * Parses the end of an interval like `timeOf`. If a time without a date would fall before the
+ * start, it means the first occurrence after the start.
  */
 export function endOf(text: string, startMicros: number, nowMicros: number): number | null {
   const end = timeOf(text, nowMicros)
@@ -81,7 +81,7 @@ export function endOf(text: string, startMicros: number, nowMicros: number): num
   return isEarly && /^\d\d?:\d\d/.test(standardForm(text, 0)) ? end + DAY : end
 }
 
-/** Told apart by their digits: seconds, ms, µs and ns of any time from 1973 to 2286. */
+/** The number of digits gives the unit (s, ms, µs or ns) for any time from 1973 to 2286. */
 function sinceEpoch(digits: string): number {
   const count = Number(digits)
   if (digits.length <= 11 || digits.includes('.')) return Math.round(count * SECOND)
@@ -91,7 +91,7 @@ function sinceEpoch(digits: string): number {
 
 function dated(date: string, clock: readonly (string | undefined)[]): number | null {
   const midnight = Date.parse(`${date}T00:00:00Z`)
-  // The 30th of February would be a day in March.
+  // Date.parse would turn February 30 into a day in March.
   if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(date)) return null
   const after = clock[0] === undefined ? 0 : afterMidnight(clock)
   return after === null ? null : midnight * 1e3 + after
@@ -104,7 +104,7 @@ function lastAt(clock: readonly (string | undefined)[], nowMicros: number): numb
   return today - Math.ceil((today - nowMicros) / DAY) * DAY
 }
 
-/** µs from midnight in UTC, negative where it is the day before there. */
+/** µs after midnight UTC; negative if the zone puts the time on the previous UTC day. */
 function afterMidnight(clock: readonly (string | undefined)[]): number | null {
   const [hours, minutes, seconds] = clock.slice(0, 3).map(part => Number(part ?? 0))
   if (hours === undefined || minutes === undefined || seconds === undefined) return null

@@ -1,5 +1,5 @@
-// The thread that writes: inflates and decodes what nodes sent, and stores what came in together in one
-// transaction. A batch is answered when its transaction is written, never before.
+// The writer thread: decompresses and decodes batches, and stores those that arrived together in
+// one transaction. A batch is acknowledged only after its transaction is written.
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
@@ -18,13 +18,13 @@ import {
   type WriterData,
 } from './thread.ts'
 
-/** What comes within this time is written together: fewer, larger transactions and blocks. */
+/** Batches that arrive within this time are written together, in larger transactions and blocks. */
 const GATHER_MS = 20
-/** … unless so much is waiting. */
+/** This many queued bytes are written without waiting for BATCH_MS. */
 const GATHER_BYTES = 1024 * 1024
-/** Inflated bytes that are held before they are written, as HELD_SPANS_MAX. */
+/** Like HELD_SPANS_MAX, in decompressed bytes. */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
-/** How often it looks for spans that have become too old. */
+/** The interval between checks for expired segments. */
 const TIDY_MS = 5_000
 
 type Decoded = { readonly id: number; readonly received: Received; readonly bytes: number }
@@ -78,7 +78,7 @@ class Writer {
     if (results.length > 0 || decoded.length > 0) this.write(decoded, results)
   }
 
-  /** One transaction; tells what became of it, and of what was refused before. */
+  /** Stores `decoded`, then posts its results together with those of the `refused` batches. */
   private write(decoded: readonly Decoded[], refused: readonly Result[]): void {
     const startedAt = performance.now()
     const results = [...refused, ...this.stored(decoded)]
@@ -93,7 +93,7 @@ class Writer {
         ? inflated(body, this.bodyBytesMax)
         : Buffer.from(body.buffer, body.byteOffset, body.length)
       const received = encoding === 'json' ? decodeJsonSpans(bytes) : this.protobuf.decode(bytes)
-      // Before they are stored, so that the audit sees even spans whose times the store rejects.
+      // Before storing, so that the audit also sees spans that the store rejects for their times.
       if (isFromNode) post({ type: 'evidence', evidence: evidenceIn(received.spans) })
       const spans = sender ? received.spans.map(span => withSender(span, sender)) : received.spans
       return { id, received: { ...received, spans }, bytes: bytes.length }
@@ -121,7 +121,7 @@ class Writer {
     })
   }
 
-  /** On a full disk a segment cannot be ended; what is too old leaves all the same, next time. */
+  /** Sealing fails on a full disk. Eviction comes first and still works, so try again next time. */
   private tidy(): boolean {
     try {
       return this.shelf.tidy()
@@ -135,7 +135,7 @@ class Writer {
     this.flush()
     this.shelf.close()
     post({ type: 'closed' })
-    process.exit(0) // this thread alone
+    process.exit(0) // in a worker, this ends only the thread
   }
 }
 
@@ -150,7 +150,7 @@ function reasonOf({ expired, rejected }: Stored): string {
   return expired > 0 ? 'a span is older than the retention period' : ''
 }
 
-/** Never more than the bound, however small it came. */
+/** Stops at `bytesMax`, which guards against decompression bombs. */
 function inflated(body: Uint8Array, bytesMax: number): Buffer {
   try {
     return gunzipSync(body, { maxOutputLength: bytesMax })

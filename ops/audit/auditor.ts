@@ -1,5 +1,6 @@
-// The checker: evidence in, violations and coverage out. It has no clock and no I/O, so the archive and
-// the simulation run the same code. A violation needs proof; missing evidence only counts as not seen.
+// The audit's checker: evidence in, violations and coverage out. It has no clock and no I/O, so the
+// archive and the simulation run the same code. A violation needs proof; missing evidence only
+// counts as unseen.
 
 import * as z from 'zod'
 import { unreachable } from '../../server/base/assert.ts'
@@ -43,7 +44,7 @@ export class Auditor {
   private clock = 0
   private readonly raised: Occurrence[] = []
 
-  /** `run` must differ from that of every earlier start: their stamps say nothing about this clock. */
+  /** `run` must be unique to this start, because earlier runs' stamps refer to another clock. */
   constructor(run: string, nowMs: number, saved?: SavedAudit) {
     const raise = (occurrence: Occurrence): void => void this.raised.push(occurrence)
     this.run = run
@@ -62,7 +63,7 @@ export class Auditor {
     this.ownership = new Ownership(raise, report => this.configurations.clusterOf(report))
   }
 
-  /** Whoever has received this acts after all evidence that was observed so far. */
+  /** The logical time. A node that echoes it has acted after all evidence observed so far. */
   get stamp(): string {
     return `${this.run}:${this.clock}`
   }
@@ -99,7 +100,9 @@ export class Auditor {
     return { since, at: nowMs, checks, ...found, logs, problem: null }
   }
 
-  /** Shares objects with the live state: serialize it at once. Ownership is proven anew after a start. */
+  /**
+   * The result shares objects with the live state: serialize it at once. Ownership is not saved.
+   */
   save(): SavedAudit {
     const { since, checked, uncheckedHandoffs } = this
     return {

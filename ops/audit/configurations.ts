@@ -1,6 +1,7 @@
-// A configuration number has one content within a cluster. An archive can outlive a cluster or serve
-// several of one name, so clusters are told apart by evidence: two logs are related if one was
-// recovered from the other, or if a chain of shared configurations connects them.
+// Checks that a configuration number has only one content within a cluster. An archive can outlive
+// a cluster or serve several of one name, so clusters are told apart by evidence: two logs are
+// related if one was recovered from the other, or if a chain of shared configurations connects
+// them.
 
 import * as z from 'zod'
 import { rootLogId } from '../../server/paxos/forced-recovery.ts'
@@ -11,14 +12,14 @@ import { citation } from './report.ts'
 import { groupName, type Occurrence } from './violations.ts'
 
 export const CONFIGS_MAX = 1_024
-/** Of one number, over all clusters. */
+/** Contents remembered per configuration number, over all clusters. */
 const CONTENTS_MAX = 8
 /** A rebuild of the shardmasters skips at least this many numbers. */
 const SKIPPED_MIN = 1_000
 
 const content = z.object({
   digest: z.string(),
-  /** The first log that had it, by its name before any recovery. */
+  /** The first log that reported this content, under its name before any recovery. */
   root: z.string(),
   citation,
   isReported: z.boolean(),
@@ -34,7 +35,7 @@ type Log = { readonly gid: number; readonly log: string }
 
 export class Configurations {
   private readonly contents: RecentMap<number, Content[]>
-  /** Root → the root that stands for its cluster. */
+  /** Union-find: each root log → the root log that represents its cluster. */
   private readonly clusters: RecentMap<string, string>
   private readonly raise: (occurrence: Occurrence) => void
 
@@ -47,7 +48,7 @@ export class Configurations {
   /** Returns whether the configuration is new to the audit. */
   onClaim(claim: EvidenceOf<'configuration' | 'ownership'>): boolean {
     const { config, digest, gid, log, node, traceId } = claim
-    // It assigns nothing, and is the same in unrelated clusters.
+    // Configuration 0 assigns nothing, and is identical in unrelated clusters.
     if (config === 0) return false
     const root = rootName(claim)
     this.clusters.set(root, this.find(root))
@@ -69,14 +70,15 @@ export class Configurations {
     return this.find(rootName(log))
   }
 
-  /** Numbers that nobody reported, between two that somebody did. */
+  /** Counts the unreported configuration numbers that lie between reported ones. */
   countUnseen(): number {
     const previous = new Map<string, number>()
     let unseen = 0
     for (const [num, contents] of [...this.contents].sort(([a], [b]) => a - b)) {
       for (const cluster of new Set(contents.map(({ root }) => this.find(root)))) {
         const step = num - (previous.get(cluster) ?? num - 1)
-        // The rebuild counts from the newest number that it knew, and the audit may know later ones.
+        // A large step is a rebuild's jump. It can look shorter than SKIPPED_MIN, because the audit
+        // may know later numbers than the rebuild did.
         if (step < SKIPPED_MIN / 2) unseen += step - 1
         previous.set(cluster, num)
       }
@@ -92,7 +94,7 @@ export class Configurations {
     return this.clusters.get(root) ?? root
   }
 
-  /** Contents that seemed to be of two clusters may turn out to be a fork. */
+  /** Merges two clusters, then checks again: their differing contents now prove a fork. */
   private relate(root: string, other: string): void {
     const [from, to] = [this.find(root), this.find(other)]
     if (from === to) return

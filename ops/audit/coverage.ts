@@ -1,4 +1,5 @@
-// Which slots of each log the audit has seen. Spans arrive late, twice or never: each slot counts once.
+// Tracks which slots of each log the audit has seen. Spans may arrive late, twice or never; each
+// slot counts once.
 
 import * as z from 'zod'
 import { GROUPS_MAX } from '../../server/base/limits.ts'
@@ -7,7 +8,7 @@ import { RecentMap } from './recent-map.ts'
 import { type LogCoverage, logCoverage, type SlotRange } from './report.ts'
 
 export const LOGS_MAX = 2 * GROUPS_MAX
-/** Per log. An older gap stays counted as missing, even if its spans still arrive. */
+/** Gaps kept per log. A dropped gap stays counted as missing, even if its spans arrive later. */
 const GAPS_MAX = 256
 const GAPS_SHOWN = 5
 
@@ -35,7 +36,7 @@ export class Coverage {
     return run.isVerified ? added : 0
   }
 
-  /** The spans of slots up to the previous report's are due by now. */
+  /** Slots up to the previous report should have arrived by now, so unseen ones become gaps. */
   onReport(report: EvidenceOf<'ownership'>, nowMs: number): void {
     const log = this.logOf(report, report.slot + 1, nowMs)
     extend(log, { from: log.firstSlot, to: log.reportedSlot })
@@ -48,7 +49,7 @@ export class Coverage {
     this.logOf(comparison, comparison.slot + 1, nowMs).comparedAt = nowMs
   }
 
-  /** By group, the current log first. */
+  /** Sorted by group, with each group's current log first. */
   report(): LogCoverage[] {
     const logs = [...this.logs.values()].map(({ reportedSlot: _, ...log }) => {
       const missing = log.lastSlot + 1 - log.firstSlot - log.checked - log.unverifiable
@@ -72,7 +73,7 @@ export class Coverage {
   }
 }
 
-/** Makes the log reach over this range; slots that it gains are gaps. */
+/** Extends the log to cover this range. The added slots start out as gaps. */
 function extend(log: Log, { from, to }: SlotRange): void {
   if (from < log.firstSlot) {
     log.gaps.unshift({ from, to: log.firstSlot - 1 })

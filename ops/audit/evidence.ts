@@ -1,5 +1,5 @@
-// Reduces spans to the claims that the audit checks. Any exporter can send spans, so one that lacks
-// a field or has an odd one is no evidence.
+// Reduces spans to the claims that the audit checks. Any exporter can send spans, so a span with a
+// missing or malformed field is ignored.
 
 import * as z from 'zod'
 import type { AttributeList, OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
@@ -95,7 +95,7 @@ export function evidenceIn(spans: readonly OtlpSpan[]): readonly Evidence[] {
   return found
 }
 
-/** Quorums are counted here, so that only runs of slots leave the thread that decodes spans. */
+/** Counts quorums in the writer thread, so that only ranges of slots are posted to the main one. */
 function addDecision(found: Evidence[], span: OtlpSpan, gid: number): void {
   const { attributes } = span
   const slot = attribute(attributes, ATTR.slot)
@@ -115,7 +115,7 @@ function addDecision(found: Evidence[], span: OtlpSpan, gid: number): void {
   found.push({ type: 'minority', ...sourceOf(span, gid), slot, ...votes })
 }
 
-/** Acceptances after the decision do not count. Both times are of the leader's monotonic clock. */
+/** Acceptances after the decision do not count. Both times use the leader's monotonic clock. */
 function votesOf(span: OtlpSpan): { voters: number[]; acceptors: number[] } | null {
   const voters = attribute(span.attributes, ATTR.voters)
   if (typeof voters !== 'string' || !VOTERS.test(voters)) return null

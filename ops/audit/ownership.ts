@@ -1,6 +1,7 @@
-// One log serves each shard. Time here is the audit's logical clock. A group began to serve a shard
-// before its first report of it arrived, and still served it after the stamp that its latest report
-// echoes. Two such intervals that meet prove an overlap; delay and loss can only shorten them.
+// Checks that only one log serves each shard at a time, using the audit's logical clock. A group
+// began to serve a shard before its first report of that shard arrived, and still served it after
+// the stamp that its latest report echoes. Two such intervals that intersect prove an overlap;
+// delay and loss can only shorten them.
 
 import { AUDITED_SHARDS_MAX } from '../../server/base/ownership.ts'
 import { LOGS_MAX } from './coverage.ts'
@@ -19,12 +20,12 @@ type Report = Omit<EvidenceOf<'ownership'>, 'kept' | 'fresh'> & Times
 
 type Times = {
   readonly arrival: number
-  /** The stamp that it echoes; 0: none. */
+  /** The logical time that the report echoes; 0 if there is none. */
   readonly until: number
   readonly nowMs: number
 }
 
-/** One log served one shard from `since` to `report.until` at least. */
+/** One log served one shard from `since` until at least `report.until`. */
 type Tenure = { readonly since: number; readonly report: Report }
 
 export class Ownership {
@@ -60,7 +61,7 @@ export class Ownership {
     }
   }
 
-  /** Shards that no group has reported of late. */
+  /** Counts the shards that no group has reported within SILENT_MS. */
   countUnseen(nowMs: number): number {
     let unseen = [...this.latest.values()].at(-1)?.shardCount ?? 0
     for (const tenures of this.tenures.values()) {
@@ -89,7 +90,7 @@ function nameOf({ gid, log }: Report): string {
   return `${gid}/${log}`
 }
 
-/** `0-31,40`, ascending. It ends at anything else, which also bounds the work. */
+/** Expands ascending ranges such as `0-31,40`. Stops at anything else, which bounds the work. */
 function* shardsIn(text: string): Iterable<number> {
   let next = 0
   for (const range of text.split(',')) {

@@ -12,7 +12,7 @@ import type { AuditReport, Violation } from './report.ts'
 
 const FILE = 'audit.json'
 const UNREADABLE = `${FILE}.unreadable`
-/** What a crash may cost in counts. Violations and acknowledgements are saved at once. */
+/** A crash loses this much of the counts. Violations and acknowledgements are saved at once. */
 const SAVE_MS = 10_000
 
 export class AuditService {

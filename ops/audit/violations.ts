@@ -1,5 +1,5 @@
-// The list of violations. One stays open until an operator acknowledges it; further occurrences
-// are added to it, and open a new one after that.
+// The list of violations. A violation stays open, and collects further occurrences, until an
+// operator acknowledges it. The next occurrence then opens a new violation.
 
 import * as z from 'zod'
 import { type Check, type Violation, violation } from './report.ts'
@@ -50,7 +50,7 @@ export class Violations {
     return added
   }
 
-  /** Null: there is no such violation. Repeating it changes nothing. */
+  /** Idempotent. Returns null if there is no such violation. */
   acknowledge(id: number, by: string, at: number): Violation | null {
     const found = this.state.list.find(one => one.id === id)
     if (found === undefined) return null

@@ -1,4 +1,4 @@
-// The sentences that the dashboard and shardctl share.
+// The wording of audit results, shared by the dashboard and shardctl.
 
 import { SILENT_MS } from './ownership.ts'
 import type { AuditReport, Check, LogCoverage } from './report.ts'

@@ -1,6 +1,6 @@
-// Puts each program of the build into one file, with what it shares with others in a few more beside it:
-// a dozen processes that start at once on a few cores otherwise spend most of their time finding and
-// reading 400 files each. Packages are taken in too, but for those that are native or bring files along.
+// Bundles each program into one file plus a few shared chunks. Otherwise a dozen processes that
+// start at once on a few cores spend most of their time resolving and reading 400 files each.
+// Dependencies are bundled too, unless they are native or need files of their own.
 // Run by ops/build.sh: node DIST/ops/build/bundle.js DIST
 
 import { readFile } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { withStableShapes } from './stable-shapes.ts'
 
-/** Programs and threads. Their names stay. */
+/** The entry points of programs and threads. Each bundle replaces its entry file. */
 const PROGRAMS = [
   'ops/start-shardmaster',
   'ops/start-shardkv',
@@ -34,7 +34,7 @@ const TAKEN_IN = [
   'zod',
 ]
 
-/** Packages that are not taken in stay imports. */
+/** Keeps all other packages external. */
 const packages: Plugin = {
   name: 'packages',
   setup: ({ onResolve }) => {
@@ -45,7 +45,10 @@ const packages: Plugin = {
   },
 }
 
-/** Our own. One that looks for files from its own place finds them from the folder of the bundles, too. */
+/**
+ * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
+ * that relative paths still resolve from a bundle.
+ */
 function modules(dist: string): Plugin {
   return {
     name: 'modules',
@@ -80,10 +83,10 @@ await build({
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
   splitting: true,
   chunkNames: 'shared/[name]-[hash]',
-  // Packages in the older format ask for Node's modules by `require`.
+  // Bundled CommonJS packages load Node's modules with `require`.
   banner: {
     js: `import { createRequire as $from } from 'node:module'; const require = $from(import.meta.url)`,
   },
 })
-// The library runs on other runtimes, too: nothing of the programs is in it.
+// The library also runs on other runtimes, so it shares no chunk with the programs.
 await build({ ...common, entryPoints: [resolve(dist, 'server/client/clerk.js')] })

@@ -1,11 +1,12 @@
-// A step of the build, for speed alone. Node 20 gives each object made by `{ ...one, more }` a hidden class of its
-// own: that takes ten times as long as the copy, and all code that reads such objects misses its caches for ever.
-// `{ ...null, ...one, more }` means the same, and its objects share one class. test/cluster/stable-shapes.test.ts shows it.
+// A build step that only affects speed. Node 20 gives each object made by `{ ...one, more }` its
+// own hidden class, which takes ten times as long as the copy and defeats the inline caches of all
+// code that reads such objects. `{ ...null, ...one, more }` is equivalent, and its objects share
+// one class, as test/cluster/stable-shapes.test.ts shows.
 
 import { parse } from 'acorn'
 import { simple } from 'acorn-walk'
 
-/** The same module of JavaScript, line for line. */
+/** Rewrites a JavaScript module without changing its line numbers. */
 export function withStableShapes(code: string): string {
   const places: number[] = []
   simple(parse(code, { ecmaVersion: 'latest', sourceType: 'module' }), {

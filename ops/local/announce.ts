@@ -1,5 +1,5 @@
-// What `npm start` tells people: what the cluster waits for, as long as it waits, and once it serves,
-// how to use it. Whatever is broken, a cluster that serves is announced.
+// The progress messages of `npm start`: what the cluster is waiting for and, once it serves, how to
+// use it. A serving cluster is announced even if some of its processes are down.
 
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
@@ -11,15 +11,15 @@ import type { LocalCluster } from './defaults.ts'
 import { answeringNodes, unreadyNodes } from './ports.ts'
 
 const POLL_MS = 250
-/** What is still missing when the cluster serves is waited for so long, then named. */
+/** Once the cluster serves, wait this long for the remaining processes, then list them. */
 const REST_MS_MAX = 10_000
-/** First word about what is waited for; each next one after twice the time. */
+/** The time of the first progress message. Later intervals double, up to the maximum. */
 const FIRST_WORD_MS = 15_000
 const WORDS_MS_MAX = 300_000
 /** Groups 1 and 2 join at the first start, each with a configuration of its own. */
 const FIRST_CONFIG = 2
 
-/** How far a start is. `config`: null until every group in it has a leader that knows it. */
+/** Startup progress. `config` is null until each of its groups has a leader that knows it. */
 type Progress = {
   readonly config: ConfigView | null
   readonly missing: readonly string[]
@@ -32,7 +32,7 @@ type Start = {
   readonly isQuiet: boolean
 }
 
-/** Says what is waited for, then what is there. */
+/** Prints progress until the cluster serves, then the welcome message. */
 export async function announce(
   cluster: LocalCluster,
   { isOver, command, isQuiet }: Start,
@@ -45,7 +45,8 @@ export async function announce(
     while (!isOver()) {
       await sleep(POLL_MS)
       const { config, missing } = await progressNow(cluster, client)
-      const nowMs = performance.now() // since this process began, as people count
+      // counts from process start, which is when the user began to wait
+      const nowMs = performance.now()
       servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
       if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > REST_MS_MAX)) {
         const link = await loginLink(cluster)
@@ -84,7 +85,7 @@ async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Pr
   return { config, missing: isCalm ? unready : [...unready, 'shard handoffs'] }
 }
 
-/** A link that logs in once, from the dashboard itself; null while it does not serve. */
+/** Waits for the dashboard's one-time login link; null if the dashboard does not come up. */
 async function loginLink(cluster: LocalCluster): Promise<string | null> {
   const deadline = performance.now() + REST_MS_MAX
   const dashboard = cluster.services.filter(({ name }) => name === 'dashboard')
@@ -103,7 +104,7 @@ type Welcome = {
   readonly link: string | null
 } & Pick<Start, 'command' | 'isQuiet'>
 
-/** What stands before `observe` and `reset`. */
+/** The command prefix for `observe` and `reset`, given how the cluster was started. */
 function runOf(command: string): string {
   return command === 'npm start' ? 'npm run' : command.replace(/ start$/, '')
 }
@@ -145,7 +146,7 @@ function listed(gids: readonly number[]): string {
   return `${gids.length === 1 ? 'group' : 'groups'} ${gids.join(' and ')}`
 }
 
-/** What has to stand before shardctl so that it finds this cluster. */
+/** The environment variables that shardctl needs to find this cluster, as a command prefix. */
 function settings({ basePort, folder }: LocalCluster): string {
   const port = process.env.SHARDGLASS_BASE_PORT ? `SHARDGLASS_BASE_PORT=${basePort} ` : ''
   return resolve(folder) === resolve('data') ? port : `${port}SHARDGLASS_DATA=${folder} `

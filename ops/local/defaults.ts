@@ -1,5 +1,5 @@
-// The local cluster: which processes it has, and what follows from a name for its ports, its place
-// on disk and its neighbours. One base port moves all, so that two clusters can run side by side.
+// The layout of the local cluster: its processes, and the port, directory and peers of each. All
+// ports derive from one base port, so two clusters can run side by side.
 
 import { join } from 'node:path'
 import { expectedPath } from '../../server/process/path-mistakes.ts'
@@ -19,10 +19,9 @@ export type LocalService = { readonly name: string; readonly port: number; reado
 
 export type LocalCluster = {
   readonly folder: string
-  /** All ports follow from it. */
   readonly basePort: number
   readonly nodes: readonly LocalNode[]
-  /** By replica id. */
+  /** URLs, indexed by replica id. */
   readonly shardmasters: readonly string[]
   readonly files: {
     readonly adminToken: string
@@ -33,7 +32,7 @@ export type LocalCluster = {
     readonly cluster: string
     readonly basePort: string
   }
-  /** A file that is there until the first groups serve; the spare one and the dashboard start then. */
+  /** A file that exists until the first groups serve. The spare group and the dashboard wait. */
   readonly loading: string
   /** File with a link that logs in to the dashboard once. */
   readonly loginLink: string
@@ -51,7 +50,7 @@ export type LocalCluster = {
 }
 
 const BASE_PORT = 4100
-/** The last port is base + 300, and 65,535 is the highest there is. */
+/** The last port is base + 300, which must not exceed 65,535. */
 const BASE_PORT_MAX = 65_200
 const REPLICAS = ['a', 'b', 'c']
 const GROUPS = [1, 2, 3]
@@ -97,7 +96,7 @@ export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster
   }
 }
 
-/** The flags with which a process of this name is started; null where there is no such name. */
+/** The flags of the process with this name; null for an unknown name. */
 export function localFlags(
   cluster: LocalCluster,
   name: string,
@@ -128,7 +127,7 @@ function archiveFlags({ archive, folder, files, shardmasters }: LocalCluster): r
   ]
 }
 
-/** Throws RangeError with a sentence for people. */
+/** Throws a RangeError whose message is meant for the user. */
 function basePort(text: string | undefined): number {
   if (text === undefined || text.trim() === '') return BASE_PORT
   const port = Number(text)

@@ -1,5 +1,6 @@
-// Reads a `.env` file as people write it for shells, dotenv, foreman or systemd, whose grammars all differ.
-// Every line is either applied or named in a warning. Warnings never quote a value: it may be a secret.
+// Reads a `.env` file as people write it for shells, dotenv, foreman or systemd, whose grammars all
+// differ. Every line is either applied or named in a warning. Warnings never quote a value, which
+// may be a secret.
 
 import { existsSync } from 'node:fs'
 import { readTextFile } from '../../server/process/text-file.ts'
@@ -13,10 +14,10 @@ export type EnvFile = {
 const ASSIGNMENT = /^(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)$/
 const QUOTED = /^(?:"((?:[^"\\]|\\.)*)"|'([^']*)')\s*(?:#.*)?$/
 
-/** Read by Node, OpenTelemetry or the C library. */
+/** Variables read by Node, OpenTelemetry or the C library. */
 const FOREIGN = /^(?:PATH|HOME|TZ|LANG|TMPDIR|NODE|(?:NODE|OTEL|UV|LC|LD|SSL|OPENSSL|MALLOC)_\w+)$/
 
-/** A missing file is an empty one. `known`: the variables that Shardglass reads in this place. */
+/** A missing file counts as empty. `known` lists the variables that Shardglass reads here. */
 export function readEnvFile(path: string, known: ReadonlySet<string>): EnvFile {
   const settings = new Map<string, Setting>()
   const warnings: string[] = []
@@ -42,7 +43,7 @@ export function readEnvFile(path: string, known: ReadonlySet<string>): EnvFile {
   return { settings: [...settings.values()], warnings }
 }
 
-/** Null if the value goes on in the next line. */
+/** Returns null if the value continues on the next line. */
 function parseValue(rest: string): string | null {
   const [whole, double, single = ''] = QUOTED.exec(rest.trim()) ?? []
   if (whole !== undefined) return double?.replace(/\\(["\\$`])/g, '$1') ?? single

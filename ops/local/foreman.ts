@@ -7,14 +7,14 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { type OutputLine, parseOutput } from './output.ts'
 
-/** The package's folder: above the built files. */
+/** The package's root folder, found from this file's location in dist/. */
 export const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
 
 const POLL_MS = 500
-/** The supervisors give their processes 4 s; after this nothing is waited for. */
+/** The supervisors give their processes 4 s. After this, the whole process group is killed. */
 const STOP_MS_MAX = 4_700
 
-/** In a process group of its own: a Ctrl-C of the terminal reaches us alone, and we pass on one. */
+/** Foreman gets its own process group, so Ctrl-C reaches only us and is forwarded exactly once. */
 export function startForeman(
   folder: string,
   variables: NodeJS.ProcessEnv,
@@ -22,13 +22,14 @@ export function startForeman(
 ): ChildProcess {
   const script = createRequire(import.meta.url).resolve('foreman/nf.js')
   const env = { ...process.env, ...variables, SHARDGLASS_STARTER: String(process.pid) }
-  // It calls util._extend, of which Node warns for every start.
+  // Foreman calls the deprecated util._extend; silence the warning.
   const args = [
     '--disable-warning=DEP0060',
     script,
     '--procfile',
     join(folder, 'Procfile'),
-    // Its reader misreads `export` and overrides our variables: `.env` has been applied already.
+    // `.env` is already applied. Foreman's parser would misread `export` and override our
+    // variables.
     '--env',
     '/dev/null',
     'start',
@@ -39,7 +40,7 @@ export function startForeman(
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  process.stdout.on('error', () => undefined) // the processes outlive a reader of the log
+  process.stdout.on('error', () => undefined) // keep running if the reader of our output exits
   for (const input of [foreman.stdout, foreman.stderr]) {
     createInterface({ input }).on('line', line => {
       if (!line.includes('Loaded ENV /dev/null')) onLine(parseOutput(line, new Date()))
@@ -48,7 +49,10 @@ export function startForeman(
   return foreman
 }
 
-/** Resolves to the exit code once foreman and all below it are gone. A daemon outlives its login session. */
+/**
+ * Resolves to the exit code once foreman and its descendants are gone. A daemon survives the end of
+ * its login session.
+ */
 export function stopOnSignal(foreman: ChildProcess, { isDaemon = false } = {}): Promise<number> {
   return new Promise((resolve, reject) => {
     let isStopping = false
@@ -81,6 +85,6 @@ function endGroup({ pid }: ChildProcess): void {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL')
   } catch {
-    // nobody is left: as it should be
+    // the group has already exited
   }
 }

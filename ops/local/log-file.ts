@@ -1,8 +1,8 @@
-// The local cluster's full log, kept so that a crash can be read up after a quiet `npm start`.
+// The local cluster's full log, kept so that a crash can be investigated after a quiet `npm start`.
 
 import { appendFileSync, renameSync, statSync } from 'node:fs'
 
-/** Then the file replaces FILE.1, so the log takes about twice this at most. */
+/** At this size the file is rotated to FILE.1, so the log takes at most about twice as much. */
 const FILE_BYTES_MAX = 10 * 1024 * 1024
 
 /** Returns a function that appends a line. A failure is reported once, and never stops the cluster. */

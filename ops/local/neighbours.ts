@@ -1,5 +1,5 @@
-// Who is in the way of a local cluster: itself, if it runs already, or others on its ports. The way out
-// is named as a command that works as it stands.
+// Detects what blocks the start of a local cluster: an instance that is already running, or other
+// programs on its ports. The error suggests a command that can be pasted as is.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ const BASE_PORT_STEP = 1_000
 const BASE_PORT_MAX = 65_000
 const BASE_PORT_MIN = 4_100
 
-/** Throws a sentence while the folder's cluster runs, or while others have its ports. */
+/** Throws a Refusal if the folder's cluster is running or its ports are in use. */
 export async function refuseIfTaken(cluster: LocalCluster, command: string): Promise<void> {
   const { folder, nodes, services } = cluster
   const runs = await Promise.all(nodes.map(({ name }) => isLocked(join(folder, name))))
@@ -25,13 +25,13 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
   const taken = await takenPorts([...nodes, ...services])
   if (taken.length === 0) return
   const names = taken.map(({ name, port }) => `${name} ${port}`).join(', ')
-  // Data stays with the ports under which its groups know each other.
+  // Existing data is tied to its ports, so other ports need another folder.
   const hasData = nodes.some(({ name }) => existsSync(join(folder, name)))
   const another = await elsewhere(cluster, command, hasData)
   throw new Refusal(`these ports are in use: ${names}. To use free ports: ${another}`)
 }
 
-/** The command that starts a cluster on ports that are free, with a folder of its own if wanted. */
+/** A command that starts a cluster on free ports, optionally in a new folder. */
 async function elsewhere(cluster: LocalCluster, command: string, isOther: boolean) {
   for (let base = cluster.basePort + BASE_PORT_STEP; ; base += BASE_PORT_STEP) {
     if (base > BASE_PORT_MAX) base = BASE_PORT_MIN

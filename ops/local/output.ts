@@ -1,7 +1,9 @@
-// Reads foreman's output: removes the name and time that it puts before lines which have both already,
-// and picks out the lines that need attention.
+// Parses foreman's output: removes its name and time prefix from lines that already have both, and
+// picks out the lines that need attention.
 
-/** `10:41:07 AM kv1a.1 |  text`. The time depends on the locale; foreman's own remarks have no bar. */
+/**
+ * `10:41:07 AM kv1a.1 |  text`. The time depends on the locale; foreman's own lines lack the bar.
+ */
 const PREFIXED = /^[^|[]+? ([a-z][\w-]*)\.\d+ +(\| {2})?(.*)$/
 const LOG_LINE = /^\d{4}-\S+Z (\S+) (error|warn|info|debug) (.*)$/
 const FOREMAN_ROUTINE = /^\[(?:OKAY|DONE)\]|^\[WARN\] (?:No ENV file|Interrupted by User)/

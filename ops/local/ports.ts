@@ -1,5 +1,5 @@
-// Whether the local cluster's ports are free, whether its nodes serve, and ports for clusters of a
-// moment.
+// Port checks for the local cluster, readiness checks for its nodes, and port reservation for
+// temporary clusters.
 
 import { createSocket } from 'node:dgram'
 import { createConnection, createServer } from 'node:net'
@@ -10,16 +10,16 @@ type Addressed = Holder & { readonly url: string }
 const HOST = '127.0.0.1'
 const CONNECT_MS = 1_000
 const FIRST_PORT = 20_000
-/** Where a search begins, after the first port: two at once seldom meet. */
+/** A search starts at a random offset below this, so that concurrent searches rarely collide. */
 const SPREAD = 7_000
 
-/** Those whose port somebody else holds. */
+/** The listeners whose port is already in use. */
 export async function takenPorts(holders: readonly Holder[]): Promise<readonly Holder[]> {
   const free = await Promise.all(holders.map(({ port }) => canListen(port)))
   return holders.filter((_, index) => free[index] === false)
 }
 
-/** Those on whose port somebody answers. */
+/** The listeners whose port accepts connections. */
 export async function answeringNodes(holders: readonly Holder[]): Promise<readonly Holder[]> {
   const open = await Promise.all(holders.map(({ port }) => canConnect(port)))
   return holders.filter((_, index) => open[index] === true)
@@ -27,7 +27,7 @@ export async function answeringNodes(holders: readonly Holder[]): Promise<readon
 
 /** The nodes that are not ready (no leader, not caught up, or not there). */
 export async function unreadyNodes(nodes: readonly Addressed[]): Promise<readonly Addressed[]> {
-  // Loaded here alone: who looks at ports before a cluster starts need not wait for it.
+  // Imported lazily, so that the port check before a start does not pay for loading the client.
   const { callNode } = await import('../../server/client/call-node.ts')
   const call = { path: '/readyz', timeoutMs: CONNECT_MS }
   const answers = await Promise.all(nodes.map(({ url }) => callNode(url, call)))
@@ -38,9 +38,9 @@ export async function unreadyNodes(nodes: readonly Addressed[]): Promise<readonl
 }
 
 /**
- * Free ports, which are this process's until it ends: nobody else gets them from here, also while
- * nothing listens on them yet. They are below those that the system gives to outgoing connections,
- * which could take the port of a node while that is down.
+ * Reserves free ports until this process ends: no other caller gets them, even while nothing
+ * listens on them. They lie below the ephemeral range, where an outgoing connection could take the
+ * port of a node that is down.
  */
 export async function freePorts(
   count: number,
@@ -53,7 +53,7 @@ export async function freePorts(
   return ports
 }
 
-/** Whether the port is free and now this process's. Its UDP port, which no node uses, says so to others. */
+/** Reserves a free TCP port by binding the same UDP port, which no node uses, as a lock. */
 export function reservePort(port: number, host = HOST): Promise<boolean> {
   return new Promise(resolve => {
     const sign = createSocket('udp4')

@@ -1,5 +1,5 @@
-// Prepares a process of the local cluster: creates the folder and secrets at the first start, and expands
-// `--local NAME` into that process's flags.
+// Prepares a process of the local cluster: creates the folder and secrets at the first start, and
+// expands `--local NAME` into that process's flags.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, statSync } from 'node:fs'
@@ -27,7 +27,7 @@ export function expandLocal(argv: readonly string[]): readonly string[] {
   return [...expanded.filter((word, at) => !isGiven(word) && !isGiven(expanded[at - 1])), ...argv]
 }
 
-/** Makes what is missing. Returns the cluster's id. */
+/** Creates any missing secrets. Returns the cluster's id. */
 export function ensureSecrets(cluster: LocalCluster): string {
   const { folder, files } = cluster
   openFolder(folder)
@@ -39,7 +39,7 @@ export function ensureSecrets(cluster: LocalCluster): string {
   return createOnce(files.cluster, () => `local-${randomBytes(6).toString('hex')}`)
 }
 
-/** Makes the folder, or throws a sentence that says why it, or what is in it, cannot be used. */
+/** Creates the folder, or throws an error that explains why it or its contents cannot be used. */
 function openFolder(folder: string): void {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
@@ -58,7 +58,7 @@ function openFolder(folder: string): void {
   throw new Error(`${folder} cannot be used: ${problem}; change its owner to this user (chown -R)`)
 }
 
-/** The groups are known under the ports of the first start: on others they would not find each other. */
+/** Groups are registered under the ports of the first start, and would be unreachable on others. */
 function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
   const first = createOnce(files.basePort, () => String(basePort))
   if (first === String(basePort)) return
@@ -68,7 +68,7 @@ function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
   )
 }
 
-/** Tokens are kept as hashes: who reads this file cannot use them. */
+/** Only hashes are stored, so reading the file reveals no usable token. */
 function tokenRecords(tokens: { readonly admin: string; readonly reader: string }): string {
   const records = Object.entries(tokens).map(([role, token]) => {
     return { name: role, role, hash: createHash('sha256').update(token).digest('hex') }

@@ -26,8 +26,9 @@ const LOCAL_VARIABLES: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Adds the `.env` beside the Procfile to `env`, whose own values win. Returns warnings. An application's `.env`,
- * in the folder where the installed package is called, is not ours: its settings are only named.
+ * Adds the `.env` beside the Procfile to `env`, whose own values win, and returns warnings. A
+ * `.env` in the folder where the installed package is called belongs to the user's application: its
+ * settings only cause a warning.
  */
 export function applyLocalEnv(
   env: NodeJS.ProcessEnv = process.env,
@@ -49,7 +50,7 @@ export function applyLocalEnv(
   return warnings
 }
 
-/** Whether `--local` stands for this variable's flag. The data directories follow SHARDGLASS_DATA. */
+/** Whether `--local` sets this variable's flag. SHARDGLASS_DATA is exempt: `--local` honours it. */
 function isFixed(variable: string): boolean {
   const flags = localFlags(localCluster({}), 'kv1a', '') ?? []
   return variable !== 'SHARDGLASS_DATA' && flags.includes(flagOf(variable))
@@ -64,6 +65,6 @@ function foreignSettings(folder: string): ReturnType<typeof readEnvFile>['settin
   try {
     return readEnvFile(join(folder, '.env'), LOCAL_VARIABLES).settings
   } catch {
-    return [] // such as a Python environment of that name
+    return [] // `.env` may be a directory, such as a Python virtual environment
   }
 }

@@ -1,4 +1,5 @@
-// The files of a report while they are collected. A part that fails is listed, and stops no other.
+// Collects the files of a support report. A part that fails is listed as missing, and the others
+// continue.
 
 import { writeFile } from 'node:fs/promises'
 import { redactUrls } from './redaction.ts'

@@ -1,4 +1,4 @@
-// Collects what each node and the archive say about themselves.
+// Adds the status and metrics of each node, and the archive's data, to a support report.
 
 import { callNode } from '../../server/client/call-node.ts'
 import { ArchiveClient } from '../archive/client.ts'

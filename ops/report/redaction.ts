@@ -1,5 +1,6 @@
-// What a report leaves out. Nodes put no keys, values or tokens into their status, metrics or spans, but
-// people type anything into the reason of a change, and other applications send any span to the archive.
+// Removes sensitive data from a support report. Nodes put no keys, values or tokens into their
+// status, metrics or spans, but the reason of a change is free text, and other applications can
+// send any span to the archive.
 
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'

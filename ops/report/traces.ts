@@ -29,7 +29,7 @@ export function addTraces(
   )
 }
 
-/** Resolves to the gaps. */
+/** Resolves to messages about spans that could not be read. */
 async function copyClass(
   file: ExportFile,
   archive: ArchiveClient,
