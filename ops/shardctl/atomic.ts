@@ -1,4 +1,5 @@
-// `shardctl atomic`: `{ checks, ops }` as `POST /v1/atomic` takes them, from an argument or from standard input.
+// `shardctl atomic`: runs a transaction given as the JSON body of `POST /v1/atomic`, in an argument
+// or on standard input.
 
 import { isRecord } from '../../server/base/json.ts'
 import { BATCH_REQUEST_BYTES_MAX } from '../../server/base/limits.ts'
@@ -10,7 +11,7 @@ import { parseJson, refuseRepeatedMembers } from './json-source.ts'
 import { readInput } from './keys.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 
-/** As far as it is looked at here: the library refuses all else. */
+/** Only these extra fields are checked here; the Clerk validates the rest. */
 type Operation = AtomicOperation & {
   readonly ttl?: number
   readonly version?: number
@@ -25,7 +26,7 @@ export type AtomicFlags = { readonly results?: boolean }
 
 const FORM =
   'the transaction must be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
-/** The transaction, its list of operations, an operation, and its value. */
+/** Levels checked for repeated members: transaction, list of operations, operation, value. */
 const DEPTH = 4
 
 export async function atomic(
@@ -92,7 +93,9 @@ function refuseOthers(given: object, known: readonly string[]): void {
   throw new UsageError(`unknown field "${other}"; expected "${known.join('", "')}"`)
 }
 
-/** JSON has the TTL in seconds, bytes as `{ base64 }`, and conditions beside the key. The Clerk has none of these. */
+/**
+ * Converts the JSON form (TTL in seconds, `{ base64 }` values, inline conditions) to the Clerk's.
+ */
 function operationOf(
   { ttl, version: _, ifPresent, ...rest }: Operation,
   index: number,

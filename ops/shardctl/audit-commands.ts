@@ -1,9 +1,9 @@
-// The commands of `shardctl audit`, as its help shows them.
+// Declares the commands of `shardctl audit`.
 
 import type { Command } from 'commander'
 import type { Run } from './session.ts'
 
-/** Other commands start faster without the archive's schemas. */
+/** Loaded on demand: other commands start faster without the archive's schemas. */
 const loaded = () => import('./audit.ts')
 
 const EXIT_CODES = `

@@ -1,37 +1,37 @@
-// Many changes of keys, some batches of them under way at a time. What a file sets last holds: a key that is under way is
-// waited for before it is changed again.
+// Sends a stream of writes as pipelined batches. The last write to a key wins, because a write
+// waits for any batch in flight that has the same key.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
 const BATCH = 1_000
-/** … or so many bytes or characters of values, and one value more: a thousand may have a gigabyte. */
+/** A batch is also full at this size of values, since a thousand values could be a gigabyte. */
 const BATCH_BYTES = 1024 * 1024
-/** Others wait behind each of them. */
+/** The batch size when throttled: other clients queue behind each batch. */
 const GENTLE_BATCH = 100
-/** A gentle one is followed by a rest of so many times its length. */
+/** A throttled batch is followed by a pause of this many times its duration. */
 const REST = 2
-/** … but not long after one that waited for an election. */
+/** Caps that pause, since a batch may have waited for an election. */
 const REST_MS_MAX = 500
-/** More bring little, and others wait behind all of them. */
+/** More batches in flight add little throughput, and delay other clients. */
 const UNDER_WAY = 3
 
 type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, Operation> }
 
 export class Batches {
-  /** Operations that are done. */
+  /** Operations completed so far. */
   done = 0
-  /** Batches that were sent, and were not refused as a whole. */
+  /** Batches that were sent and not entirely rejected. */
   private effective = 0
   private readonly clerk: Pick<Clerk, 'batch'>
   private readonly isGentle: boolean
   private restedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private waitingBytes = 0
-  /** An array: the entries of a long-lived Map outlive their removal. */
+  /** Not a Map: a long-lived Map keeps the memory of removed entries for a while. */
   private underWay: readonly Sent[] = []
 
-  /** `isGentle`: most of the time is left to others. */
+  /** `isThrottled` leaves most of the cluster's time to other clients. */
   constructor(
     clerk: Pick<Clerk, 'batch'>,
     { isGentle = false }: { readonly isGentle?: boolean } = {},
@@ -44,7 +44,7 @@ export class Batches {
     return this.effective > 0
   }
 
-  /** Rejects where an earlier one failed: no more are begun then. */
+  /** Rejects if an earlier batch has failed, and then sends no more. */
   async add(operations: Iterable<Operation>): Promise<void> {
     for (const operation of operations) {
       if (this.waiting.has(operation.key)) this.send()
@@ -67,21 +67,21 @@ export class Batches {
     return this.underWay.map(({ ended }) => ended)
   }
 
-  /** By how long the batch took, with the finding of its keys. */
+  /** Pauses in proportion to the time since the last pause, which includes finding the keys. */
   private async rest(): Promise<void> {
     await Promise.all(this.ends)
     await sleep(Math.min(REST * (performance.now() - this.restedAt), REST_MS_MAX))
     this.restedAt = performance.now()
   }
 
-  /** Until all are done. Rejects where one failed, once the others have ended. */
+  /** Sends the last batch and waits for all to settle. Rejects if any failed. */
   async end(): Promise<void> {
     if (this.waiting.size > 0) this.send()
     const results = await Promise.allSettled(this.ends)
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
-  /** Rejects where one of them failed. */
+  /** Rejects if any operation failed. */
   private async run(operations: readonly Operation[]): Promise<void> {
     this.effective += 1
     const results = await this.clerk.batch(operations)
@@ -100,7 +100,7 @@ export class Batches {
       this.done += keys.size
       this.underWay = this.underWay.filter(sent => sent.ended !== ended)
     })
-    ended.catch(() => undefined) // whoever waits next is told
+    ended.catch(() => undefined) // the next `add` or `end` reports the error
     this.underWay = [...this.underWay, { ended, keys }]
   }
 }

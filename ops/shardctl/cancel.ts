@@ -23,7 +23,7 @@ export type CancelFlags = ChangeFlags & {
 
 type Request = {
   readonly wanted: CancelChange
-  /** The configuration that carries it. */
+  /** The configuration that carries the cancellation. */
   readonly config: ConfigView
   readonly sources: readonly PendingHandoff[]
 }
@@ -64,7 +64,10 @@ export async function cancel(
   return isDone ? CODE.ok : CODE.unavailable
 }
 
-/** True once each of the moves is cancelled or complete. The destination need not respond. */
+/**
+ * Waits until each move is cancelled or complete; false on timeout. The destination need not
+ * respond.
+ */
 async function ended(session: Session, request: Request, patience: Patience): Promise<boolean> {
   const { config, sources } = request
   const urls = new Set([...nodesOf(config), ...sources.flatMap(({ servers }) => servers)])
@@ -82,7 +85,7 @@ async function ended(session: Session, request: Request, patience: Patience): Pr
   return false
 }
 
-/** What it still waits for; null: nothing. */
+/** Describes what the cancellation still waits for; null once it is finished. */
 function awaited({ wanted, config, sources }: Request, views: readonly NodeView[]): string | null {
   const names = selectionOf(wanted)
   const moves = movesUnderWay(views).filter(move => {

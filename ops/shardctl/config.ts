@@ -1,5 +1,5 @@
-// shardctl's commands on configurations: changes and their plans, and waiting until the shards have
-// arrived where a configuration puts them.
+// shardctl's commands on configurations: showing them, planning and making changes, and waiting
+// until the shards have arrived.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../server/base/json.ts'
@@ -85,7 +85,7 @@ export async function planBalance(session: Session, flags: BalanceFlags): Promis
   return CODE.ok
 }
 
-/** Makes the plan, and nothing if the configuration has changed since. */
+/** Carries out the balancing plan, unless the configuration has changed since it was made. */
 export async function balance(session: Session, flags: BalanceFlags): Promise<number> {
   const found = await session.shardmasters.planBalance(weightOf(flags), { pin: flags.pin === true })
   const moves = movesOfChange(found)
@@ -135,7 +135,7 @@ export async function status(session: Session): Promise<number> {
   return latest === null ? CODE.unavailable : CODE.ok
 }
 
-/** All that are known: given ones, the local cluster's, and those of the configuration. */
+/** The status of all known nodes: those in flags, the local cluster and the configuration. */
 export async function allNodes(session: Session): Promise<{
   readonly latest: ConfigView | null
   /** Why `latest` is null. */
@@ -155,7 +155,7 @@ export async function allNodes(session: Session): Promise<{
   return { latest, failure, views: await nodeViews(urls, session.token) }
 }
 
-/** Of groups that have left, and from which shards are still awaited: they serve these. */
+/** The status of groups that have left but still serve shards that others await. */
 async function leaverViews(
   session: Session,
   latest: ConfigView | null,
@@ -173,13 +173,15 @@ async function leaverViews(
   return nodeViews(unasked, session.token)
 }
 
-/** True when all groups have adopted the configuration and no shard is on its way. */
+/**
+ * Waits until all groups have adopted the configuration and no shard is moving; false on timeout.
+ */
 async function settled(
   session: Session,
   wait: { before: ConfigView; config: ConfigView; patience: Patience },
 ): Promise<boolean> {
   const { before, config: target, patience } = wait
-  const groups = { ...before.groups, ...target.groups } // one that left still gives shards away
+  const groups = { ...before.groups, ...target.groups } // a group that left still hands off shards
   const gids = Object.keys(groups).map(Number)
   const urls = Object.values(groups).flat()
   let said = ''
@@ -199,7 +201,10 @@ async function settled(
   return false
 }
 
-/** A group that has left may never have run. If it holds shards, their new owners are seen to wait. */
+/**
+ * Skips a departed group without a leader, since it may never have run. If it does hold shards,
+ * their destinations still show them as moving.
+ */
 function awaitedGroups(
   gids: readonly number[],
   { groups }: ConfigView,
@@ -216,7 +221,7 @@ function progressText(progress: { config: number; moving: number }, target: Conf
   return `${moving} shard${moving === 1 ? ' is' : 's are'} still moving`
 }
 
-/** Number, cause, and per group how many shards it has and where it lives. */
+/** A configuration's number and cause, and each group's shard count and addresses. */
 export function configText(found: ConfigView): string {
   const rows = Object.keys(found.groups).map(gid => {
     const servers = (placesOf(found, Number(gid)) ?? []).map(url => url || '-')

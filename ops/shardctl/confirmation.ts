@@ -1,4 +1,5 @@
-// Warnings about risky changes. On a terminal the worst need a typed confirmation; scripts go on.
+// Warnings about risky changes. On a terminal the riskiest need a typed confirmation; scripts
+// proceed without one.
 
 import { createInterface } from 'node:readline'
 import { type Output, say, UsageError } from './session.ts'

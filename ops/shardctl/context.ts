@@ -1,4 +1,4 @@
-// `--context DIR`: a cluster's addresses, token and CA, from the folder that `shardglass init` writes.
+// `--context DIR`: a cluster's addresses, token and CA, from the folder of `shardglass init`.
 
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
@@ -10,7 +10,10 @@ import { type GlobalOptions, UsageError } from './session.ts'
 const PATHS = ['tokenFile', 'tlsCa']
 const FIELDS = ['shardmasters', 'endpoints', 'archive', ...PATHS]
 
-/** Flags override the context. Variables do only if the context is a variable too: they may be another cluster's. */
+/**
+ * Flags override the context. Environment variables may be meant for another cluster, so they
+ * override it only if the context comes from a variable too.
+ */
 export function optionsInContext(program: Command): GlobalOptions {
   const options = program.opts<GlobalOptions>()
   if (options.context === undefined) return options

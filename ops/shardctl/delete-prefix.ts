@@ -1,4 +1,5 @@
-// `shardctl del --prefix`: finds the keys and deletes them, in steps that other clients do not wait long for.
+// `shardctl del --prefix`: lists and deletes keys in small steps, to keep other clients' latency
+// low.
 
 import { createInterface } from 'node:readline/promises'
 import type { Clerk, ListedKey, ListOptions } from '../../server/client/clerk.ts'
@@ -6,9 +7,9 @@ import { escaped } from '../../server/process/log.ts'
 import { Batches } from './batches.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
-/** With so many keys for each shard it is worth asking each by itself. */
+/** After this many keys per shard on average, list each shard separately. */
 const MANY_IN_SHARD = 10
-/** Others wait while a leader lists them. */
+/** Keys per list request. Other requests wait while a leader lists them. */
 const TURN_KEYS = 200
 
 export type PrefixFlags = {
@@ -19,7 +20,7 @@ export type PrefixFlags = {
 
 type Selection = { readonly prefix: string; readonly skipLost: boolean }
 
-/** All keys that begin so, after a question. */
+/** Deletes all keys with the prefix, after a confirmation. */
 export async function deleteKeys(
   session: Session,
   prefix: string,
@@ -45,7 +46,9 @@ export async function deleteKeys(
   return CODE.ok
 }
 
-/** Where they are many, by shards: a page of all shards holds up a leader for several times as long. */
+/**
+ * Switches to per-shard lists for many keys: a page over all shards blocks a leader much longer.
+ */
 async function* inAnyOrder(clerk: Clerk, selection: Selection): AsyncGenerator<ListedKey> {
   const shards = (await clerk.config())?.shards.length ?? Number.POSITIVE_INFINITY
   let count = 0
@@ -62,8 +65,8 @@ async function* inAnyOrder(clerk: Clerk, selection: Selection): AsyncGenerator<L
 }
 
 /**
- * Some keys of each list in turn. Whoever reads a shard passes each key that was deleted there lately, so none is to have
- * all of them.
+ * Reads the lists round-robin. A read must skip each recently deleted key of its shard, so
+ * deletions should not pile up in one shard.
  */
 async function* inTurns(clerk: Clerk, lists: readonly ListOptions[]): AsyncGenerator<ListedKey> {
   for (let left = lists; left.length > 0; ) {

@@ -1,5 +1,5 @@
 // `shardctl drain`: moves leadership off some replicas and decides whether they may stop. They are
-// marked before the deciding check, so of two concurrent drains at least one sees the other.
+// marked before the final check, so of two concurrent drains at least one sees the other.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { spareOf } from '../../server/shardmaster/survival.ts'
@@ -56,7 +56,7 @@ async function mark(session: Session, replicas: readonly Replica[], path: string
   }
 }
 
-/** Polls until there is no reason left, or --timeout has passed. */
+/** Polls until no blocker is left or --timeout has passed. Returns the remaining blockers. */
 async function settled(
   session: Session,
   replicas: readonly Replica[],

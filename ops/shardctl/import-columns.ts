@@ -9,14 +9,14 @@ export type TableOptions = {
   /** Null: detected. `tsv` has no quoting. */
   readonly format: 'csv' | 'tsv' | null
   readonly delimiter: string | null
-  /** False: no row is a header, whatever it says. */
+  /** False: treat every row as data, even one that looks like a header. */
   readonly header: boolean
   readonly notes: Notes
 }
 
 export type Columns = {
   readonly delimiter: string
-  /** In the form of `columnName`. */
+  /** Normalized by `columnName`. */
   readonly names: readonly string[]
   /** The header's position among the rows, from 1; 0 without one. */
   readonly headerRow: number
@@ -83,7 +83,7 @@ function namesOf(header: readonly string[]): readonly string[] {
   return names
 }
 
-/** `isBroken`: what follows them cannot be parsed. */
+/** `isBroken`: the text after these rows cannot be parsed. */
 type FirstRows = { readonly rows: readonly string[][]; readonly isBroken: boolean }
 
 /** A head that is not the whole file may end within a row, which is left out. */

@@ -120,7 +120,10 @@ function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
   return pairsIn(file === '-' ? process.stdin : createReadStream(file), { ...flags, onNote })
 }
 
-/** What a node would reject is refused here, where its place in the file is known and nothing after it is sent. */
+/**
+ * Validates as a node would, so that the error names its place in the file and nothing after it is
+ * sent.
+ */
 function putOf({ key, value, ttlMs, where }: Pair, { prefix = '' }: ImportFlags): Put {
   try {
     const put = { op: 'put', key: prefix + key, value } as const

@@ -1,5 +1,6 @@
-// Turns one JSON object into a key and a value. Its own members tell whether it comes from etcd or Consul and is
-// therefore in base64, so it does not matter what jq has done to the document around it.
+// Turns one JSON object into a key and a value. The object's own members show whether it comes from
+// etcd or Consul, and is therefore in base64, so the document around it may have been reshaped by
+// jq.
 
 import { isUtf8 } from 'node:buffer'
 import { isRecord } from '../../server/base/json.ts'
@@ -40,7 +41,7 @@ export function pairOf(
   notes: Notes,
 ): Pair {
   const { fields, source, where } = entry
-  // The comparison spares what `export` wrote the slower search for repeated members.
+  // Canonical JSON, such as `export` writes, skips the slower search for repeated members.
   const isCanonical = JSON.stringify(fields) === source
   const key = dialect === 'consul' ? (fields.key ?? fields.Key) : fields.key
   if (typeof key !== 'string') throw new UsageError(`${where} has no "key" that is a string`)
@@ -77,7 +78,7 @@ function plainValue({ fields: { value, base64 }, source, where }: JsonEntry): st
   if (!isBlank(base64) || (base64 === '' && (value ?? '') === ''))
     return decodeBase64(base64, where)
   if (typeof value === 'string') return value
-  // As written: 1.10 and integers beyond 2⁵³ do not survive parsing.
+  // Use the source text: 1.10 and integers beyond 2⁵³ do not survive parsing.
   if (['number', 'boolean'].includes(typeof value))
     return membersOf(source, where).get('value') ?? ''
   if (isRecord(value) && Object.keys(value).join() === 'base64')

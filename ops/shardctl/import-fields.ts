@@ -14,7 +14,7 @@ export type Pair = {
 /** More than the longest value needs, even with every byte escaped. */
 export const ENTRY_CHARS_MAX = 8 * 1024 * 1024
 
-/** Null unless it is exactly what an encoder writes: Node's decoder skips whatever it does not understand. */
+/** Returns null unless the text is canonical base64. Node's decoder skips invalid characters. */
 export function strictBase64(text: string): Buffer | null {
   const bytes = Buffer.from(text, 'base64')
   return bytes.toString('base64') === text ? bytes : null
@@ -34,7 +34,7 @@ export function isBlank(field: unknown): boolean {
   return field === undefined || field === null || (typeof field === 'string' && field.trim() === '')
 }
 
-/** `ttl` is in seconds and `ttlMs` in ms, unless it names a unit. Undefined: the key does not expire. */
+/** Without a unit, `ttl` is in seconds and `ttlMs` in ms. Undefined: the key does not expire. */
 export function readTtlMs(
   { ttl, ttlMs }: { readonly ttl?: unknown; readonly ttlMs?: unknown },
   where: string,
@@ -57,7 +57,7 @@ export function readTtlMs(
   throw new UsageError(`${where}: "${name}" must be ${wanted}, not ${excerpt(given)}`)
 }
 
-/** For a message. */
+/** Quotes and shortens a value for a message. */
 export function excerpt(value: unknown): string {
   const text = JSON.stringify(value) ?? 'nothing'
   return text.length > 60 ? `${text.slice(0, 60)}…` : text

@@ -1,5 +1,5 @@
-// Reads keys and values from what `shardctl export` wrote, from tables, and from dumps of etcd and Consul. Everything
-// in a file is read, refused with its place, or reported in a note.
+// Reads keys and values from `shardctl export` files, tables, and dumps of etcd and Consul.
+// Everything in a file is imported, rejected with its position, or reported in a note.
 
 import type { Readable } from 'node:stream'
 import { findColumns } from './import-columns.ts'
@@ -29,7 +29,10 @@ export type FileOptions = {
 /** More than a row with the longest key and value in base64. */
 const PEEK_CHARS = 2 * 1024 * 1024
 
-/** Yields many pairs at a time, since awaiting each costs more than reading it. Consume them before asking for more. */
+/**
+ * Yields pairs in batches, since an await costs more than reading a pair. Consume each batch before
+ * requesting the next.
+ */
 export async function* pairsIn(
   input: Readable,
   options: FileOptions,

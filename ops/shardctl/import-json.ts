@@ -1,4 +1,5 @@
-// Finds the entries in a JSON file: one per line, in an array, in an etcd response, or in a sequence of those.
+// Finds the entries in a JSON file: one per line, in an array, in an etcd response, or in a
+// sequence of those.
 
 import { isRecord } from '../../server/base/json.ts'
 import { type Dialect, dialectOf, type JsonEntry, pairOf } from './import-entries.ts'
@@ -19,7 +20,7 @@ const DUMP_CHARS_MAX = 256 * 1024 * 1024
 /** An etcd dump that starts with this many keys without a value is taken to have none. */
 const VALUELESS_MAX = 1_000_000
 const LINE_END = /\r\n|\n|\r/
-/** An array, an etcd response, or an object that goes on in the next line. */
+/** Matches the start of an array, an etcd response, or an object that spans several lines. */
 const DUMP = /^\s*(\[|\{\s*([\r\n]|"(header|kvs|more|count)")|\{.*,[ \t]*[\r\n])/
 
 /** `head`: the beginning of `text`. */
@@ -73,7 +74,7 @@ class JsonReader {
   private previous: Dialect | null = null
   /** The last entry came from `GET /v1/keys`, whose end marker has yet to follow. */
   private isInList = false
-  /** etcd omits empty values, so its entries are held back until one shows that the dump has values at all. */
+  /** etcd omits empty values, so entries are held back until one shows that the dump has values. */
   private valueless: Pair[] | null
 
   constructor(options: JsonOptions) {

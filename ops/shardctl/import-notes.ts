@@ -1,4 +1,5 @@
-// Reports what an import leaves out or had to assume: each kind once, with its first place and how often it occurred.
+// Reports what an import leaves out or had to assume: each kind of note once, with its first
+// position and its count.
 
 import { isUtf8 } from 'node:buffer'
 import { type Pair, strictBase64 } from './import-fields.ts'
@@ -12,7 +13,7 @@ export class Notes {
   private readonly kinds = new Map<string, { readonly where: string; count: number }>()
   private readonly keys = new Set<string>()
   private areAllBase64 = true
-  /** A value has padding or decodes to text; numbers and words of four letters are base64 by accident. */
+  /** Some value has padding or decodes to text. Four digits or letters are base64 by accident. */
   private looksEncoded = false
 
   add(text: string, where = ''): void {

@@ -1,10 +1,10 @@
-// The rows of a table, with their lines, all of a part of its text at once. As a stream, with csv-parse's own `info` for
-// each row, they take three times as long.
+// Parses a table into rows with line numbers, one chunk of text at a time. Streaming with
+// csv-parse's own `info` for each row takes three times as long.
 
 import { type Options, Parser } from 'csv-parse'
 import { UsageError } from './session.ts'
 
-/** `line`: in which it ends. */
+/** `line`: the line on which the row ends. */
 export type Row = { readonly fields: readonly string[]; readonly line: number }
 
 class RowParser extends Parser {
@@ -16,13 +16,13 @@ class RowParser extends Parser {
   }
 }
 
-/** Throws a UsageError, behind all rows that stand before what cannot be read. */
+/** On a parse error, yields all earlier rows and then throws a UsageError. */
 export async function* rowsIn(
   text: AsyncIterable<string>,
   options: Options,
 ): AsyncGenerator<readonly Row[]> {
   const parser = new RowParser(options)
-  parser.on('error', () => undefined) // told to each step
+  parser.on('error', () => undefined) // `step` receives the error through its callback
   async function* step(run: (done: (error?: Error | null) => void) => void) {
     const error = await new Promise<Error | null | undefined>(run)
     yield parser.rows.splice(0)

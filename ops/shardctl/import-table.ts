@@ -86,7 +86,10 @@ function noteRow(
   }
 }
 
-/** Spreadsheets quote tab-separated fields, databases escape them, and scripts do neither. A file does not say which. */
+/**
+ * Notes quotes and backslashes in TSV, whose meaning is ambiguous: spreadsheets quote fields,
+ * databases escape them, and scripts do neither.
+ */
 async function* notingTsv(
   text: AsyncIterable<string>,
   { format, notes }: TableOptions,

@@ -1,4 +1,5 @@
-// Decodes an input file: UTF-8 or UTF-16 by its first bytes, or a named encoding. Invalid bytes are never replaced.
+// Decodes an input file as UTF-8 or UTF-16, detected from its first bytes, or in a named encoding.
+// Invalid bytes are an error, never replaced.
 
 import { TextDecoder } from 'node:util'
 import { UsageError } from './session.ts'
@@ -30,7 +31,7 @@ export async function* textOf(
   yield decode(decoder, pending) + decode(decoder)
 }
 
-/** Without `bytes` the text ends. */
+/** Without `bytes`, flushes the decoder at the end of the text. */
 function decode(decoder: TextDecoder, bytes?: Buffer): string {
   try {
     return decoder.decode(bytes, { stream: bytes !== undefined })

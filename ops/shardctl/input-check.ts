@@ -1,5 +1,5 @@
-// Checks the flags and arguments of every shardctl command before it runs. What a value is follows from
-// its placeholder, so a new command is covered without being listed here.
+// Checks the flags and arguments of every shardctl command before it runs. A value's kind follows
+// from its placeholder, so a new command is covered without being listed here.
 
 import type { Command } from 'commander'
 import { ambiguityOf } from '../../server/base/duration.ts'
@@ -16,7 +16,10 @@ import type { GlobalOptions } from './session.ts'
 const PATHS = ['path', 'dir', 'file', 'backup']
 const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
 
-/** They select keys, shards, a folder or rights: to drop one of two would act on the wrong set. */
+/**
+ * Flags that select keys, shards, a folder or rights. Repeating one is an error, because ignoring a
+ * value would act on the wrong set.
+ */
 const SELECTORS =
   '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow'.split(' ')
 

@@ -1,6 +1,7 @@
-// A command together with the processes that it starts, so that all of them can be stopped. Normally it gets its own
-// process group. Node can only create one along with a new session, which would take the terminal away from programs
-// such as sudo and ssh; so at a terminal the command stays in our group, and `ps` finds its descendants.
+// Runs a command so that it can be stopped with all its descendants. Normally it gets its own
+// process group. Node can only create one along with a new session, which would take the terminal
+// away from programs such as sudo and ssh; so at a terminal the command stays in our group, and
+// `ps` finds its descendants.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
@@ -12,7 +13,7 @@ import { say } from './session.ts'
 /** The exit code of shells for a command that did not start. */
 const NOT_STARTED = 127
 const POLL_MS = 50
-/** Kills the job if its input closes without a second line, which means that shardctl itself was killed. */
+/** Kills the job if standard input closes without a second line: shardctl itself was killed. */
 const WATCHDOG = 'read job && { read line || kill -s KILL -- "$job"; }'
 
 export class Job {
@@ -23,11 +24,11 @@ export class Job {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   })
-  /** As kill(2) takes them: a process group is negative. */
+  /** Pids in the form of kill(2), where a process group is negative. */
   private targets: readonly number[] = []
 
   constructor(command: string, args: readonly string[], env: NodeJS.ProcessEnv) {
-    // The job also runs on a system without a shell.
+    // Ignore watchdog errors, so that the job also runs on a system without a shell.
     this.watchdog.on('error', () => undefined).stdin?.on('error', () => undefined)
     try {
       const child = spawn(command, args, { stdio: 'inherit', env, detached: this.isGroup })

@@ -1,4 +1,4 @@
-// Warns of a join whose addresses look mistyped. It is accepted anyway: servers may start later.
+// Warns if a join's addresses look mistyped. The join proceeds, since servers may start later.
 
 import { callNode } from '../../server/client/call-node.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
@@ -10,7 +10,9 @@ import type { Session } from './session.ts'
 
 const PROBE_MS = 2_000
 
-/** Call it once the shardmasters have accepted the change or its plan, and so its hosts. */
+/**
+ * Call this only after the shardmasters have accepted the change or its plan, and thus its hosts.
+ */
 export async function checkJoin(
   session: Session,
   { gid, servers }: Extract<Change, { op: 'join' }>,
@@ -34,7 +36,7 @@ export async function checkJoin(
 async function problemsOf(server: string, taken: ReadonlySet<unknown>): Promise<readonly string[]> {
   const { url, identity } = parseBaseUrl(server) ?? { url: server, identity: server }
   if (taken.has(identity)) return [`${url} is the address of a node outside this group`]
-  // Without the token: a mistyped address may be a stranger's.
+  // Send no token: a mistyped address may belong to someone else.
   const answer = await callNode(url, { path: '/healthz', timeoutMs: PROBE_MS })
   if (answer.type === 'failed') return [`${url} does not respond (${answer.cause.message})`]
   return answer.status === 200 ? [] : [`${url} is not a healthy node (status ${answer.status})`]

@@ -1,5 +1,6 @@
-// What JSON.parse does not tell: where the values of a text begin and end. Their source shows the exact digits of a
-// number, a member that occurs twice, and the documents of a file that has several, as jq writes them.
+// Finds where the values of a JSON text begin and end, which JSON.parse does not report. The source
+// text reveals a number's exact digits, repeated members, and the separate documents that jq
+// writes.
 
 import { UsageError } from './session.ts'
 
@@ -24,7 +25,10 @@ export function* elementsOf(array: string): Generator<string> {
   for (const { source } of valuesIn(array.trim().slice(1, -1))) yield source
 }
 
-/** Name → source, of a valid object. Refuses a repeated name, of which JSON.parse would silently keep the last. */
+/**
+ * Maps a valid object's member names to their source. Rejects a repeated name, which JSON.parse
+ * would silently overwrite.
+ */
 export function membersOf(object: string, where: string): ReadonlyMap<string, string> {
   const members = new Map<string, string>()
   let name: string | null = null
@@ -39,7 +43,7 @@ export function membersOf(object: string, where: string): ReadonlyMap<string, st
   return members
 }
 
-/** In a valid value, down to `depth` levels. */
+/** Checks a valid JSON value down to `depth` levels. */
 export function refuseRepeatedMembers(source: string, where: string, depth: number): void {
   if (depth === 0 || !/^[[{]/.test(source)) return
   const children = source.startsWith('{')

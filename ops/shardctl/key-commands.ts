@@ -22,7 +22,6 @@ export function addKeyCommands(program: Command, run: Run): void {
   addRestoreCommand(program, run)
 }
 
-/** On one key. */
 function addSingle(program: Command, run: Run): void {
   program
     .command('get <key>')
@@ -59,7 +58,6 @@ function addSingle(program: Command, run: Run): void {
     .action(run(keys.putHash))
 }
 
-/** On what several programs share. */
 function addCommon(program: Command, run: Run): void {
   program
     .command('atomic <change>')

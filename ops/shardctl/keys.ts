@@ -1,4 +1,4 @@
-// shardctl's commands on keys.
+// shardctl's commands on single keys.
 
 import { isUtf8 } from 'node:buffer'
 import { fstatSync } from 'node:fs'
@@ -65,7 +65,7 @@ export async function add(
   return CODE.ok
 }
 
-/** Seconds, or a duration. */
+/** Parses seconds, or a duration with a unit. */
 export function ttlMsOf(text: string, what: string): number {
   return Math.ceil(microsOf(text, SECOND, `${what} must be seconds`) / 1000)
 }
@@ -104,14 +104,14 @@ function absent(session: Session, key: string): number {
 async function readValue(argument: string): Promise<Buffer> {
   const value = argument === '-' ? await readInput(VALUE_BYTES_MAX) : Buffer.from(argument, 'utf8')
   if (value.length <= VALUE_BYTES_MAX) return value
-  // As the cluster would say it after the whole of it had been sent.
+  // The error that the cluster would return, without sending the value first.
   const detail = `the value exceeds the limit of ${VALUE_BYTES_MAX} bytes`
   throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
 }
 
-/** Standard input, as far as it may go and one byte more. */
+/** Reads standard input, but stops once it exceeds `bytesMax`, which the caller must check. */
 export async function readInput(bytesMax: number): Promise<Buffer> {
-  // Node reads a folder as nothing at all.
+  // Node reads a directory as an empty file.
   if (fstatSync(0).isDirectory()) throw new UsageError('standard input is a folder, not a file')
   const chunks: Buffer[] = []
   let length = 0

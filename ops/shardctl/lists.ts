@@ -6,14 +6,14 @@ import { reserveOutput, syncOutput, writeOutput } from '../../server/process/sta
 import { jsonValue } from './keys.ts'
 import { CODE, type Session, say, show } from './session.ts'
 
-/** Keys from one on, and before another. */
+/** A key range: `from` is inclusive, `to` exclusive. */
 export type RangeFlags = {
   readonly from?: string
   readonly to?: string
   readonly skipLost?: boolean
 }
 
-/** So much of the output is written at once: a write for each line takes longer than all else. */
+/** Output is buffered up to this size: one write per line would dominate the run time. */
 const OUTPUT_CHARS = 16 * 1024
 
 export async function list(
@@ -29,15 +29,15 @@ export async function list(
   }
   await print(session.clerk.list(asked), ({ key, version }) => {
     if (session.isJson) return JSON.stringify({ key, version })
-    // A terminal is not to be steered by what somebody has called a key.
+    // A key must not inject control sequences into a terminal.
     return process.stdout.isTTY ? escaped(key) : key
   })
   return CODE.ok
 }
 
 /**
- * A line of JSON for each key: `{"key", "value"}`, or `{"key", "base64"}` where the value is no text. `ttl`: seconds
- * that it has left.
+ * Prints one JSON line per key: `{"key", "value"}`, or `{"key", "base64"}` if the value is not
+ * UTF-8. `ttl` is the remaining time in seconds.
  */
 export async function exportKeys(
   session: Session,
@@ -62,7 +62,7 @@ export async function printExport(
   say(`${count} keys`)
 }
 
-/** A line for each; gives how many. Who reads slowly is not outrun: all of it would be in memory. */
+/** Prints one line per key and returns the count. Waits for a slow reader, to bound memory. */
 async function print<Key>(
   keys: AsyncIterable<Key> | Iterable<Key>,
   lineOf: (key: Key) => string,

@@ -1,5 +1,5 @@
-// Refuses a remote location where a local path is expected. `s3://bucket/prod` is also a valid relative path, and a
-// backup written there would stay on the machine that it was meant to outlive.
+// Rejects a remote location where a local path is expected. `s3://bucket/prod` is also a valid
+// relative path, and a backup written there would stay on the machine that it should outlive.
 
 import { UsageError } from './session.ts'
 
@@ -18,7 +18,7 @@ const ALTERNATIVES = {
 
 export function refuseRemote(path: string, use: keyof typeof ALTERNATIVES): void {
   if (!REMOTE.test(path) || TIME_OF_DAY.test(path)) return
-  // A URL may carry a password.
+  // Quote only the scheme: a URL may carry a password.
   const start = `${path.slice(0, path.indexOf(':'))}:…`
   throw new UsageError(
     `${start} is not a local path: ${ALTERNATIVES[use]}; for a local name with a colon, begin with ./`,

@@ -1,5 +1,5 @@
-// `shardctl lock`: runs a command while holding a lock. If the lock is lost or shardctl is told to stop, the command
-// and its children are stopped before the lock is released.
+// `shardctl lock`: runs a command while holding a lock. If the lock is lost or shardctl is told to
+// stop, the command and its children are stopped before the lock is released.
 
 import { hostname } from 'node:os'
 import type { Lock } from '../../server/client/clerk.ts'
@@ -22,7 +22,7 @@ export async function lock(
   if (!command) throw new UsageError('name the command to run')
   const ttlMs = ttlMsOf(flags.ttl, '--ttl')
   const wait = flags.wait === undefined ? {} : { timeoutMs: ttlMsOf(flags.wait, '--wait') }
-  // An unlimited wait at a mistyped address would never end.
+  // Fail early at a mistyped address, where an unlimited wait would never end.
   if (flags.wait === undefined && (await clerk.config()) === null) {
     await clerk.get(name, { consistency: 'stale' })
   }

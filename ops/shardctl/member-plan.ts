@@ -1,4 +1,4 @@
-// What a change of a group's replicas would do, as the group stands now.
+// Previews a membership change against the group's current state.
 
 import type { Change } from '../../server/shardmaster/operation.ts'
 import {
@@ -16,7 +16,7 @@ import { standingOf } from './standing.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 
-/** Configurations that are searched for the replace that a removal undoes. */
+/** Configurations searched for a replacement that a removal would undo. */
 const HISTORY = 50
 
 /** `before`: base URLs by replica id. */
@@ -31,7 +31,7 @@ export async function survivalIn(
   return survivalOf({ before, after, ...standingOf(String(gid), before, views), roleAt })
 }
 
-/** `after`, with the running replicas whose replacement it removes. */
+/** Returns `after`, plus any running replica whose unfinished replacement is being removed. */
 export async function keepingReplaced(
   session: Session,
   gid: number,

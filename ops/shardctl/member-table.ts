@@ -1,4 +1,4 @@
-// How each replica stands and what its group survives, in words.
+// The output of `shardctl members`: each replica's state and each group's fault tolerance.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
@@ -13,7 +13,7 @@ export function memberTable(groups: ConfigView['groups'], views: readonly NodeVi
   return [columns([head, ...rows]), ...lines].join('\n')
 }
 
-/** How far those are that have no vote yet, a line each. */
+/** One line of progress per learner, whose role is `stranger` in `/v1/status`. */
 export function learnerLines(views: readonly NodeView[]): readonly string[] {
   return views
     .filter(({ status }) => status?.role === 'stranger')
@@ -47,7 +47,9 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
   return `learner${behind > 0 ? `: ${behind} slots behind` : ''}`
 }
 
-/** A group counts keys and values, and a snapshot holds a little more. Of a file the size is known. */
+/**
+ * A store copy has a known total. Otherwise it is estimated from the shards' sizes, a little low.
+ */
 function copied({ bytes, total }: Snapshot, leader: NodeView | undefined): string {
   const shards = leader?.status?.machine.shards ?? []
   const all = total ?? shards.reduce((sum, shard) => sum + shard.bytes, 0)

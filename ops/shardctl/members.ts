@@ -1,5 +1,4 @@
-// shardctl's commands on members: where the replicas of each group are, how each stands and what the group
-// survives; and that one comes, goes or has moved.
+// `shardctl members`: lists each group's replicas, and adds, removes, replaces or readdresses one.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
@@ -39,7 +38,7 @@ export async function members(session: Session): Promise<number> {
   return CODE.ok
 }
 
-/** One more, started there with `--join`. */
+/** Adds a replica, which the operator then starts at `url` with `--join`. */
 export async function add(
   session: Session,
   group: string,
@@ -56,7 +55,7 @@ export async function add(
   return (await awaited(session, flags, { todo, isOver })) ? code : CODE.unavailable
 }
 
-/** `place`: GROUP/REPLICA. */
+/** `name`: GROUP/REPLICA. */
 export async function remove(session: Session, place: string, flags: MemberFlags): Promise<number> {
   const { gid, replica } = placeOf(place)
   const { code } = await regroup(session, gid, flags, servers => {
@@ -74,7 +73,10 @@ export async function remove(session: Session, place: string, flags: MemberFlags
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
 
-/** In one configuration: one that is well votes until the new one does. `place`: GROUP/REPLICA. */
+/**
+ * Takes one configuration; a healthy old replica votes until the new one does. `name`:
+ * GROUP/REPLICA.
+ */
 export async function replace(
   session: Session,
   place: string,
@@ -101,7 +103,7 @@ export async function replace(
   return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
 }
 
-/** Those vote who are to, and they have on their disks all that was decided until then. */
+/** Done once the voters are as wanted and have stored everything that was decided until then. */
 function forGood(gid: string, areRight: (voters: readonly number[]) => boolean): Ending['isOver'] {
   let changedAt: number | null = null
   return views => {
@@ -113,8 +115,8 @@ function forGood(gid: string, areRight: (voters: readonly number[]) => boolean):
 }
 
 /**
- * Not that of one which is to go and votes yet: the others would look for it at the new address, and so lose its vote,
- * and the newcomer would seem to vote at once.
+ * Skips the id of a voter pending removal. Its peers would look for it at the new address and lose
+ * its vote, and the new replica would appear to vote at once.
  */
 async function freeIdIn(servers: readonly string[], token: string): Promise<number> {
   const views = await nodeViews(servers.filter(Boolean), token)
@@ -124,7 +126,7 @@ async function freeIdIn(servers: readonly string[], token: string): Promise<numb
   return id
 }
 
-/** `place`: GROUP/REPLICA. */
+/** Changes a replica's address. `name`: GROUP/REPLICA. */
 export async function address(
   session: Session,
   place: string,
@@ -142,8 +144,8 @@ export async function address(
 type Regrouped = { readonly gid: string; readonly code: number }
 
 /**
- * A change names all replicas of a group. Where the configuration has changed since they were read, they are read
- * anew, unless the user has said which one it is to be.
+ * Edits a group's replica list by compare-and-set, since a change names all replicas. Retries if
+ * the configuration changed meanwhile, unless the user gave --if-config.
  */
 async function regroup(
   session: Session,
@@ -176,7 +178,8 @@ async function groupNow(session: Session, gid: string) {
     throw new UsageError('the group must be a number (0: the shardmasters)')
   const config = await session.shardmasters.query()
   const name = String(Number(gid))
-  // Of the configuration that the change will name: one shardmaster's own word may be older, and would undo a change.
+  // Prefer the configuration that the change is conditional on. One shardmaster's own list may be
+  // stale, and would undo an earlier change.
   const servers = placesOf(config, Number(gid)) ?? (await session.shardmasters.members())[name]
   if (servers === undefined) throw new UsageError(`there is no group ${name}`)
   return { num: config.num, servers, gid: name }
@@ -185,11 +188,11 @@ async function groupNow(session: Session, gid: string) {
 type Ending = {
   readonly todo: string
   readonly isOver: (views: readonly NodeView[]) => boolean
-  /** GROUP/REPLICA of who is not needed then. */
+  /** GROUP/REPLICA of the replica that can be shut down afterwards. */
   readonly gone?: string
 }
 
-/** With `--wait`: until the group itself has changed. Otherwise says what follows. */
+/** Prints the next step and, with `--wait`, waits for the group to change. False on timeout. */
 async function awaited(
   session: Session,
   { plan, wait, waitSeconds }: MemberFlags,

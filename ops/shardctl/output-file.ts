@@ -11,7 +11,9 @@ import { UsageError } from './session.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-/** `build` writes `draft`, and may put other files beside it. Resolves to its result and the file's size. */
+/**
+ * `build` writes `draft`, and may put other files beside it. Adds the file's size to its result.
+ */
 export async function buildFile<T extends object>(
   path: string,
   { force = false }: { readonly force?: boolean },

@@ -1,14 +1,15 @@
-// How long `--wait` waits: as long as `--wait-seconds` says, or else while things get further. Gigabytes take hours.
+// The timeout of `--wait`: `--wait-seconds` if given, or else five minutes without progress, since
+// moving gigabytes can take hours.
 
 import { microsOf } from './session.ts'
 
 const STILL_MS = 300_000
 
 export class Patience {
-  /** Null: nobody has said. */
+  /** Null without `--wait-seconds`. */
   private readonly givenMs: number | null
   private readonly nowMs: () => number
-  /** The first look, or the last progress, ms. */
+  /** The time of the first check or the last progress, in ms. */
   private since: number | null = null
   private state = ''
 
@@ -18,7 +19,7 @@ export class Patience {
     this.nowMs = nowMs
   }
 
-  /** `state` is another one than before only where something has got further. */
+  /** A change of `state` counts as progress. */
   note(state: string): void {
     if (state !== this.state && this.givenMs === null) this.since = this.nowMs()
     this.state = state

@@ -1,4 +1,4 @@
-// One line on standard error that shows how far a long command is. Only terminals get it: logs stay clean.
+// A progress line on standard error for long commands. Only terminals get it, so logs stay clean.
 
 import type { Output } from './session.ts'
 

@@ -1,5 +1,5 @@
-// `shardctl recover`, `reopen` and `abandon`: the commands that accept a loss of data. Each prints what it would do,
-// and does it with --yes.
+// `shardctl recover`, `reopen` and `abandon`: the commands that accept a loss of data. Each prints
+// its plan, and carries it out only with --yes.
 
 import type { Command } from 'commander'
 import { HISTORY_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
@@ -118,7 +118,7 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
   return CODE.ok
 }
 
-/** Former groups without a leader. The search for a shard takes them to hold nothing. */
+/** Departed groups without a leader. The search for a shard assumes that they hold nothing. */
 async function silentLeavers(session: Session, except: number): Promise<readonly string[]> {
   const history = await session.shardmasters.history(HISTORY_MAX)
   const places = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
@@ -127,7 +127,7 @@ async function silentLeavers(session: Session, except: number): Promise<readonly
   return [...places.keys()].filter(gid => leaderOf(gid, views) === undefined)
 }
 
-/** Prints the plan. */
+/** Prints the plan, and returns whether --yes was given. */
 function isConfirmed(
   session: Session,
   { yes = false }: RecoverFlags,

@@ -1,4 +1,4 @@
-// The cluster's replicas with their status, and how a command line names some of them.
+// Lists the cluster's replicas with their status, and selects some by a command-line argument.
 
 import { callNode } from '../../server/client/call-node.ts'
 import { failure } from '../../server/client/connections.ts'
@@ -11,7 +11,7 @@ export type Replica = {
   readonly gid: number
   readonly replica: number
   readonly url: string
-  /** Null: it does not respond. */
+  /** Null if the replica does not respond. */
   readonly status: NodeStatus | null
 }
 
@@ -19,7 +19,7 @@ export function nameOf({ gid, replica }: Replica): string {
   return `${gid}/${replica}`
 }
 
-/** Those of the configuration, and of groups that have left it but still hold shards. */
+/** The replicas of the configuration, and of departed groups that still hold shards. */
 export async function allReplicas(session: Session): Promise<readonly Replica[]> {
   const groups = await session.shardmasters.members()
   const listed = await withStatus(session, replicasIn(groups))

@@ -1,11 +1,11 @@
-// `shardctl members scheme https`: changes the scheme of every replica's address, and nothing else.
+// `shardctl members scheme https`: changes only the scheme of every replica's address.
 
 import { placesOf } from '../../server/client/clerk.ts'
 import { ANY_PLAIN, setPlainRule } from '../../server/client/connect.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
-/** One configuration per group. After a failure it can be repeated. */
+/** Takes one configuration per group. Safe to repeat after a failure. */
 export async function changeScheme(session: Session, scheme: string): Promise<number> {
   if (scheme !== 'http' && scheme !== 'https') {
     throw new UsageError(`the scheme must be https or http, not "${scheme}"`)
@@ -18,7 +18,7 @@ export async function changeScheme(session: Session, scheme: string): Promise<nu
     return { gid, urls: urls.map(url => url && withScheme(url, scheme)) }
   })
   const all = groups.flatMap(({ urls }) => urls).filter(Boolean)
-  // The check must not pass over TLS, on a port that would refuse the new addresses.
+  // Probe over plain HTTP: a probe upgraded to TLS could succeed where the new addresses fail.
   if (scheme === 'http') setPlainRule(ANY_PLAIN)
   const silent = (await nodeViews(all, session.token)).filter(({ status }) => status === null)
   if (silent.length > 0) {

@@ -1,5 +1,4 @@
-// What every shardctl command needs: where the cluster is, the token, how to print, and which exit
-// code an outcome has.
+// What every shardctl command needs: the cluster's addresses, the token, output and exit codes.
 
 import { connect, createSecureContext } from 'node:tls'
 import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
@@ -19,17 +18,17 @@ import { EXIT_UNWRITTEN } from '../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 
-/** Exit codes, as `--help` tells them. */
+/** The exit codes, as documented in `--help`. */
 export const CODE = {
   ok: 0,
   /** The key is absent, or a condition does not hold. */
   notMet: 1,
   usage: 2,
-  /** No answer, or one that leaves open whether the change happens. */
+  /** No response, or one that leaves the outcome of the change unknown. */
   unavailable: 3,
-  /** The cluster understood and refused: token, conflict, unknown group. */
+  /** The cluster rejected the request: bad token, conflict, unknown group. */
   refused: 4,
-  /** All was done, but its result could not be written: a full disk. */
+  /** The command succeeded, but its output could not be written, such as to a full disk. */
   unwritten: EXIT_UNWRITTEN,
 } as const
 
@@ -58,12 +57,12 @@ export type Session = {
   readonly token: string
   readonly timeoutMs: number
   readonly isJson: boolean
-  /** Base URL of the trace archive; nobody has asked there yet. */
+  /** Base URL of the trace archive, which may not be running. */
   readonly archiveUrl: string
   readonly givenMasters: readonly string[]
   /** False where the address is only the local default, and the flags name another cluster. */
   readonly isKnown: { readonly shardmasters: boolean; readonly archive: boolean }
-  /** Other nodes that are known without asking anybody. */
+  /** Other nodes, from --endpoints or the local cluster's defaults. */
   readonly knownNodes: readonly string[]
   /** Set once a step has changed the cluster: no later failure of the command is `not_applied`. */
   hasChanged?: true
@@ -78,7 +77,7 @@ export type Offline<Parts extends readonly unknown[]> = (
   ...parts: Parts
 ) => Promise<number> | null
 
-/** Makes an action for commander of a command's work. */
+/** Wraps a command's implementation as a commander action. */
 export type Run = <Parts extends readonly unknown[]>(
   work: (session: Session, ...parts: Parts) => Promise<number>,
   offline?: Offline<Parts>,
@@ -140,7 +139,7 @@ export function show(session: Output, value: unknown, text: string): void {
   process.stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
 }
 
-/** For people who watch: never on standard output, which belongs to the result. */
+/** Prints to standard error: standard output is reserved for the result. */
 export function say(text: string): void {
   process.stderr.write(`${text}\n`)
 }
@@ -148,7 +147,7 @@ export function say(text: string): void {
 /** Prints what went wrong and gives the exit code for it. */
 export function reportFailure(error: unknown, isJson: boolean): number {
   if (!(error instanceof ShardglassError)) {
-    // RangeError, TypeError: the library's own words for what it cannot take.
+    // The client library throws RangeError and TypeError for invalid arguments.
     const isUsage = [UsageError, RangeError, TypeError].some(kind => error instanceof kind)
     const detail = error instanceof Error ? error.message : String(error)
     sayFailure({ code: isUsage ? 'usage' : 'failed', detail }, isJson)
@@ -160,7 +159,9 @@ export function reportFailure(error: unknown, isJson: boolean): number {
   return codeOf(error)
 }
 
-/** The same for a command that has already changed something, such as one that fails during `--wait`. */
+/**
+ * Like `reportFailure`, for a command that has already made its change, such as during `--wait`.
+ */
 export function reportAfterChange(error: unknown, isJson: boolean): number {
   const { code, status } =
     error instanceof ShardglassError ? error : { code: 'failed', status: null }
@@ -204,7 +205,7 @@ export function wholeNumber(text: string, what: string, least = 0): number {
   throw new UsageError(`${what} must be a whole number of at least ${least}, not "${text}"`)
 }
 
-/** A number in `unit`s of µs, or a duration as people write it, such as `1.5 s`. */
+/** Returns µs. A bare number is multiplied by `unit`; a duration such as `1.5 s` has its own. */
 export function microsOf(text: string, unit: number, what: string): number {
   const found = microsIn(text, unit)
   if (found !== null) return found
@@ -229,7 +230,9 @@ function listOf(text: string | undefined, flag: string): readonly string[] | nul
   throw new UsageError(`${flag} must be comma-separated http(s) addresses, not "${bad}"`)
 }
 
-/** For every connection of this process, with the CAs that the file has when it is opened. */
+/**
+ * Trusts the file's CAs for all connections. Each new connection sees the file's current content.
+ */
 function trustCa(path: string, isJson: boolean): void {
   try {
     const read = () => createSecureContext({ ca: toPem(readCertificates(path)) })
@@ -268,8 +271,8 @@ function tokenOf(options: GlobalOptions, local: LocalCluster): () => string {
 }
 
 /**
- * A token without what editors and shells put around it: line ends, a byte-order mark. What no header
- * can carry would look like a cluster that does not answer. (trim knows the mark as a space.)
+ * Trims line ends and a byte-order mark (`trim` removes both), and rejects characters that no
+ * header can carry, which would otherwise look like an unreachable cluster.
  */
 function sendable(text: string, source: string): string {
   const token = text.trim()
@@ -281,7 +284,9 @@ function sendable(text: string, source: string): string {
 
 const TRACE_PARENT = /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}(?:-.*)?$/
 
-/** As W3C wants it: what is none is ignored, since it may come from anywhere in the environment. */
+/**
+ * Ignores an invalid traceparent, as W3C Trace Context requires: it may be inherited from anywhere.
+ */
 function traceOf(text: string | undefined): { readonly traceParent?: string } {
   const traceParent = text?.trim() ?? ''
   return TRACE_PARENT.test(traceParent) ? { traceParent } : {}

@@ -1,13 +1,13 @@
-// How a group stands, counting those that are to go. They vote, and may lead, until their successors have learned,
-// but have no address any more at which they could be asked: the others know of them.
+// A group's voters, including those pending removal. These vote, and may lead, until their
+// replacements have caught up, but no longer have an address: only their peers can report on them.
 
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import { leaderOf, membersOf, type NodeView } from '../views/cluster-view.ts'
 
 export type Standing = {
-  /** Ids of those who vote; null: nobody leads. */
+  /** The voters' replica ids; null if there is no leader. */
   readonly voters: readonly number[] | null
-  /** Those of them that are to go, and are heard. */
+  /** The voters pending removal that are still responsive. */
   readonly leavers: readonly number[]
 }
 

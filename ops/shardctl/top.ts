@@ -26,7 +26,7 @@ import {
 type TopFlags = { readonly shard?: string; readonly limit: string }
 type Row = ShardStats & { readonly key?: string }
 
-/** Of `--timeout`: a frozen node must not hold up the report until its figures are stale. */
+/** A node gets this share of `--timeout`, so a frozen one cannot make the others' figures stale. */
 const NODE_TIMEOUT_SHARE = 0.3
 const HEAD = ['SHARD', 'GROUP', 'READS/S', 'WRITES/S', 'CONFLICTS/S', 'LOCK WAITS/S', 'WAITING']
 
@@ -71,7 +71,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
   return CODE.ok
 }
 
-/** Groups keep serving without the shardmasters, so the nodes that are known are still worth asking. */
+/** Groups keep serving without the shardmasters, so the known nodes are still worth querying. */
 async function configOrNull(session: Session): Promise<ConfigView | null> {
   try {
     return await session.shardmasters.query()
@@ -83,7 +83,7 @@ async function configOrNull(session: Session): Promise<ConfigView | null> {
   }
 }
 
-/** Includes groups that have left and still serve shards, where the token and the release can list those. */
+/** Includes departed groups that still serve shards, if the token and the release can list them. */
 async function nodesToAsk(session: Session, config: ConfigView): Promise<readonly string[]> {
   const pending = await session.shardmasters.handoffs().catch(error => {
     if (!(error instanceof ShardglassError)) throw error

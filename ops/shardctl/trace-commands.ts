@@ -1,4 +1,4 @@
-// The commands of `shardctl trace` and `shardctl report`, as the help shows them.
+// Declares the commands of `shardctl trace` and `shardctl report`.
 
 import type { Command } from 'commander'
 import type { ReportFlags } from './report.ts'
@@ -6,7 +6,7 @@ import type { Run } from './session.ts'
 import type * as trace from './trace.ts'
 import type { ExportFlags } from './trace-export.ts'
 
-/** It knows the shapes of all answers, and whoever asks for a key need not wait for them. */
+/** Loaded on demand: other commands start faster without the archive's schemas. */
 const loaded = () => import('./trace.ts')
 
 const SINCE = 'start time: 1h, 30min, 2 days ago, or a time (UTC), such as 10:42'

@@ -46,7 +46,7 @@ async function copy(
       file.note('until', timeText(page.toMicros))
     }
     for (const gap of gaps) file.note('gap', gap)
-    // Without these, an hour with only slow instances left would look like a slow hour.
+    // Record how far each class reaches, or an hour with only slow spans left would look slow.
     const status = await archive.status()
     const retention = status.type === 'found' ? status.value.retention : undefined
     for (const { class: name, oldestMicros } of retention ?? []) {

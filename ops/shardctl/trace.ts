@@ -1,5 +1,5 @@
-// shardctl trace: what happened in a slot, in a move of a shard, to a request; what was slow; the
-// cluster's history. All of it from the archive, which is asked and never written.
+// `shardctl trace`: read-only queries of the archive for a slot, a handoff, a request, the slowest
+// instances and the cluster's timeline.
 
 import { nodesOf } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
@@ -14,7 +14,7 @@ import { retentionText } from '../views/retention.ts'
 import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
-/** For the shardmasters: what is on its way is said beside what the archive has. */
+/** The timeout for the shardmasters, which are only needed to list the moves in progress. */
 const ASK_MS = 1_000
 
 export type IntervalFlags = {
@@ -88,7 +88,7 @@ export async function slow(
 }
 
 export async function request(session: Session, id: string): Promise<number> {
-  // A traceparent, as answers carry it, has the id inside.
+  // Accept a response's traceparent too, and extract its trace id.
   const traceId = /^[0-9a-f]{2}-([0-9a-f]{32})-/.exec(id)?.[1] ?? id.toLowerCase()
   if (!/^[0-9a-f]{32}$/.test(traceId)) {
     throw new UsageError('a request is named by its trace id (32 hex digits) or its traceparent')
@@ -128,7 +128,7 @@ export function status(session: Session): Promise<number> {
   )
 }
 
-/** What the cluster itself says; nothing where it does not answer. */
+/** The moves in progress according to the nodes; empty if they do not respond. */
 async function movesNow(session: Session): Promise<readonly UnderWay[]> {
   const latest = await session.shardmasters.query(-1, { timeoutMs: ASK_MS }).catch(() => null)
   const members = latest === null ? [] : nodesOf(latest)
@@ -143,7 +143,7 @@ function pageOf(flags: SinceFlags) {
 export function intervalOf(flags: IntervalFlags) {
   const { since, until, group } = flags
   for (const [name, text] of Object.entries({ since, until })) {
-    // The archive counts from its own clock; here it is only judged.
+    // Only validate here: the archive resolves relative times by its own clock.
     if (text === undefined || timeOf(text, Date.now() * 1e3) !== null) continue
     throw new UsageError(`--${name} must be ${TIME_FORMS}, not "${text}"`)
   }
@@ -189,7 +189,7 @@ function groupText(gid: number | null): string {
   return gid === 0 ? 'masters' : String(gid)
 }
 
-/** Runs a question against the archive of this session, and closes the connection to it. */
+/** Runs `work` with a client for the session's archive, and closes the client afterwards. */
 export async function asked(
   session: Session,
   work: (archive: ArchiveClient) => Promise<number>,
@@ -225,13 +225,13 @@ export function failed(
   return found.code === 'refused' ? CODE.refused : CODE.unavailable
 }
 
-/** With the reasons that there may be, for a program in the shape that failures have. */
+/** Reports that the archive lacks an item; under `--json`, in the shape of a failure. */
 function absent(session: Session, detail: string): number {
   say(session.isJson ? JSON.stringify({ code: 'absent', detail }) : detail)
   return CODE.notMet
 }
 
-/** Undefined where nobody looks at a terminal. */
+/** The terminal's width; undefined if the output is not a terminal. */
 function width(): number | undefined {
   return process.stdout.isTTY ? process.stdout.columns : undefined
 }

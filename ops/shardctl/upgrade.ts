@@ -1,4 +1,4 @@
-// shardctl's commands on upgrades: how far one is, and the word that ends it.
+// `shardctl upgrade`: shows the progress of a rolling upgrade, and finishes it.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../server/client/clerk.ts'

@@ -1,4 +1,4 @@
-// `shardctl watch`: a line for each change, until it is interrupted. Stalls are reported on standard error.
+// `shardctl watch`: prints a line per change until interrupted. Stalls go to standard error.
 
 import type { KeyEvent } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
@@ -39,7 +39,7 @@ function jsonOf(event: KeyEvent): object {
   return { ...others, ...jsonValue(value) }
 }
 
-/** Null: people need not know it. */
+/** Returns null for the events that only `--json` prints. */
 function textOf(event: KeyEvent): string | null {
   if (event.type === 'delete') {
     return `${escaped(event.key)} ${event.version} ${event.isExpired ? 'expired' : 'deleted'}`
