@@ -1,4 +1,4 @@
-// Checks a cluster's health by asking its processes directly: no dashboard or Prometheus is involved.
+// Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { newestTargets } from '../observe/target-file.ts'
@@ -18,7 +18,7 @@ export type HealthCheckOptions = {
 const SETTLE_INTERVAL_MS = 2_000
 const NODES_ASKED = 12
 
-/** Scrapes twice, and on through the probation of a condition that may be transient. */
+/** Scrapes twice, and for longer while a possibly transient condition is on probation. */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
   const { archive, token } = options
   const replicas = await discover(options)
@@ -41,7 +41,7 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
   }
 }
 
-/** Only the given shardmasters if nobody responds. */
+/** Lists the cluster's replicas. If no node responds, returns just the given shardmasters. */
 async function discover({
   shardmasters,
   nodes,

@@ -1,8 +1,9 @@
 // Tracks which alert conditions hold, and for how long.
 //
-// A condition becomes a finding once it has held for its `findingSeconds`. One that already holds when
-// observation starts may have held for hours. It is a finding after a short probation, during which it
-// must hold between every two scrapes: one slow request in the first second must not count for minutes.
+// A condition becomes a finding once it has held for its `findingSeconds`. A condition that already
+// holds when observation starts may have held for hours, so it only needs a short probation. During
+// that it must hold between every two scrapes, so that one slow request in the first second does
+// not count for minutes.
 
 import type { Alert } from '../observe/alert.ts'
 import { ALERTS } from '../observe/alert-rules.ts'
@@ -19,9 +20,9 @@ type Match = { readonly key: string; readonly alert: Alert; readonly series: Ser
 
 export type Condition = Match & {
   readonly since: number
-  /** pending: it began too recently to matter. probation: it began at an unknown time. */
+  /** pending: began too recently to report. probation: began at an unknown time. */
   readonly state: 'pending' | 'probation' | 'confirmed'
-  /** It holds only because of what happened over a minute ago. */
+  /** The rule still matches, but only because of samples more than a minute old. */
   readonly hasEnded?: boolean
 }
 

@@ -16,7 +16,7 @@ export type Diagnosis = {
 const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' } as const
 const SEVERITIES = Object.keys(LEVELS)
 const ENDED = 'This was not seen in the last minute; its alert clears later.'
-/** More symptoms of one condition are summarized in one line. */
+/** Above this count, the symptoms of one alert are summarized in one line. */
 const SYMPTOMS_LISTED = 3
 
 export function diagnose(conditions: readonly Condition[], round: Round): Diagnosis {
@@ -68,7 +68,9 @@ function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Conditio
   return found
 }
 
-/** A busy machine slows all its processes, which is one finding and not one for each. */
+/**
+ * Conditions with one key merge into one finding, as when a busy machine slows all its processes.
+ */
 function keyOf({ alert, key, hasEnded }: Condition): string {
   if (hasEnded) return `${alert.name} ended`
   return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key

@@ -1,10 +1,10 @@
-// What a finding's sentence can draw on: the series that matched its rule, and the rest of that scrape.
+// The data for a finding's text: the series that matched its rule, and the rest of that scrape.
 
 import { durationText } from '../views/format.ts'
 import type { Labels, Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 
-/** Read by sentences only; no condition depends on them. */
+/** Queries that supply details for the text of findings. No condition depends on them. */
 export const FACTS = {
   leaders: 'shardglass_paxos_is_leader == 1',
   formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
@@ -28,7 +28,7 @@ export type Round = {
 export class Evidence {
   readonly series: Series
   readonly round: Round
-  /** Null unless it is about a group or one of its replicas. */
+  /** Null unless the series concerns a group or one of its replicas. */
   readonly gid: number | null
   readonly replicas: readonly Scraped[]
   /** The process at fault. A series with the label `peer` is a leader's report about that replica. */

@@ -1,14 +1,14 @@
-// Sentences for the conditions whose cause takes more than their own series to name.
+// Builds the text of findings that need more data than their alert's own series.
 
 import { durationText, plural } from '../views/format.ts'
 import type { Evidence } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
-/** Replaces what the alert's templates give. */
+/** Overrides the fields rendered from the alert's templates. */
 export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes'>>
 
-/** An older change of leader has nothing to do with the present failure. */
+/** A leader change longer ago than this is unrelated to the present failure. */
 const FAILOVER_SECONDS_MAX = 600
 const GROUPS_LISTED = 5
 

@@ -1,4 +1,5 @@
-// From successive scrapes to a verdict. It does no I/O, and never calls good what it could not check.
+// Turns successive scrapes into a health verdict. It does no I/O, and never reports as good what it
+// could not check.
 
 import { NODE_FIGURES } from '../observe/node-figures.ts'
 import { plural } from '../views/format.ts'
@@ -13,7 +14,7 @@ import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
 
 export class HealthMonitor {
-  /** False while further scrapes are needed to tell what the first line is. */
+  /** False while more scrapes are needed to determine the headline. */
   isSettled = false
   private readonly conditions = new Conditions()
   private readonly queries = Object.entries({ ...FACTS, ...NODE_FIGURES }).map(
@@ -21,7 +22,7 @@ export class HealthMonitor {
   )
   private readonly reader = new SnapshotReader(this.conditions.engine.metrics)
   private results = new Map<string, Vector>()
-  /** By URL, as of the last scrape. */
+  /** Process names by URL, as of the last scrape. */
   private names = new Map<string, string>()
   private gaps: readonly Finding[] = []
 
@@ -66,7 +67,7 @@ export class HealthMonitor {
     return Object.fromEntries(figures.filter(([, series]) => series !== undefined))
   }
 
-  /** A node that is known only by its address tells its name, and keeps it while it is down. */
+  /** Names each address-only target from its metrics, and remembers the name while it is down. */
   private named(targets: readonly Scraped[]): readonly Scraped[] {
     const named = targets.map(one => ({
       ...one,
@@ -84,11 +85,14 @@ function ownNameOf(target: Scraped): string | null {
   return name === undefined ? null : `${name} (${gid}/${replica}, ${host})`
 }
 
-/** The rules take a process that rejects our token for one that is down. */
+/**
+ * The rules mistake a process that rejects our token for a dead one, so such findings are dropped.
+ */
 function isGuess({ nodes }: Finding, targets: readonly Scraped[]): boolean {
   return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))
 }
 
+/** Findings for what could not be checked. */
 function gapsOf({ at: since, targets, facts }: Round): readonly Finding[] {
   const denied = targets.filter(one => one.type === 'denied')
   const [first] = denied

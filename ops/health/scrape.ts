@@ -14,12 +14,12 @@ export type Target = {
 export type ScrapeResult =
   | { readonly type: 'up'; readonly text: string }
   | { readonly type: 'down' | 'timeout' }
-  /** It runs but does not let us in, which says nothing about its health. */
+  /** The process runs but denies access, which says nothing about its health. */
   | { readonly type: 'denied'; readonly reason: string }
 
 export type Scraped = Target & ScrapeResult
 
-/** As in the shipped Prometheus configuration. A process that is mostly frozen needs seconds. */
+/** As in the shipped Prometheus configuration. A mostly frozen process takes seconds to respond. */
 export const SCRAPE_TIMEOUT_MS = 5_000
 
 export function serviceTarget(role: 'archive' | 'dashboard', url: string): Target {

@@ -6,7 +6,7 @@ import type { Snapshot } from './promql/engine.ts'
 import type { Labels, Series } from './promql/series.ts'
 import type { Scraped } from './scrape.ts'
 
-/** By the text between the braces. */
+/** Parsed labels, keyed by the text between the braces. */
 type LabelSets = Map<string, Labels>
 
 export class SnapshotReader {
@@ -14,7 +14,7 @@ export class SnapshotReader {
   private readonly parse: (text: string) => Iterable<Sample>
   private byTarget = new Map<string, LabelSets>()
 
-  /** Other metrics are skipped. */
+  /** Only the `wanted` metrics are parsed. */
   constructor(wanted: Iterable<string>) {
     this.wanted = [...wanted]
     this.parse = sampleParser(this.wanted)

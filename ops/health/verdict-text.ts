@@ -1,4 +1,4 @@
-// A verdict for a terminal.
+// Formats a health verdict for a terminal.
 
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from './verdict.ts'

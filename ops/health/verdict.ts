@@ -7,17 +7,17 @@ export type Finding = {
   readonly key: string
   /** The name of an alert; for level `unknown`, the kind of missing data. */
   readonly condition: string
-  /** Of a cause: the worst of its own and its symptoms'. */
+  /** For a cause, the worst level among itself and its symptoms. */
   readonly level: Level
   readonly text: string
   readonly action: string
-  /** Null unless it is about one group. */
+  /** Null unless the finding concerns one group. */
   readonly gid: number | null
   /** Base URLs of the processes at fault. */
   readonly nodes: readonly string[]
-  /** When this observer first saw it, in ms since 1970. */
+  /** When this observer first saw the condition, in ms since 1970. */
   readonly since: number
-  /** Paths on the dashboard. */
+  /** `href`, `runbook` and `recovery` are paths on the dashboard. */
   readonly href: string | null
   readonly runbook: string | null
   readonly recovery?: string
@@ -27,7 +27,7 @@ export type Finding = {
 export type Verdict = {
   readonly status: 'good' | 'warning' | 'critical' | 'unknown'
   readonly at: number
-  /** The first cause and what to do about it, or that all is well. */
+  /** The first cause and its remedy, or a statement that all is well. */
   readonly headline: string
   /** Causes, the most urgent first. Empty only if the status is good. */
   readonly findings: readonly Finding[]
@@ -61,7 +61,7 @@ export function verdictOf(at: number, ranked: readonly Finding[], allWell = ''):
   }
 }
 
-/** Something that could not be checked. */
+/** A finding for something that could not be checked. */
 export function unknown(
   fields: Pick<Finding, 'condition' | 'text' | 'since'> & Partial<Finding>,
 ): Finding {

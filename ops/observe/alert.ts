@@ -1,15 +1,15 @@
-// The one declaration of a condition. It gives the Prometheus rule and, evaluated by ops/health/, the
-// finding on the overview and in `shardctl health`. Its entry in ops/RUNBOOK.md has its name as heading.
+// The single declaration of an alert. It yields the Prometheus rule and, evaluated by ops/health/,
+// the finding on the overview and in `shardctl health`. Its name is its heading in ops/RUNBOOK.md.
 
 import type { Evidence } from '../health/evidence.ts'
 import type { Explanation } from '../health/explanations.ts'
 
-/** Findings are ranked in this order, so that a specific cause comes before what any busy machine shows. */
+/** Findings are ranked in this order, so that a specific cause precedes signs of general load. */
 export const KINDS = [
   'integrity', // data may be wrong or lost
   'outage', // keys are unavailable, for a known reason
   'fault', // one component has failed
-  'degraded', // replication or service is impaired, for a reason that this condition does not tell
+  'degraded', // replication or service is impaired, and the condition does not say why
   'workload',
   'telemetry',
   'capacity',
@@ -21,33 +21,43 @@ export type Severity = 'critical' | 'warning' | 'info'
 
 export type Alert = {
   readonly name: `Shardglass${string}`
-  /** Fires when it has a result for so long. */
+  /** The alert fires once `expr` has had a result for `forSeconds`. */
   readonly expr: string
   readonly forSeconds: number
   readonly severity: Severity
-  /** One line, with what it is about. */
+  /** One line that names the affected component. */
   readonly summary: string
-  /** What it means for clients, and what is known. */
+  /** The effect on clients, and what else is known. */
   readonly description: string
   /** What to do, in a sentence or two. */
   readonly action: string
   readonly kind: (typeof KINDS)[number]
-  /** It is a finding after this long; default `forSeconds`. Showing it costs less than paging for it. */
+  /**
+   * The delay before a finding; default `forSeconds`. Often shorter: showing costs less than
+   * paging.
+   */
   readonly findingSeconds?: number
-  /** The finding's level until it has been seen for `forSeconds`, if not that of its severity. */
+  /** The finding's level until `forSeconds` have passed; default: the level of its severity. */
   readonly pendingLevel?: 'note' | 'bad'
-  /** A few seconds give too few samples to judge it, even if it holds when observation starts. */
+  /**
+   * Wait the full delay even if the condition holds at startup: a few seconds give too few samples.
+   */
   readonly skipsProbation?: true
-  /** Its window keeps it firing after the trouble has ended. A minute later the finding becomes a note. */
+  /**
+   * The rule's window keeps it firing after the problem ends. A minute later the finding becomes a
+   * note.
+   */
   readonly lingers?: true
-  /** All its instances are one finding, which quotes the highest value, or else the lowest. */
+  /**
+   * Merge all instances into one finding, with the highest value (the lowest if `isLowerWorse`).
+   */
   readonly isMerged?: true
   readonly isLowerWorse?: true
-  /** Template of the dashboard path with the details; default: that of its node or group. */
+  /** Template for the dashboard path with the details; default: the page of the node or group. */
   readonly page?: string
   readonly mayNeedRecovery?: true
   readonly explain?: (evidence: Evidence) => Explanation
-  /** Dashboard and title of the panel that shows it. */
+  /** The Grafana board and the title of the panel that shows the condition. */
   readonly panel: readonly [board: string, title: string]
 }
 

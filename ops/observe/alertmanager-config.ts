@@ -1,4 +1,4 @@
-// Alertmanager's configuration: one notification for a cluster, and in it the cause alone.
+// Generates Alertmanager's configuration: one notification per cluster, with causes only.
 
 import { INHIBITIONS, type Inhibition } from './inhibitions.ts'
 

@@ -1,10 +1,11 @@
-// Alerts about backups and restores. A shardmaster that is behind has old values, so each takes the best of them.
+// Alerts on backups and restores. A lagging shardmaster has stale values, so each rule takes the
+// best value among the shardmasters.
 
 import type { Alert } from './alert.ts'
 
 const JOB_OVERDUE =
   'min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)'
-/** For shardmasters of an older release, which know no jobs. */
+/** A fallback for shardmasters of older releases, which have no backup jobs. */
 const LAST_OVERDUE =
   'min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)'
 

@@ -1,11 +1,12 @@
-// Alerts on the checks that run beside the nodes: the archive's audit, the dashboard's prober and recorder.
+// Alerts on the archive's audit, and on the dashboard's prober and recorder.
 
 import type { Alert } from './alert.ts'
 
 export const CHECK_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassAuditViolation',
-    // Nodes report diverged states and handoffs themselves: ReplicaCorrupt, StatesDiffer, MovedShardDiffers.
+    // The state and handoff checks have their own alerts, from the nodes: ReplicaCorrupt,
+    // StatesDiffer and MovedShardDiffers.
     expr: 'sum by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0',
     forSeconds: 0,
     kind: 'integrity',

@@ -1,11 +1,14 @@
-// Alerts on groups: can each decide, does it have one leader, and do its replicas keep up?
+// Alerts on groups: quorum, leadership, replication, and mixed releases.
 
 import { quorumLost, replicaDown } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
 import { BUT_LEFT, GROUP_LABELS, REPLICA_LABELS, REPLICAS_DOWN } from './recording-rules.ts'
 
-/** A ready replica proves a leader and a quorum, even if those are not scraped, as during a replacement. */
+/**
+ * A ready replica proves a leader and a quorum, even if those are not scraped, as during a
+ * replacement.
+ */
 const UNLESS_READY = `unless on (${GROUP_LABELS}) shardglass_paxos_is_ready == 1`
 
 export const QUORUM_ALERTS: readonly Alert[] = [
@@ -133,7 +136,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
 export const REPLICA_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaCorrupt',
-    // The leader reports it while it is down, and the replica itself once it has restarted.
+    // The leader reports a corrupt replica while it is down; after a restart it reports itself.
     expr: `count by (${REPLICA_LABELS}) (label_replace(max by (${GROUP_LABELS}, peer) (shardglass_state_is_diverged) == 1, "replica", "$1", "peer", "(.+)") or (shardglass_store_quarantine_age_seconds >= 0) < 86400)`,
     forSeconds: 0,
     kind: 'fault',
@@ -148,7 +151,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassStatesDiffer',
-    // Without a majority nothing is quarantined, so only the gauge tells an observer that starts later.
+    // Without a majority nothing is quarantined, so an observer that starts later needs the gauge.
     expr: `sum by (${GROUP_LABELS}) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (${GROUP_LABELS}) (shardglass_state_mismatch_age_seconds >= 0) < 900`,
     forSeconds: 0,
     lingers: true,
@@ -179,7 +182,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaSilent',
     expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${BUT_LEFT}`,
-    // Not before ReplicaDown, which is the cause where both fire.
+    // Must not fire before ReplicaDown, which is the cause when both hold.
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'degraded',
@@ -238,7 +241,8 @@ const KNOWN = 'shardglass_rules_newest'
 export const RELEASE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReleasesDiffer',
-    // The first release tells nothing of rules, and has the version of some builds after it.
+    // The first release reports no cluster version, and shares its version string with later
+    // builds.
     expr: `count by (cluster) (count by (cluster, version) (${BUILDS})) > 1 or max by (cluster) (${KNOWN}) > min by (cluster) (${KNOWN}) or count by (cluster) (${BUILDS}) > count by (cluster) (${KNOWN})`,
     forSeconds: 86_400,
     findingSeconds: 0,

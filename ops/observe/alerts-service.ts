@@ -1,4 +1,4 @@
-// Alerts on what clients feel, on the processes that serve them, and on their disks.
+// Alerts on client-visible errors and latency, on processes, and on their disks.
 
 import type { RequestOp } from '../../server/http/traffic.ts'
 import { diskFull } from '../health/explanations.ts'
@@ -7,10 +7,12 @@ import { NODE_FIGURES } from './node-figures.ts'
 import { BUT_LEFT, REPLICA_LABELS, type RecordedName } from './recording-rules.ts'
 
 const WHO = '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}'
-/** 999 of 1,000 requests are to be served, over 30 days. */
+/** The error budget: 99.9 % of requests must succeed, over 30 days. */
 const BUDGET = 0.001
 
-/** Both windows must burn: the long one says that it matters, the short one that it goes on. */
+/**
+ * A multiwindow burn rate: the long window shows that it matters, the short one that it persists.
+ */
 function burns(factor: number, long: string, short: string): string {
   const over = (window: string): string => {
     const name = `cluster:shardglass_request_errors:ratio_rate${window}` as RecordedName
@@ -20,9 +22,9 @@ function burns(factor: number, long: string, short: string): string {
 }
 
 const LATENCY_P99 = 'cluster_op:shardglass_request_duration_seconds:p99_rate5m'
-/** Their latency grows with their size. Every other operation has the stricter threshold. */
+/** Operations whose latency grows with their size. All others have the stricter threshold. */
 const BULK_OPS: readonly RequestOp[] = ['batch', 'list', 'restore']
-/** `process_` metrics have no prefix of ours, and other jobs of the same Prometheus export them too. */
+/** `process_` metrics lack our prefix, and other jobs of the same Prometheus export them too. */
 const OWN_PROCESSES = 'role=~"shardmaster|shardkv|archive|dashboard"'
 
 export const CLIENT_ALERTS: readonly Alert[] = [
@@ -199,7 +201,7 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassFsyncSlow',
-    // A process that does not get its turn takes long to see that its write is done.
+    // A process starved of CPU notices late that its fsync has finished.
     expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
     forSeconds: 60,
     lingers: true,
@@ -214,7 +216,8 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    // The counter is for nodes of older releases, which lack the first gauge. So does a dead node.
+    // The counter covers older releases, which lack the first gauge. Dead nodes lack it too, hence
+    // `unless up == 0`.
     expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full unless up == 0)',
     forSeconds: 0,
     kind: 'fault',

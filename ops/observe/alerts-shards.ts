@@ -1,4 +1,4 @@
-// Alerts on shards and configurations, and on the traces of it all.
+// Alerts on shards, configurations and tracing.
 
 import { handoffStuck } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
@@ -6,13 +6,14 @@ import type { Alert } from './alert.ts'
 const STUCK_SECONDS = 20
 const ARRIVAL_AGE = 'shardglass_handoff_arrival_age_seconds'
 
-/** For nodes of older releases, which lack that gauge. */
+/** A fallback for nodes of older releases, which lack the ARRIVAL_AGE gauge. */
 const arrived = (counter: string): string =>
   `sum by (cluster) (increase(shardglass_${counter}{direction="in"}[1m]) unless on (cluster, group, replica) ${ARRIVAL_AGE}) > 0`
 
 /**
- * Shards are copied one by one, at a pace that clients bear: the last of a large move waits for hours, and so does a
- * later configuration. That is no trouble while something arrives. What givers send would count their repeats.
+ * Shards are copied one by one at a throttled rate, so the last of a large move, and any later
+ * configuration, may wait for hours. That is fine while data arrives. Progress is measured at the
+ * destination, because the source's counters include retransmissions.
  */
 const UNLESS_ARRIVING = `unless on (cluster) ((${ARRIVAL_AGE} >= 0) < ${STUCK_SECONDS} or ${arrived('handoff_bytes_total')} or ${arrived('handoffs_total')})`
 

@@ -1,5 +1,5 @@
-// What a Grafana dashboard says, without Grafana's words: rows of panels, each with its question, its
-// queries and where to go on from there. `dashboard.ts` turns it into Grafana's JSON.
+// A description of a dashboard that is independent of Grafana's schema: rows of panels, each with
+// its queries and links. `dashboard.ts` turns it into Grafana's JSON.
 
 /** How values are shown; each is one of Grafana's units. */
 export type Unit =
@@ -19,9 +19,9 @@ export type Query = {
   readonly expr: string
   /** Grafana's legend format: `{{label}}` is filled in. */
   readonly legend: string
-  /** Dots that lead to the trace of one request or instance. */
+  /** Show exemplars, which link to the trace of one request or instance. */
   readonly hasExemplars?: true
-  /** Why there may be no data in a healthy cluster; without it, no data is a failed test. */
+  /** Why there may be no data in a healthy cluster. Without this, an empty result fails a test. */
   readonly emptyWhile?: string
 }
 
@@ -29,23 +29,23 @@ export type PanelKind = 'lines' | 'stacked' | 'number' | 'heat' | 'states' | 'ta
 
 export type Panel = {
   readonly kind: PanelKind
-  /** A thing, or a question that the panel answers. Unique in its dashboard. */
+  /** Unique within its board. */
   readonly title: string
-  /** What is seen, and what is good and bad. */
+  /** What the panel shows, and which values are good or bad. */
   readonly description: string
   readonly unit: Unit
   readonly queries: readonly Query[]
-  /** In 24ths of the page. */
+  /** In grid columns, of which the page has 24. */
   readonly width: 4 | 6 | 8 | 12 | 24
   readonly height?: number
-  /** The page of the cluster's own dashboard that shows the same thing in detail. */
+  /** The admin dashboard's page with the details. */
   readonly page: string
-  /** Alerts that speak of what is seen here; each is a link into the runbook. */
+  /** Related alerts, each of which becomes a link to the runbook. */
   readonly alerts?: readonly string[]
-  /** From here on yellow, from there on red. */
+  /** Values from `warnFrom` on are yellow, from `badFrom` on red. */
   readonly warnFrom?: number
   readonly badFrom?: number
-  /** For numbers that are better the higher they are: red below the first, yellow below the second. */
+  /** Where higher is better: red below the first value, yellow below the second. */
   readonly goodFrom?: readonly [warn: number, good: number]
   /** Zero is worth seeing here, so a series that is always zero stays in the legend. */
   readonly keepsZeros?: true
@@ -53,7 +53,7 @@ export type Panel = {
   readonly emptyText?: string
   /** For tables: the labels, from left to right. */
   readonly columns?: readonly string[]
-  /** For states and tiles: value → words and colour. */
+  /** For states and tiles: the text and color shown for each value. */
   readonly words?: readonly (readonly [value: number, text: string, color: string])[]
 }
 

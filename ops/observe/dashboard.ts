@@ -1,5 +1,5 @@
-// Turns a board into the JSON that Grafana imports, with the foundation SDK's typed builders. Nothing
-// in it names a data source, a folder or an address for good: all three are variables.
+// Turns a board into the JSON that Grafana imports, with the foundation SDK's typed builders. The
+// data source and the admin dashboard's URL are variables, so the JSON suits any installation.
 
 import type * as common from '@grafana/grafana-foundation-sdk/common'
 import * as sdk from '@grafana/grafana-foundation-sdk/dashboard'
@@ -12,7 +12,7 @@ const ROW_HEIGHT = 1
 const DATASOURCE: common.DataSourceRef = { type: 'prometheus', uid: `\${datasource}` }
 export const TAG = 'shardglass'
 
-/** Grafana's dashboard for a board: what is to be in its file. `address`: of the cluster's own pages. */
+/** The Grafana dashboard for a board. `address`: the base URL of the admin dashboard. */
 export function dashboardOf(board: Board, address: string): sdk.Dashboard {
   const builder = new sdk.DashboardBuilder(board.title)
     .uid(`shardglass-${board.name}`)
@@ -28,7 +28,7 @@ export function dashboardOf(board: Board, address: string): sdk.Dashboard {
   return withoutMenus({ ...builder.build(), panels: placed(board) })
 }
 
-/** The SDK puts every link and annotation into a menu; they are to be seen. */
+/** The SDK hides every link and annotation in a menu; this makes them visible. */
 function withoutMenus(dashboard: sdk.Dashboard): sdk.Dashboard {
   // Legends have a placement too, and need it.
   const isMenu = (key: string, value: unknown) => key === 'placement' && value === 'inControlsMenu'
@@ -37,7 +37,7 @@ function withoutMenus(dashboard: sdk.Dashboard): sdk.Dashboard {
   )
 }
 
-/** Rows from top to bottom, panels from left to right; ids count up. */
+/** Lays out rows top to bottom and panels left to right, with ascending ids. */
 function placed(board: Board): (sdk.Panel | sdk.RowPanel)[] {
   const found: (sdk.Panel | sdk.RowPanel)[] = []
   let y = 0
@@ -97,7 +97,7 @@ function target(
   return panel.kind === 'number' ? builder.instant() : builder.range()
 }
 
-/** To the same thing in the cluster's own dashboard, and to what the runbook says of it. */
+/** Links to the panel's page in the admin dashboard, and to its alerts in the runbook. */
 function panelLinks(panel: Panel): sdk.DashboardLinkBuilder[] {
   const entries = (panel.alerts ?? []).map(alert => `/runbook#${alert.toLowerCase()}`)
   return [
@@ -106,7 +106,7 @@ function panelLinks(panel: Panel): sdk.DashboardLinkBuilder[] {
   ]
 }
 
-/** Pages that search traces show those of the time that is looked at. */
+/** Passes Grafana's time range on to pages that search traces. */
 function withInterval(page: string): string {
   if (!/^\/(?:traces|instances|handoffs)\b/.test(page)) return page
   const interval = `from=\${__from:date:iso}&to=\${__to:date:iso}`
@@ -179,7 +179,7 @@ function annotations(): sdk.AnnotationQueryBuilder[] {
   ]
 }
 
-/** More than 0 at the moments that are marked on every panel. */
+/** Annotation queries: each has a result at the moments to mark on every panel. */
 const CONFIGURATION_CHANGES =
   'changes(max(shardglass_master_config_number{cluster="$cluster"})[1m:10s]) > 0'
 const LEADER_CHANGES =

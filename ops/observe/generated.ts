@@ -1,5 +1,5 @@
-// All files that are made from the descriptions in this folder. They are committed, so that Grafana
-// and Prometheus can be given them as they are; a test makes them again and compares.
+// All files generated from this folder. They are committed, so that Grafana and Prometheus can use
+// them directly; a test regenerates and compares them.
 
 import { localCluster } from '../local/defaults.ts'
 import { ALERT_GROUPS } from './alert-rules.ts'
@@ -12,7 +12,7 @@ import { prometheusConfig } from './prometheus-config.ts'
 import { RECORDING_GROUPS } from './recording-rules.ts'
 import { alertsText, recordingsText } from './rules-text.ts'
 
-/** Path in the project → content. `pages`: where links lead. */
+/** Path in the project → content. `pages`: the base URL of the admin dashboard. */
 export function generatedFiles(pages = PAGES): ReadonlyMap<string, string> {
   const boards = BOARDS.map(board => {
     const json = `${JSON.stringify(dashboardOf(board, pages), null, 2)}\n`

@@ -1,5 +1,5 @@
-// Which conditions are symptoms of another. The verdict folds them under their cause, and Alertmanager
-// suppresses them while it fires. The relation has no cycles.
+// Which conditions are symptoms of another. The verdict folds them under their cause, and
+// Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
 import { ALERTS } from './alert-rules.ts'
 
@@ -9,7 +9,7 @@ export type Inhibition = {
   readonly why: string
   readonly causes: readonly Name[]
   readonly effects: readonly Name[]
-  /** Labels that both have alike. */
+  /** Labels on which cause and effect must agree. */
   readonly equal: readonly string[]
 }
 

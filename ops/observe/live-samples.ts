@@ -1,9 +1,10 @@
 // Keeps the samples of dead targets out of the rules.
 //
-// When a scrape fails, Prometheus marks the target's series as stale, but only those that it has scraped
-// since its own start. If a target dies while Prometheus restarts, its last samples count as current for
-// five minutes: a dead leader then leads beside its successor. The rule files therefore drop the samples
-// of a target that is down. ops/health/ needs no such filter, because it reads one scrape at a time.
+// When a scrape fails, Prometheus marks the target's series as stale, but only those that it has
+// scraped since its own start. If a target dies while Prometheus restarts, its last samples count
+// as current for five minutes: a dead leader then appears to lead beside its successor. The rule
+// files therefore drop the samples of a target that is down. ops/health/ needs no such filter,
+// because it reads one scrape at a time.
 
 import { parser } from '@prometheus-io/lezer-promql'
 import { REPLICA_LABELS } from './recording-rules.ts'
@@ -11,7 +12,10 @@ import { REPLICA_LABELS } from './recording-rules.ts'
 /** With `instance`, because a replica that has moved may be a target at its old address too. */
 const UNLESS_DOWN = `unless on (${REPLICA_LABELS}, instance) up == 0`
 
-/** Filters each instant selector of a scraped metric. A range keeps what happened before the target died. */
+/**
+ * Filters each instant selector of a scraped metric. Ranges keep the samples from before the
+ * failure.
+ */
 export function ofLiveTargets(expr: string): string {
   let result = ''
   let copied = 0

@@ -1,4 +1,4 @@
-// What Prometheus is to scrape of the local cluster. It may run before, during and after the cluster.
+// The scrape plan for the local cluster. Prometheus may start before the cluster and outlive it.
 
 import { join, resolve } from 'node:path'
 import type { LocalCluster } from '../local/defaults.ts'

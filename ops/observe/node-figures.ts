@@ -1,4 +1,4 @@
-// Per-replica figures that alerts compare with a threshold. The Nodes page shows the same values.
+// Per-replica values that alerts compare with a threshold. The Nodes page shows the same values.
 
 import { GROUP_LABELS, REPLICA_LABELS } from './recording-rules.ts'
 

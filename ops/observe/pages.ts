@@ -1,11 +1,11 @@
-// Where people reach the cluster's own dashboard: links of alerts and of Grafana's panels lead there.
+// The base URL of the admin dashboard, to which alerts and Grafana panels link.
 
 import { Refusal } from '../../server/process/lifecycle.ts'
 
-/** Of `npm start` with its usual ports. */
+/** The dashboard of `npm start` with the default ports. */
 export const PAGES = 'http://127.0.0.1:4400'
 
-/** What `SHARDGLASS_PAGES` names, without a slash at its end, or the other one. */
+/** Returns SHARDGLASS_PAGES, or else `fallback`, without a trailing slash. */
 export function pagesIn(env: NodeJS.ProcessEnv, other: string): string {
   const given = env.SHARDGLASS_PAGES?.trim() || other
   const isAddress = URL.canParse(given) && /^https?:$/.test(new URL(given).protocol)

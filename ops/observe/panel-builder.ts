@@ -1,4 +1,4 @@
-// The look of each kind of panel: which of Grafana's visualizations, and how it is set up.
+// Maps each kind of panel to a Grafana visualization and its settings.
 
 import * as common from '@grafana/grafana-foundation-sdk/common'
 import * as sdk from '@grafana/grafana-foundation-sdk/dashboard'
@@ -33,7 +33,7 @@ type LookBuilder =
   | table.PanelBuilder
   | timeseries.PanelBuilder
 
-/** Ids, titles, queries and places are set by the caller. */
+/** The caller sets the id, title, queries and position. */
 export function panelBuilder(panel: Panel): LookBuilder {
   // The unit of a heatmap belongs to its axis; its cells are rates.
   const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
@@ -102,8 +102,8 @@ function legend(): common.VizLegendOptionsBuilder {
 }
 
 /**
- * Counters start at zero for every outcome, and would crowd out the few that matter. Their line is
- * still drawn, so that zero looks different from no data.
+ * Hides all-zero series from legend and tooltip: every outcome has a counter, and those would crowd
+ * out the few that matter. The line is still drawn, so that zero differs from no data.
  */
 const WITHOUT_ZEROS = {
   matcher: { id: 'byValue', options: { reducer: 'allIsZero', op: 'gte', value: 0 } },
@@ -128,7 +128,7 @@ function lines(panel: Panel): timeseries.PanelBuilder {
   return builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))
 }
 
-/** A number without limits is neither good nor bad. */
+/** A panel without thresholds is not colored as good or bad. */
 function hasLimits({ warnFrom, badFrom, goodFrom }: Panel): boolean {
   return warnFrom !== undefined || badFrom !== undefined || goodFrom !== undefined
 }

@@ -1,19 +1,19 @@
-// Prometheus's configuration for a cluster: nodes of the groups in the configuration are found by
-// asking a shardmaster (they come and go with joins and leaves), the rest is named.
-// cluster, role, group and replica are labels of the target: one process is one replica of one group.
+// Generates Prometheus's configuration. Groups come and go, so their nodes are discovered through
+// the shardmasters; other targets are static. `cluster`, `role`, `group` and `replica` are target
+// labels, since one process is one replica of one group.
 
 export type ScrapePlan = {
-  /** A name of this cluster among others; every series gets it as label. */
+  /** The value of the `cluster` label on every series. */
   readonly cluster: string
-  /** Base URLs; each is asked for targets, and the first that answers is enough. */
+  /** Base URLs for HTTP discovery. One responding shardmaster is enough. */
   readonly shardmasters: readonly string[]
-  /** A file that has their answer (target-file.ts), which is read instead of asking them. */
+  /** A file with the targets (target-file.ts), which replaces HTTP discovery. */
   readonly targetFile?: string
-  /** Nodes that no configuration may name: a spare group, the archive. */
+  /** Static targets outside the configuration, such as a spare group and the archive. */
   readonly others: readonly ScrapeTarget[]
   /** A token of the monitor or reader role. */
   readonly tokenFile: string
-  /** Set: all targets are scraped over TLS. */
+  /** If set, all targets are scraped over TLS. */
   readonly caFile?: string
   readonly ruleFiles: readonly string[]
   readonly intervalSeconds: number
@@ -80,7 +80,7 @@ function discovery(url: string, plan: ScrapePlan): string {
 ${authorization(plan, '        ')}`
 }
 
-/** The type is named, since discovery of Prometheus 2.42 sends none otherwise. */
+/** The type is explicit, because the discovery of Prometheus 2.42 otherwise sends none. */
 function authorization({ tokenFile, caFile }: ScrapePlan, indent: string): string {
   const lines = ['authorization:', '  type: Bearer', `  credentials_file: ${tokenFile}`]
   if (caFile !== undefined) lines.push('tls_config:', `  ca_file: ${caFile}`)

@@ -1,12 +1,12 @@
-// PromQL in pieces: every query of a panel narrows to what the variables choose, and is written once.
-// `cluster`, `role`, `group` and `replica` are labels of the scraped process (see
-// prometheus-config.ts), so they are there on every metric.
+// Building blocks for the PromQL of panels, which filter by the dashboard's variables. `cluster`,
+// `role`, `group` and `replica` are target labels (see prometheus-config.ts), so every metric has
+// them.
 
 import type { FamilyName } from '../../server/telemetry/metrics/metric-catalog.ts'
 import { PREFIX } from '../../server/telemetry/metrics/metric-family.ts'
 import type { RecordedName } from './recording-rules.ts'
 
-/** A series of ours, prefix left out, or one that prom-client or Prometheus itself makes. */
+/** A Shardglass metric without its prefix, or a series of prom-client or Prometheus. */
 export type SeriesName =
   | FamilyName
   | `${FamilyName}_${'bucket' | 'sum' | 'count'}`
@@ -17,27 +17,27 @@ export type SeriesName =
 const CHOSEN = 'cluster="$cluster", role=~"$role", group=~"$group", replica=~"$replica"'
 const WINDOW = '$__rate_interval'
 
-/** The chosen replicas' series of one metric. */
+/** A metric's series for the replicas that the variables select. */
 export function chosen(metric: SeriesName, matchers = ''): string {
   return `${exported(metric)}{${matchers === '' ? CHOSEN : `${CHOSEN}, ${matchers}`}}`
 }
 
-/** The series of a metric of the whole cluster, whatever group is chosen. */
+/** A metric's series for the whole cluster, ignoring the role, group and replica variables. */
 export function inCluster(metric: SeriesName, matchers = ''): string {
   return `${exported(metric)}{cluster="$cluster"${matchers === '' ? '' : `, ${matchers}`}}`
 }
 
-/** The name as it is exported. */
+/** The full name of a series, with the prefix if it has one. */
 export function exported(metric: SeriesName): string {
   return /^(?:process|nodejs)_|^up$|:/.test(metric) ? metric : PREFIX + metric
 }
 
-/** Growth of a counter each second. */
+/** A counter's per-second rate. */
 export function rateOf(metric: SeriesName, matchers = ''): string {
   return `rate(${chosen(metric, matchers)}[${WINDOW}])`
 }
 
-/** Σ by the labels; without labels one sum. */
+/** Empty `labels` give a single total. */
 export function sumBy(labels: string, expr: string): string {
   return labels === '' ? `sum(${expr})` : `sum by (${labels}) (${expr})`
 }
@@ -46,7 +46,7 @@ export function maxBy(labels: string, expr: string): string {
   return labels === '' ? `max(${expr})` : `max by (${labels}) (${expr})`
 }
 
-/** The state of a replica that cannot be scraped, for `words`. */
+/** The state of a replica that cannot be scraped, as an entry of `Panel.words`. */
 export const DOWN = [-2, 'down', 'dark-red'] as const
 
 /** One state per replica. A dead replica gets `DOWN` instead of a gap. */
@@ -55,7 +55,7 @@ export function stateOrDown(expr: string): string {
   return maxBy('role, group, replica', `(${expr}) or ${down}`)
 }
 
-/** A quantile of a histogram, over all chosen replicas, apart by the labels. */
+/** A histogram's quantile over the selected replicas, grouped by the labels in `by`. */
 export function quantileOf(
   quantile: number,
   histogram: FamilyName,
@@ -67,7 +67,7 @@ export function quantileOf(
   return `histogram_quantile(${quantile}, ${sumBy(labels, buckets)})`
 }
 
-/** The same over a longer time, for what happens seldom: no value in the window is no number. */
+/** A quantile over a longer window, for rare events. An empty window gives NaN. */
 export function quantileWithin(
   window: string,
   quantile: number,
@@ -78,13 +78,13 @@ export function quantileWithin(
   return `histogram_quantile(${quantile}, ${sumBy(`le, ${by}`, buckets)})`
 }
 
-/** The mean of a histogram's values, apart by the labels. */
+/** A histogram's mean, grouped by the labels in `by`. */
 export function meanOf(histogram: FamilyName, by: string): string {
   const sum = sumBy(by, rateOf(`${histogram}_sum`))
   return `${sum} / ${sumBy(by, rateOf(`${histogram}_count`))}`
 }
 
-/** For heat maps: how many values each second fell into each bucket. */
+/** For heat maps: the per-second rate of each bucket. */
 export function bucketsOf(histogram: FamilyName, matchers = ''): string {
   return sumBy('le', rateOf(`${histogram}_bucket`, matchers))
 }

@@ -1,5 +1,5 @@
-// What Prometheus computes once and keeps, since several alerts and panels ask for it, or since it
-// looks far back. Names say level:metric:operation, as is the custom.
+// Prometheus's recording rules, for expressions that several alerts and panels share or that cover
+// long windows. Names follow the convention level:metric:operation.
 
 import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
@@ -11,7 +11,7 @@ export type Recording = {
   readonly emptyWhile?: string
 }
 
-/** Windows of the error budget that are made of the five-minute rates, which are recorded. */
+/** Error budget windows, which are computed from the recorded five-minute rates. */
 const LONG_WINDOWS = ['30m', '1h', '6h', '3d'] as const
 
 export type RecordedName =
@@ -28,25 +28,25 @@ export type RecordedName =
   | 'group:shardglass_members:min'
   | 'group:shardglass_failures_survived:min'
 
-/** Replicas that Prometheus knows of, whether they answer or not. */
+/** All replicas that are scrape targets, up or down. */
 const REPLICAS = 'up{role=~"shardmaster|shardkv"}'
 export const GROUP_LABELS = 'cluster, role, group'
 export const REPLICA_LABELS = `${GROUP_LABELS}, replica`
 
 /**
- * Discovery keeps the last list of a shardmaster that is down, and with it groups that left since: their
- * end is none of our business. The shardmasters that answer have the truth.
+ * Excludes groups that have left, according to the shardmasters that respond. Discovery keeps the
+ * last list of a shardmaster that is down, which may still name such groups.
  */
 export const BUT_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:max`
 
-/** A group that moved to other machines has old targets, too: one that answers is enough. */
+/** A replica that moved may still have its old target, so one responding target is enough. */
 export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${BUT_LEFT}`
 
 const answered = (matchers: string): string =>
   `sum by (cluster) (rate(shardglass_requests_total{${matchers}}[5m]))`
 const ANSWERED = answered('op!="other"')
 
-/** In the order in which they build on each other. */
+/** In dependency order: a rule may use those above it. */
 const PROMPT: readonly Recording[] = [
   {
     record: 'cluster:shardglass_requests:rate5m',
@@ -125,7 +125,9 @@ const PROMPT: readonly Recording[] = [
   },
 ]
 
-/** Over one series each: the cluster's own would be hundreds of millions of samples at 100 nodes. */
+/**
+ * Averages the recorded series: the raw ones would be hundreds of millions of samples at 100 nodes.
+ */
 const SLOW: readonly Recording[] = LONG_WINDOWS.map(window => {
   const mean = (of: string): string => `avg_over_time(${of}[${window}])`
   const errors = mean('cluster:shardglass_request_errors:rate5m')
@@ -138,7 +140,7 @@ const SLOW: readonly Recording[] = LONG_WINDOWS.map(window => {
 
 export type RecordingGroup = {
   readonly name: string
-  /** Null: as often as all rules. */
+  /** Null: the global evaluation interval. */
   readonly intervalSeconds: number | null
   readonly recordings: readonly Recording[]
 }

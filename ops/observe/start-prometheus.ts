@@ -1,5 +1,5 @@
-// `npm run observe`, and a line of Procfile.observe: Prometheus beside the local cluster, where it is
-// installed. It scrapes whatever of the cluster is there; it may be started before or after it.
+// `npm run observe`, and a line of Procfile.observe: runs Prometheus, if installed, for the local
+// cluster. Either may be started first.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,9 @@ import { followTargets } from './target-file.ts'
 const RETENTION = ['--storage.tsdb.retention.time=15d', '--storage.tsdb.retention.size=1GB']
 const ABSENT = 'Prometheus is not installed (Debian: apt-get install prometheus)'
 
-/** Its page of alerts: Debian's package has the old pages alone, releases from 3.0 on the new ones. */
+/**
+ * Candidates for the alerts page: Debian's package has only the classic UI, 3.0 only the new one.
+ */
 const PAGES_OF_ALERTS = ['/alerts', '/classic/alerts', '/']
 const READY_MS_MAX = 60_000
 
@@ -29,7 +31,8 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   if (spawnSync('prometheus', ['--version']).status !== 0) {
     if (process.env.SHARDGLASS_SUPERVISOR === undefined) throw new Refusal(ABSENT)
     log('warn', `${ABSENT}: the cluster runs without it`)
-    const idle = setInterval(() => undefined, 60_000) // or the supervisor would try again and again
+    // stay alive, or the supervisor would keep restarting us
+    const idle = setInterval(() => undefined, 60_000)
     return { stop: async () => clearInterval(idle) }
   }
   const [argument] = process.argv.slice(2)
@@ -38,7 +41,7 @@ async function start({ log, onFatal }: Life): Promise<Running> {
       `${argument}: observe takes no arguments; set SHARDGLASS_DATA for another folder`,
     )
   }
-  // Under a supervisor, the starter has applied it.
+  // Under a supervisor, `.env` has been applied already.
   const warnings = process.env.SHARDGLASS_SUPERVISOR === undefined ? applyLocalEnv() : []
   for (const warning of warnings) log('warn', warning)
   const cluster = localCluster()
@@ -67,7 +70,7 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   return { stop }
 }
 
-/** The first one that is there, once it answers. */
+/** Waits until Prometheus is ready, and returns the URL of its alerts page. */
 async function pageOfAlerts(url: string): Promise<string> {
   const statusOf = async (path: string): Promise<number> =>
     (await fetch(url + path).catch(() => null))?.status ?? 0

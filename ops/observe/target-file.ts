@@ -1,6 +1,6 @@
-// One truth about whom to scrape, for a Prometheus beside the cluster: all shardmasters are asked, and the
-// list of the newest configuration goes into a file that Prometheus watches. Its own discovery by HTTP
-// keeps the last list of a shardmaster that is down, and logs an error at each try.
+// Maintains a target file for Prometheus's file discovery: queries all shardmasters, and writes the
+// list of the newest configuration. Prometheus's own HTTP discovery would keep the stale list of a
+// shardmaster that is down, and log an error at each attempt.
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
@@ -11,7 +11,7 @@ export type TargetFile = {
   readonly path: string
   /** Base URLs. */
   readonly shardmasters: readonly string[]
-  /** Of the monitor role. */
+  /** Returns a token of the monitor role. */
   readonly token: () => string
   readonly intervalMs: number
   /** Called when the file stops being updated, and with null when it is updated again. */
@@ -22,7 +22,7 @@ export const NO_TARGETS = 'no node listed its targets: check addresses, token an
 const ASK_MS_MAX = 3_000
 const NODES_ASKED = 12
 
-/** Writes the file now and then, until it is told to stop. */
+/** Updates the file every `intervalMs` until stopped. */
 export function followTargets(options: TargetFile): { stop(): void } {
   if (!existsSync(options.path)) write(options.path, [])
   let timer: NodeJS.Timeout | undefined
@@ -62,7 +62,7 @@ function withSafeScheme(group: TargetGroup): TargetGroup {
   return isAllowed ? group : { ...group, labels: { ...group.labels, __scheme__: 'https' } }
 }
 
-/** The file's first nodes, shardmasters first: the ones given may all have been replaced. */
+/** The file's first nodes, shardmasters first, in case all the given ones have been replaced. */
 function nodesIn(path: string): readonly string[] {
   const text = existsSync(path) ? readFileSync(path) : Buffer.from('')
   const list = text.length === 0 ? [] : jsonOf(text)
@@ -78,7 +78,7 @@ export function urlOfTarget({ targets: [host], labels }: TargetGroup): string {
   return `${labels.__scheme__}://${host}${labels.__metrics_path__?.replace(/\/metrics$/, '')}`
 }
 
-/** Null: no shardmaster answers, and what was known stays. */
+/** Returns null if no shardmaster responds; the caller then keeps its previous list. */
 export async function newestTargets(
   options: Pick<TargetFile, 'shardmasters' | 'token'>,
   timeoutMs = ASK_MS_MAX,
@@ -88,7 +88,7 @@ export async function newestTargets(
     options.shardmasters.map(url => targetsFrom(url, token, timeoutMs)),
   )
   const known = lists.filter(list => list !== null)
-  // Not each of them hears of groups that have left and still hold shards.
+  // On a tie prefer the longer list: not every node knows of departed groups that hold shards.
   known.sort((one, other) => other.config - one.config || other.targets.length - one.targets.length)
   return known[0]?.targets ?? null
 }
@@ -97,13 +97,13 @@ type Known = { readonly config: number; readonly targets: readonly TargetGroup[]
 
 async function targetsFrom(url: string, token: string, timeoutMs: number): Promise<Known | null> {
   const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs })
-  if (answer.type === 'failed' || answer.status !== 200) return null // others know as much
+  if (answer.type === 'failed' || answer.status !== 200) return null // another node will do
   const config = Number(answer.headers[CONFIG_HEADER.toLowerCase()] ?? -1)
   const targets = jsonOf(answer.body)
   return Array.isArray(targets) ? { config, targets } : null
 }
 
-/** In one step: Prometheus never reads half a list. */
+/** Writes atomically, so that Prometheus never reads half a list. */
 function write(path: string, list: readonly TargetGroup[]): void {
   const text = `${JSON.stringify(list, null, 2)}\n`
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return

@@ -1,5 +1,5 @@
-// `npm run grafana`: writes the dashboards, the rules and the configurations again. SHARDGLASS_PAGES is
-// the address to which their links lead.
+// `npm run grafana`: regenerates the dashboards, rules and configurations. Their links lead to the
+// admin dashboard at SHARDGLASS_PAGES.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'

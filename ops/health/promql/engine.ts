@@ -1,5 +1,5 @@
-// Evaluates the subset of PromQL that the alert rules use, so that the dashboard and `shardctl health`
-// apply the same rules as Prometheus without needing one. Anything else is rejected when it is compiled.
+// Evaluates the subset of PromQL that the alert rules use, so that the dashboard and `shardctl
+// health` apply the same rules without a Prometheus. Anything else is rejected at compile time.
 
 import type { SyntaxNode } from '@lezer/common'
 import { parser } from '@prometheus-io/lezer-promql'
@@ -24,7 +24,7 @@ export type Query = (snapshot: Snapshot) => Vector
 type Evaluator = (snapshot: Snapshot) => Value
 type Node = { readonly type: string; readonly text: string; readonly children: readonly Node[] }
 
-/** By expression: every engine compiles the same few. */
+/** Parse trees by expression, shared because all engines compile the same rules. */
 const trees = new Map<string, Node>()
 
 export class Engine {

@@ -5,13 +5,13 @@ import { groupBy, pick, type Series, signatureOf, type Vector } from './series.t
 export type Value = number | Vector
 
 export type Matching = {
-  /** Null: all labels. */
+  /** The labels to match on; null for all labels. */
   readonly on: readonly string[] | null
   /** The side of `group_left` or `group_right`. */
   readonly many: 'left' | 'right' | null
 }
 
-/** A comparison gives a boolean, and filters. */
+/** Arithmetic returns a number. A comparison returns a boolean, which filters the series. */
 type Operator = (left: number, right: number) => number | boolean
 
 const OPERATORS: Readonly<Record<string, Operator>> = {

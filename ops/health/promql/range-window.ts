@@ -1,12 +1,12 @@
-// PromQL's functions over time, computed as Prometheus computes them. There is one difference: a window
-// is cut to the time that was observed, because `shardctl health` must judge a rate after two scrapes.
+// PromQL's range functions, computed as in Prometheus, with one difference: a window is cut to the
+// time that was observed, because `shardctl health` must judge a rate after two scrapes.
 
 import { unsupported } from './operators.ts'
 import { type Labels, type Series, signatureOf, type Vector } from './series.ts'
 
 /** A trend of a few seconds says nothing about the next hours. */
 const TREND_SECONDS_MIN = 300
-/** A series that comes this close to an edge of the window, in sample intervals, is taken to reach it. */
+/** A series within this many sample intervals of the window's edge is extrapolated to that edge. */
 const EDGE_INTERVALS = 1.1
 
 /** The samples of one series, oldest first. Times are in ms. */
@@ -43,7 +43,7 @@ export class RangeWindow {
     return this.series.size === 0
   }
 
-  /** Adds the samples of `at` (ms), and gives the function's value for each series in the window. */
+  /** Adds the samples taken at `at` (ms), and returns the function's value for each series. */
   advance(at: number, samples: Vector, argument: number): Vector {
     const bounds = this.moveTo(at)
     for (const sample of samples) this.add(at, sample)
@@ -83,7 +83,9 @@ export class RangeWindow {
   }
 }
 
-/** The growth of a counter, extrapolated to the edges of the window unless the series begins or ends inside it. */
+/**
+ * A counter's growth, extrapolated to the window's edges unless the series begins or ends inside.
+ */
 function increase({ times, values }: Samples, { start, end }: Bounds): number {
   const [firstAt = end, lastAt = end, first = 0] = [times[0], times.at(-1), values[0]]
   const sampledMs = lastAt - firstAt
@@ -95,7 +97,7 @@ function increase({ times, values }: Samples, { start, end }: Bounds): number {
   const intervalMs = sampledMs / (times.length - 1)
   const extension = (gapMs: number): number =>
     gapMs < intervalMs * EDGE_INTERVALS ? gapMs : intervalMs / 2
-  // A counter was never below zero.
+  // Never extrapolate back beyond the time at which the counter was zero.
   const sinceZeroMs = growth > 0 ? (sampledMs * first) / growth : Number.POSITIVE_INFINITY
   const beforeMs = extension(Math.min(firstAt - start, sinceZeroMs))
   return (growth * (beforeMs + sampledMs + extension(end - lastAt))) / sampledMs

@@ -13,7 +13,7 @@ export type Vector = readonly Series[]
 
 const signatures = new WeakMap<Labels, string>()
 
-/** Equal for label sets that agree on `names`; by default on all. */
+/** A key that is equal for label sets that agree on `names`, or by default on all labels. */
 export function signatureOf(labels: Labels, names: readonly string[] | null = null): string {
   if (names !== null) return names.map(name => labels[name] ?? '').join('\n')
   let signature = signatures.get(labels)
@@ -31,7 +31,7 @@ export function pick(labels: Labels, names: readonly string[]): Labels {
   return picked
 }
 
-/** In order of first appearance. */
+/** Groups are in order of first appearance. */
 export function groupBy<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,

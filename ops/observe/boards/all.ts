@@ -1,4 +1,4 @@
-// Every dashboard, in the order in which one looks at them.
+// All Grafana boards, in the order in which an operator would consult them.
 
 import type { Board } from '../board.ts'
 import { OVERVIEW } from './overview.ts'

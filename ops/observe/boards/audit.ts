@@ -1,4 +1,4 @@
-// The audit: violations, and how much evidence it has.
+// The row on the audit: its violations and its coverage.
 
 import type { Panel, Row } from '../board.ts'
 import { inCluster } from '../query.ts'

@@ -1,5 +1,5 @@
 // The tiles and alerts at the top of the overview. They cover the whole cluster, whatever group is
-// selected. A dead process reports nothing, so they start from what should exist.
+// selected. A dead process reports nothing, so the queries start from what should exist.
 
 import type { Panel } from '../board.ts'
 import { inCluster, maxBy } from '../query.ts'

@@ -1,4 +1,4 @@
-// The first page: is the cluster well, how fast does it answer, and what is going on in it.
+// The overview board: the cluster's health, latency and activity.
 
 import type { Board, Panel } from '../board.ts'
 import { chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'

@@ -1,4 +1,4 @@
-// The row of the Paxos board about those who follow: lag, catching up, snapshots, messages again.
+// The Paxos board's row on followers: lag, catch-up, snapshots and resent messages.
 
 import type { Panel } from '../board.ts'
 import { chosen, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'

@@ -1,4 +1,4 @@
-// How the groups decide: who leads, how long an instance takes and which part of it, and who lags.
+// The Paxos board: leaders, the latency of instances by phase, and lagging followers.
 
 import type { Board, Panel } from '../board.ts'
 import {

@@ -1,5 +1,5 @@
-// The processes themselves: event loop, memory, what passes between them, and the traces that they
-// write: nothing may be lost on its way into the archive.
+// The board on processes (event loop, memory, network) and on the export of their spans to the
+// archive.
 
 import type { Board, Panel } from '../board.ts'
 import { chosen, exported, inCluster, quantileOf, rateOf, sumBy } from '../query.ts'

@@ -1,11 +1,11 @@
-// Where the shards are, how they move, and the configurations behind that.
+// The board on shard placement, handoffs and configurations.
 
 import type { Board, Panel } from '../board.ts'
 import { bucketsOf, chosen, inCluster, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'
 import { EXPIRY, HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
 
 const GROUP = 'group {{group}}'
-/** What only a leader knows for certain: followers apply a little later. */
+/** Restricts an expression to leaders, since followers apply changes a little later. */
 const onLeaders = (expr: string): string =>
   `${expr} and on (cluster, group, replica) ${inCluster('paxos_is_leader')} == 1`
 

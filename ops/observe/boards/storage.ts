@@ -1,4 +1,4 @@
-// What is on disk: the write-ahead log that makes promises durable, and the store behind it.
+// The board on storage: the write-ahead log and the store.
 
 import type { Board, Panel } from '../board.ts'
 import {
