@@ -1,7 +1,7 @@
 // The services that pages use. Requests on a user's behalf are made with that user's token.
 
+import { Silence } from '../ops/archive/circuit-breaker.ts'
 import { ArchiveClient } from '../ops/archive/client.ts'
-import { Silence } from '../ops/archive/silence.ts'
 import { ShardmasterClient } from '../server/client/clerk.ts'
 import type { Connections } from '../server/client/connections.ts'
 import type { Audit } from './auth/audit.ts'

@@ -5,7 +5,7 @@ import { isProblem, type Problem, problem } from '../../server/http/gate/problem
 import type { Query } from '../../server/http/gate/target.ts'
 import { RETENTION_CLASSES } from '../../server/telemetry/otlp/archive-responses.ts'
 import { cursorPlace } from './cursor.ts'
-import type { Question } from './question.ts'
+import type { Question } from './query.ts'
 import type { Page } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 import { endOf, TIME_FORMS, timeOf } from './times.ts'

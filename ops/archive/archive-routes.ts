@@ -9,8 +9,8 @@ import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
 import type { Archive, StoreResult } from './archive.ts'
 import { EXPORT_DOC, listDoc, NUMBER, oneDoc, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
 import { listingOf, scanOf, slowRequestsOf, traceIdOf, twoNumbers } from './archive-query.ts'
-import { exportAnswer, statusAnswer } from './otlp-answer.ts'
-import type { Question } from './question.ts'
+import { exportAnswer, statusAnswer } from './otlp-response.ts'
+import type { Question } from './query.ts'
 
 export type ArchiveRoutesOptions = {
   readonly archive: Pick<Archive, 'store' | 'ask' | 'status' | 'audit'>

@@ -7,7 +7,7 @@ import { readProblem } from '../../server/client/problem.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
-import type { Silence } from './silence.ts'
+import type { Silence } from './circuit-breaker.ts'
 
 /** Longer than the archive spends on any search. */
 const TIMEOUT_MS = 2_000

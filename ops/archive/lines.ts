@@ -12,8 +12,8 @@ import type {
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { AttributeList, OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { eventsOf } from './instance-events.ts'
 import { pauseOf } from './pause.ts'
-import { eventsOf } from './thinned.ts'
 import { timelineText } from './timeline-text.ts'
 
 /** The spans on the timeline: rare events that concern a whole replica, group or cluster. */

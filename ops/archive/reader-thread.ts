@@ -1,7 +1,7 @@
 // The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
 import { parentPort } from 'node:worker_threads'
-import { answer } from './question.ts'
+import { answer } from './query.ts'
 import { Search } from './search.ts'
 import type { FromReader, ToReader } from './thread.ts'
 

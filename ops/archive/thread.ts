@@ -3,7 +3,7 @@
 
 import { Worker } from 'node:worker_threads'
 import type { Evidence } from '../audit/evidence.ts'
-import type { Question } from './question.ts'
+import type { Question } from './query.ts'
 import type { Readable } from './search.ts'
 import type { Bounds, SegmentView, Stored } from './segment-store.ts'
 import type { Sender } from './sender.ts'

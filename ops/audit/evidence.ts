@@ -4,7 +4,7 @@
 import * as z from 'zod'
 import type { AttributeList, OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, EVENT, instanceTraceId, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { eventsOf } from '../archive/thinned.ts'
+import { eventsOf } from '../archive/instance-events.ts'
 
 export type Source = {
   readonly gid: number

@@ -4,8 +4,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { PAGES, pagesIn } from './dashboard-url.ts'
 import { generatedFiles } from './generated.ts'
-import { PAGES, pagesIn } from './pages.ts'
 
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 

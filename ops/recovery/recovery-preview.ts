@@ -3,7 +3,7 @@
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
-import { standingOf } from '../shardctl/standing.ts'
+import { standingOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type ShardFates, shardFates } from './shard-outcomes.ts'

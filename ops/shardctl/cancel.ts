@@ -12,8 +12,8 @@ import { leaderOf, type NodeView, nodeViews } from '../views/cluster-view.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { type ChangeFlags, changeOptions, configText } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
-import { Patience } from './patience.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError, wholeNumber } from './session.ts'
+import { Patience } from './wait-timeout.ts'
 
 export type CancelFlags = ChangeFlags & {
   readonly to?: string

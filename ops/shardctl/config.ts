@@ -25,8 +25,8 @@ import {
 } from '../views/cluster-view.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
-import { Patience } from './patience.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
+import { Patience } from './wait-timeout.ts'
 
 export type ChangeFlags = {
   readonly reason?: string

@@ -12,7 +12,7 @@ import { keptText, type Removal, replacedBy, withReplica } from '../membership/u
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
-import { standingOf } from './standing.ts'
+import { standingOf } from './voters.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 

@@ -4,7 +4,7 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
 import type { Snapshot } from '../views/node-status.ts'
-import { standingOf } from './standing.ts'
+import { standingOf } from './voters.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']

@@ -19,8 +19,8 @@ import { type ChangeFlags, change } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
 import { keepingReplaced, planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
-import { Patience } from './patience.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
+import { Patience } from './wait-timeout.ts'
 
 export type MemberFlags = ChangeFlags & { readonly plan?: boolean; readonly yes?: boolean }
 

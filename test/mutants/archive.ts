@@ -9,7 +9,7 @@ const OTLP = 'test/ops/archive/otlp.test.ts'
 const HOSTILE = 'test/ops/archive/otlp-hostile.test.ts'
 const ROUTES = 'test/ops/archive/archive-routes.test.ts'
 const LINES = 'test/ops/archive/lines.test.ts'
-const SILENCE = 'test/ops/archive/silence.test.ts'
+const SILENCE = 'test/ops/archive/circuit-breaker.test.ts'
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
@@ -119,35 +119,35 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'handoff-listed-for-each-side',
-    file: 'ops/archive/question.ts',
+    file: 'ops/archive/query.ts',
     find: '(startMicros > ended.startMicros || spanId === ended.spanId)',
     replace: 'startMicros > ended.startMicros',
     by: { file: SEARCH, test: 'listed once' },
   },
   {
     name: 'thinned-quorum-misplaced',
-    file: 'ops/archive/thinned.ts',
+    file: 'ops/archive/instance-events.ts',
     find: 'place + 1 === quorum',
     replace: 'place === quorum',
     by: { file: LINES, test: 'was thinned' },
   },
   {
     name: 'silence-waited-for-again',
-    file: 'ops/archive/silence.ts',
+    file: 'ops/archive/circuit-breaker.ts',
     find: 'return STILL',
     replace: 'return this.noted(ask)',
     by: { file: SILENCE, test: 'without a wait' },
   },
   {
     name: 'silence-for-ever',
-    file: 'ops/archive/silence.ts',
+    file: 'ops/archive/circuit-breaker.ts',
     find: 'this.nowMs() - this.since < REST_MS',
     replace: 'this.nowMs() - this.since < 100 * REST_MS',
     by: { file: SILENCE, test: 'its answer ends the silence' },
   },
   {
     name: 'try-waited-for',
-    file: 'ops/archive/silence.ts',
+    file: 'ops/archive/circuit-breaker.ts',
     find: 'return Promise.race([tried, soon()])',
     replace: 'return tried',
     by: { file: SILENCE, test: 'is not waited for long' },

@@ -152,23 +152,23 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wait-gives-up-on-a-long-move',
-    file: 'ops/shardctl/patience.ts',
+    file: 'ops/shardctl/wait-timeout.ts',
     find: 'this.givenMs === null) this',
     replace: 'this.givenMs !== null) this',
-    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'waits while things get further' },
+    by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'waits while things get further' },
   },
   {
     name: 'wait-sees-no-progress',
     file: 'ops/shardctl/config.ts',
     find: 'if (progress !== null) patience.note',
     replace: 'if (progress === null) patience.note',
-    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'comes in for ten minutes' },
+    by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'comes in for ten minutes' },
   },
   {
     name: 'members-wait-sees-no-progress',
     file: 'ops/shardctl/members.ts',
     find: 'patience.note(String(bytesComing(views)))',
     replace: '',
-    by: { file: 'test/ops/shardctl/patience.test.ts', test: 'while its snapshot comes in' },
+    by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'while its snapshot comes in' },
   },
 ]

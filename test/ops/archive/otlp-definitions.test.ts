@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { exportAnswer } from '../../../ops/archive/otlp-answer.ts'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
+import { exportAnswer } from '../../../ops/archive/otlp-response.ts'
 import { EVENTS_OF_REQUEST_MAX } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { handoffSpans, instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 import {

@@ -1,8 +1,8 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Silence } from '../../../ops/archive/circuit-breaker.ts'
 import type { Found } from '../../../ops/archive/client.ts'
-import { Silence } from '../../../ops/archive/silence.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
 const test = suite('silence of the archive')
