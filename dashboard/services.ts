@@ -1,6 +1,6 @@
 // The services that pages use. Requests on a user's behalf are made with that user's token.
 
-import { Silence } from '../ops/archive/circuit-breaker.ts'
+import { CircuitBreaker } from '../ops/archive/circuit-breaker.ts'
 import { ArchiveClient } from '../ops/archive/client.ts'
 import { ShardmasterClient } from '../server/client/clerk.ts'
 import type { Connections } from '../server/client/connections.ts'
@@ -42,7 +42,7 @@ export class Clients {
     readonly archive: string | null
   }
   /** Shared by all tokens, so that a hanging archive delays one page rather than every page. */
-  private readonly silence = new Silence()
+  private readonly breaker = new CircuitBreaker()
   private readonly byToken = new Map<string, TokenClients>()
 
   constructor(urls: Clients['urls']) {
@@ -65,7 +65,7 @@ export class Clients {
   }
 
   private open(token: string): TokenClients {
-    const { silence } = this
+    const { breaker } = this
     const { shardmasters, archive } = this.urls
     const client = new ShardmasterClient({
       shardmasters: shardmasters(),
@@ -74,7 +74,7 @@ export class Clients {
       timeoutMs: 5_000,
     })
     return {
-      archive: archive === null ? null : new ArchiveClient({ url: archive, token, silence }),
+      archive: archive === null ? null : new ArchiveClient({ url: archive, token, breaker }),
       shardmasters: client,
       configs: new ConfigCache(num => client.query(num, { timeoutMs: 2_000 })),
     }

@@ -68,7 +68,7 @@ export function listDoc(
   return { operationId, summary, parameters, responses: { 200: ok(schema) } }
 }
 
-export function oneDoc(
+export function itemDoc(
   operationId: string,
   summary: string,
   schema: keyof typeof SCHEMAS,

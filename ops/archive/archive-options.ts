@@ -21,7 +21,7 @@ const UNITS: Readonly<Record<string, number>> = { K: 1024, M: 1024 ** 2, G: GB, 
 const BYTES_MIN = 16 * 1024 ** 2
 
 /** A JSON body is decoded as one string, and Node's strings end at about twice this size. */
-const BODY_BYTES_MOST = 256 * 1024 ** 2
+const BODY_BYTES_LIMIT = 256 * 1024 ** 2
 
 export const ARCHIVE_FLAGS = {
   ...API_SERVER_FLAGS,
@@ -45,7 +45,7 @@ export const ARCHIVE_FLAGS = {
   bodyBytes: flag(
     '<size>',
     'largest export request, before and after decompression (default: 64MB)',
-    size('1MB to 256MB', 1024 ** 2, BODY_BYTES_MOST).default(BODY_BYTES_MAX),
+    size('1MB to 256MB', 1024 ** 2, BODY_BYTES_LIMIT).default(BODY_BYTES_MAX),
   ),
   sync: flag(
     '<kind>',

@@ -4,13 +4,13 @@ import type { ByteString } from '../../server/base/bytes.ts'
 import { isProblem, type Problem, problem } from '../../server/http/gate/problem.ts'
 import type { Query } from '../../server/http/gate/target.ts'
 import { RETENTION_CLASSES } from '../../server/telemetry/otlp/archive-responses.ts'
-import { cursorPlace } from './cursor.ts'
-import type { Question } from './query.ts'
+import { parseCursor } from './cursor.ts'
+import type { ArchiveQuery } from './query.ts'
 import type { Page } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 import { endOf, TIME_FORMS, timeOf } from './times.ts'
 
-const LIMIT = 100
+const LIMIT_DEFAULT = 100
 /** The largest page size. */
 export const LIMIT_MAX = 1_000
 
@@ -22,7 +22,7 @@ export type Listing = { readonly filter: Filter; readonly page: Page }
 export function listingOf(query: Query, nowMs: number): Listing | Problem {
   const times = interval(query, nowMs)
   if (isProblem(times)) return times
-  const numbers = wholes(query, ['gid', 'shard', 'config', 'minMicros', 'limit'])
+  const numbers = wholeNumbers(query, ['gid', 'shard', 'config', 'minMicros', 'limit'])
   if (isProblem(numbers)) return numbers
   const texts = names(query, ['name', 'outcome', 'origin'])
   if (isProblem(texts)) return texts
@@ -30,12 +30,12 @@ export function listingOf(query: Query, nowMs: number): Listing | Problem {
   if (order !== 'newest' && order !== 'slowest') {
     return problem('bad-request', 'order must be newest or slowest')
   }
-  const { limit = LIMIT, gid, shard, config, minMicros } = numbers
+  const { limit = LIMIT_DEFAULT, gid, shard, config, minMicros } = numbers
   if (limit < 1 || limit > LIMIT_MAX) {
     return problem('bad-request', `limit must be 1 to ${LIMIT_MAX}`)
   }
   const cursor = query.get('before')
-  const before = cursor === undefined ? null : cursorPlace(cursor)
+  const before = cursor === undefined ? null : parseCursor(cursor)
   if (cursor !== undefined && before === null) {
     return problem('bad-request', 'before must be the next cursor of a previous response')
   }
@@ -45,7 +45,7 @@ export function listingOf(query: Query, nowMs: number): Listing | Problem {
   return { filter, page: { order, limit, before } }
 }
 
-export function slowRequestsOf(query: Query, nowMs: number): Question | Problem {
+export function slowRequestsOf(query: Query, nowMs: number): ArchiveQuery | Problem {
   const listing = listingOf(query, nowMs)
   if (isProblem(listing)) return listing
   const [only, keyHash] = [query.get('only'), query.get('keyHash')]
@@ -58,7 +58,7 @@ export function slowRequestsOf(query: Query, nowMs: number): Question | Problem 
   return { type: 'slowRequests', ...listing, only, keyHash }
 }
 
-export function scanOf(query: Query, nowMs: number): Question | Problem {
+export function scanOf(query: Query, nowMs: number): ArchiveQuery | Problem {
   const listing = listingOf(query, nowMs)
   if (isProblem(listing)) return listing
   const [name, reverse = 'false'] = [query.get('class'), query.get('reverse')]
@@ -71,7 +71,7 @@ export function scanOf(query: Query, nowMs: number): Question | Problem {
   }
   const { limit, before: after } = listing.page
   const fromMicros = Math.max(0, Math.floor(listing.filter.fromMicros))
-  const toMicros = Math.min(LAST, Math.max(0, Math.floor(listing.filter.toMicros)))
+  const toMicros = Math.min(MICROS_MAX, Math.max(0, Math.floor(listing.filter.toMicros)))
   if (fromMicros > toMicros) return problem('bad-request', 'the interval ends before it starts')
   const filter = { ...listing.filter, fromMicros, toMicros, classes }
   return { type: 'scan', filter, limit, after, isReverse: reverse === 'true' }
@@ -99,7 +99,7 @@ function interval(query: Query, nowMs: number): Interval | Problem {
   const [from, to] = [textOf(query.get('from')), textOf(query.get('to'))]
   const fromMicros = from === null ? 0 : timeOf(from, nowMs * 1e3)
   // No upper bound by default, because the clocks of nodes may be ahead.
-  const toMicros = to === null ? LAST : endOf(to, fromMicros ?? 0, nowMs * 1e3)
+  const toMicros = to === null ? MICROS_MAX : endOf(to, fromMicros ?? 0, nowMs * 1e3)
   if (fromMicros === null || toMicros === null) {
     return problem('bad-request', `from and to must be ${TIME_FORMS}`)
   }
@@ -107,14 +107,14 @@ function interval(query: Query, nowMs: number): Interval | Problem {
   return { fromMicros, toMicros: toMicros % 1e3 === 0 ? toMicros + 999 : toMicros }
 }
 
-const LAST = Number.MAX_SAFE_INTEGER
+const MICROS_MAX = Number.MAX_SAFE_INTEGER
 
 /** Query values arrive as bytes; decode them as UTF-8, so that a unit such as µs is recognized. */
 function textOf(bytes: ByteString | undefined): string | null {
   return bytes === undefined ? null : Buffer.from(bytes, 'latin1').toString('utf8')
 }
 
-function wholes<Name extends string>(
+function wholeNumbers<Name extends string>(
   query: Query,
   wanted: readonly Name[],
 ): { readonly [key in Name]?: number } | Problem {

@@ -7,13 +7,13 @@ import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
 import type { Archive, StoreResult } from './archive.ts'
-import { EXPORT_DOC, listDoc, NUMBER, oneDoc, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
+import { EXPORT_DOC, itemDoc, listDoc, NUMBER, STATUS_DOC, TRACE_ID } from './archive-docs.ts'
 import { listingOf, scanOf, slowRequestsOf, traceIdOf, twoNumbers } from './archive-query.ts'
-import { exportAnswer, statusAnswer } from './otlp-response.ts'
-import type { Question } from './query.ts'
+import { exportResponse, statusResponse } from './otlp-response.ts'
+import type { ArchiveQuery } from './query.ts'
 
 export type ArchiveRoutesOptions = {
-  readonly archive: Pick<Archive, 'store' | 'ask' | 'status' | 'audit'>
+  readonly archive: Pick<Archive, 'store' | 'query' | 'status' | 'audit'>
   readonly nowMs: () => number
   /** The largest export request, both before and after decompression. */
   readonly bodyBytesMax?: number
@@ -34,9 +34,9 @@ export function archiveRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   return [
     exportRoute(options),
     statusRoute(options),
-    ...oneRoutes(options),
-    ...lists(options),
-    ...wholeSpanLists(options),
+    ...itemRoutes(options),
+    ...listRoutes(options),
+    ...wholeSpanRoutes(options),
   ]
 }
 
@@ -48,9 +48,9 @@ function exportRoute(options: ArchiveRoutesOptions): Route {
     isForPeers: true,
     isHot: true,
     doc: EXPORT_DOC,
-    problemResponse: statusOfOtlp,
+    problemResponse: otlpError,
     handle: async exchange => {
-      const found = await received(options, exchange)
+      const found = await handleExport(options, exchange)
       options.onExport?.(isProblem(found) ? statusOf(found) : found.status)
       return found
     },
@@ -58,15 +58,15 @@ function exportRoute(options: ArchiveRoutesOptions): Route {
 }
 
 /** Encodes an error as an OTLP Status; null if the request is neither JSON nor protobuf. */
-function statusOfOtlp(found: Problem, exchange: Exchange): HttpResponse | null {
+function otlpError(found: Problem, exchange: Exchange): HttpResponse | null {
   const encoding = encodingOf(exchange.header('content-type') ?? '')
   if (encoding === null) return null
   const headers = [...headersOf(encoding), ...found.headers]
-  const body = statusAnswer(encoding, `${found.code}: ${found.detail}`)
+  const body = statusResponse(encoding, `${found.code}: ${found.detail}`)
   return { status: statusOf(found), headers, body, problem: found.code }
 }
 
-async function received(
+async function handleExport(
   options: ArchiveRoutesOptions,
   exchange: Exchange,
 ): Promise<HttpResponse | Problem> {
@@ -91,7 +91,7 @@ async function received(
     : { name: grant?.name ?? '', mayForward: grant?.role === 'admin' }
   const isGzip = compression === 'gzip'
   const result = await archive.store({ encoding, isFromNode, sender, isGzip, body })
-  return storeAnswer(result, encoding, archive.audit.stamp)
+  return storeResponse(result, encoding, archive.audit.stamp)
 }
 
 function encodingOf(contentType: string): 'json' | 'protobuf' | null {
@@ -105,7 +105,7 @@ function headersOf(encoding: 'json' | 'protobuf'): readonly string[] {
   return ['Content-Type', CONTENT_TYPES[encoding], 'X-Content-Type-Options', 'nosniff']
 }
 
-function storeAnswer(
+function storeResponse(
   result: StoreResult,
   encoding: 'json' | 'protobuf',
   stamp: string,
@@ -119,7 +119,7 @@ function storeAnswer(
       return problem(result.isTooLarge ? 'too-large' : 'bad-request', result.reason)
     case 'stored': {
       const rejected = result.rejected + result.expired
-      const body = exportAnswer(encoding, { rejected, reason: result.reason })
+      const body = exportResponse(encoding, { rejected, reason: result.reason })
       return { status: 200, headers: [...headersOf(encoding), AUDIT_STAMP_HEADER, stamp], body }
     }
   }
@@ -132,41 +132,45 @@ function statusRoute({ archive }: ArchiveRoutesOptions): Route {
   return { ...READ, role: 'monitor', path: '/v1/archive/status', doc: STATUS_DOC, handle }
 }
 
-function oneRoutes(options: ArchiveRoutesOptions): readonly Route[] {
-  const one = (path: string, doc: Route['doc'], read: (path: string) => Question | Problem) => ({
+function itemRoutes(options: ArchiveRoutesOptions): readonly Route[] {
+  const itemRoute = (
+    path: string,
+    doc: Route['doc'],
+    read: (path: string) => ArchiveQuery | Problem,
+  ) => ({
     ...READ,
     path,
     doc,
-    handle: (exchange: Exchange) => asked(options, read(exchange.path)),
+    handle: (exchange: Exchange) => respondTo(options, read(exchange.path)),
   })
   const byTrace = (type: 'trace' | 'request', prefix: string) => (path: string) => {
     const traceId = traceIdOf(path, prefix)
     return typeof traceId === 'string' ? ({ type, traceId } as const) : traceId
   }
   return [
-    one(
+    itemRoute(
       '/v1/traces/{traceId}',
-      oneDoc('trace', 'All spans of a trace', 'Trace', { traceId: TRACE_ID }),
+      itemDoc('trace', 'All spans of a trace', 'Trace', { traceId: TRACE_ID }),
       byTrace('trace', '/v1/traces/'),
     ),
-    one(
+    itemRoute(
       '/v1/requests/{traceId}',
-      oneDoc('request', "A request's spans, and the instances that decided it", 'Request', {
+      itemDoc('request', "A request's spans, and the instances that decided it", 'Request', {
         traceId: TRACE_ID,
       }),
       byTrace('request', '/v1/requests/'),
     ),
-    one(
+    itemRoute(
       '/v1/instances/{gid}/{slot}',
-      oneDoc('instance', 'What happened in a slot', 'Instance', { gid: NUMBER, slot: NUMBER }),
+      itemDoc('instance', 'What happened in a slot', 'Instance', { gid: NUMBER, slot: NUMBER }),
       path => {
         const found = twoNumbers(path, '/v1/instances/')
         return isProblem(found) ? found : { type: 'instance', gid: found[0], slot: found[1] }
       },
     ),
-    one(
+    itemRoute(
       '/v1/handoffs/{config}/{shard}',
-      oneDoc('handoff', "One shard's move, both sides", 'Handoff', {
+      itemDoc('handoff', "One shard's move, both sides", 'Handoff', {
         config: NUMBER,
         shard: NUMBER,
       }),
@@ -178,7 +182,7 @@ function oneRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   ]
 }
 
-function lists(options: ArchiveRoutesOptions): readonly Route[] {
+function listRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   const list = (type: keyof typeof QUERY, doc: Route['doc']): Route => ({
     ...READ,
     path: `/v1/${type}`,
@@ -186,7 +190,7 @@ function lists(options: ArchiveRoutesOptions): readonly Route[] {
     doc,
     handle: exchange => {
       const listing = listingOf(exchange.query, options.nowMs())
-      return asked(options, isProblem(listing) ? listing : { type, ...listing })
+      return respondTo(options, isProblem(listing) ? listing : { type, ...listing })
     },
   })
   const { instances, handoffs, timeline, spans } = QUERY
@@ -201,7 +205,7 @@ function lists(options: ArchiveRoutesOptions): readonly Route[] {
   ]
 }
 
-function wholeSpanLists(options: ArchiveRoutesOptions): readonly Route[] {
+function wholeSpanRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   const slow = ['only', 'minMicros', 'keyHash', 'shard', 'order', ...INTERVAL, ...PAGE]
   const scan = ['class', 'name', 'gid', 'reverse', ...INTERVAL, ...PAGE]
   return [
@@ -215,24 +219,24 @@ function wholeSpanLists(options: ArchiveRoutesOptions): readonly Route[] {
         'SlowRequests',
         slow,
       ),
-      handle: ({ query }) => asked(options, slowRequestsOf(query, options.nowMs())),
+      handle: ({ query }) => respondTo(options, slowRequestsOf(query, options.nowMs())),
     },
     {
       ...READ,
       path: '/v1/archive/spans',
       query: scan,
       doc: listDoc('scan', 'Whole spans in storage order, for exports', 'Scan', scan),
-      handle: ({ query }) => asked(options, scanOf(query, options.nowMs())),
+      handle: ({ query }) => respondTo(options, scanOf(query, options.nowMs())),
     },
   ]
 }
 
-async function asked(
+async function respondTo(
   { archive }: ArchiveRoutesOptions,
-  question: Question | Problem,
+  query: ArchiveQuery | Problem,
 ): Promise<HttpResponse | Problem> {
-  if (question.type === 'problem') return question
-  const found = await archive.ask(question)
+  if (query.type === 'problem') return query
+  const found = await archive.query(query)
   if (found.type === 'overloaded') return problem('overloaded', 'too many queries are queued')
   if (found.json === null) return problem('not-found', 'not found in the archive')
   return { ...jsonResponse(null), body: found.json }

@@ -5,7 +5,7 @@ import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AuditService } from '../audit/service.ts'
-import type { Question } from './query.ts'
+import type { ArchiveQuery } from './query.ts'
 import { retentionOf } from './retention.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
 import type { SegmentView } from './segment-store.ts'
@@ -36,11 +36,11 @@ export type ArchiveOptions = WriterData & {
 /** Bytes queued for the writer. A single batch may exceed this; rejected exporters retry. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 /** Queries queued for the reader: about as many as it completes within a client's timeout. */
-const QUESTIONS_MAX = 64
+const QUERIES_MAX = 64
 const CLOSE_MS_MAX = 2_500
 
 export type StoreResult = DeliveryResult | { readonly type: 'overloaded' }
-export type AskResult =
+export type QueryResult =
   | { readonly type: 'answer'; readonly json: string | null }
   | { readonly type: 'overloaded' }
 
@@ -51,8 +51,9 @@ export class Archive {
   private readonly options: ArchiveOptions
   private readonly writer: Worker
   private readonly reader: Worker
-  private readonly stores = new Map<number, (result: StoreResult) => void>()
-  private readonly asks = new Map<number, (result: FromReader) => void>()
+  private readonly pendingStores = new Map<number, (result: StoreResult) => void>()
+  private readonly pendingQueries = new Map<number, (result: FromReader) => void>()
+  /** Span counts by outcome; `fates` is the field's released name in the status. */
   private readonly fates = { stored: 0, duplicate: 0, rejected: 0, expired: 0 }
   private segments: readonly SegmentView[] = []
   private waitingBytes = 0
@@ -63,7 +64,7 @@ export class Archive {
   /** Resolves once the segments are open. */
   static async start(options: ArchiveOptions): Promise<Archive> {
     const archive = new Archive(options)
-    await archive.opened()
+    await archive.waitUntilOpen()
     return archive
   }
 
@@ -71,8 +72,8 @@ export class Archive {
     this.options = options
     this.audit = new AuditService(options.folder, options.log ?? (() => undefined))
     const { folder, sync, bytesMax, ageMsMax, bodyBytesMax } = options
-    const most = bodyBytesMax === undefined ? {} : { bodyBytesMax }
-    this.writer = startThread('writer-thread', { folder, sync, bytesMax, ageMsMax, ...most })
+    const bodyLimit = bodyBytesMax === undefined ? {} : { bodyBytesMax }
+    this.writer = startThread('writer-thread', { folder, sync, bytesMax, ageMsMax, ...bodyLimit })
     this.reader = startThread('reader-thread', null)
   }
 
@@ -84,22 +85,22 @@ export class Archive {
     this.waitingBytes += length
     const id = this.nextId++
     const result = await new Promise<StoreResult>(resolve => {
-      this.stores.set(id, resolve)
+      this.pendingStores.set(id, resolve)
       // Copy before transferring to the thread: the body may be a view of a larger buffer.
       const body = new Uint8Array(batch.body)
-      this.tellWriter({ type: 'store', delivery: { ...batch, id, body } }, body)
+      this.postToWriter({ type: 'store', delivery: { ...batch, id, body } }, body)
     })
     this.waitingBytes -= length
-    this.count(result)
+    this.countResult(result)
     return result
   }
 
-  async ask(question: Question): Promise<AskResult> {
-    if (this.asks.size >= QUESTIONS_MAX) return { type: 'overloaded' }
+  async query(query: ArchiveQuery): Promise<QueryResult> {
+    if (this.pendingQueries.size >= QUERIES_MAX) return { type: 'overloaded' }
     const id = this.nextId++
     const found = await new Promise<FromReader>(resolve => {
-      this.asks.set(id, resolve)
-      this.tellReader({ type: 'ask', id, question })
+      this.pendingQueries.set(id, resolve)
+      this.postToReader({ type: 'query', id, query })
     })
     if (found.type === 'failed') throw new Error(`query failed: ${found.reason}`)
     return { type: 'answer', json: found.json }
@@ -130,14 +131,14 @@ export class Archive {
     const ended = [this.writer, this.reader].map(
       worker => new Promise<void>(resolve => worker.once('exit', () => resolve())),
     )
-    this.tellWriter({ type: 'close' })
-    this.tellReader({ type: 'close' })
+    this.postToWriter({ type: 'close' })
+    this.postToReader({ type: 'close' })
     const late = new Promise<void>(resolve => setTimeout(resolve, CLOSE_MS_MAX).unref())
     await Promise.race([Promise.all(ended), late])
     this.audit.close()
   }
 
-  private opened(): Promise<void> {
+  private waitUntilOpen(): Promise<void> {
     return new Promise((resolve, reject) => {
       let isOpen = false
       const fail = (error: unknown): void => {
@@ -157,8 +158,8 @@ export class Archive {
         resolve()
       })
       this.reader.on('message', (message: FromReader) => {
-        this.asks.get(message.id)?.(message)
-        this.asks.delete(message.id)
+        this.pendingQueries.get(message.id)?.(message)
+        this.pendingQueries.delete(message.id)
       })
     })
   }
@@ -166,15 +167,15 @@ export class Archive {
   private onWriter(message: FromWriter): void {
     switch (message.type) {
       case 'segments':
-        this.show(message.segments)
+        this.updateSegments(message.segments)
         return
       case 'results':
         // Tell the reader about new segments first, so that an acknowledged span can be queried.
-        this.show(message.segments)
+        this.updateSegments(message.segments)
         this.options.onWritten?.(message.seconds)
         for (const { id, result } of message.results) {
-          this.stores.get(id)?.(result)
-          this.stores.delete(id)
+          this.pendingStores.get(id)?.(result)
+          this.pendingStores.delete(id)
         }
         return
       case 'evidence':
@@ -188,7 +189,7 @@ export class Archive {
     }
   }
 
-  private show(segments: readonly SegmentView[]): void {
+  private updateSegments(segments: readonly SegmentView[]): void {
     const before = this.segments
     this.segments = segments
     const isSame =
@@ -203,10 +204,10 @@ export class Archive {
     const readable = segments.map(segment =>
       segment.isActive ? { ...segment, ...anyTime } : segment,
     )
-    this.tellReader({ type: 'segments', segments: readable })
+    this.postToReader({ type: 'segments', segments: readable })
   }
 
-  private count(result: StoreResult): void {
+  private countResult(result: StoreResult): void {
     if (result.type === 'noRoom' && !this.isFull) this.options.onNote('the disk is full')
     if (result.type === 'noRoom') this.isFull = true
     // The number of spans in a malformed batch is unknown: count it as one.
@@ -214,16 +215,16 @@ export class Archive {
     if (result.type !== 'stored') return
     if (this.isFull) this.options.onNote('disk space is available again')
     this.isFull = false
-    for (const fate of ['stored', 'duplicate', 'rejected', 'expired'] as const) {
-      this.fates[fate] += result[fate]
+    for (const outcome of ['stored', 'duplicate', 'rejected', 'expired'] as const) {
+      this.fates[outcome] += result[outcome]
     }
   }
 
-  private tellWriter(message: ToWriter, body?: Uint8Array<ArrayBuffer>): void {
+  private postToWriter(message: ToWriter, body?: Uint8Array<ArrayBuffer>): void {
     this.writer.postMessage(message, body === undefined ? [] : [body.buffer])
   }
 
-  private tellReader(message: ToReader): void {
+  private postToReader(message: ToReader): void {
     this.reader.postMessage(message)
   }
 }

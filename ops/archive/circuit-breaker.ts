@@ -5,48 +5,48 @@ import type { Found } from './client.ts'
 
 /** A quicker failure, such as a refused connection, is cheap to retry and does not count. */
 const HUNG_MS = 250
-const REST_MS = 5_000
+const COOLDOWN_MS = 5_000
 /** A recovered archive responds within this time. A slower response still closes the breaker. */
-const TRY_MS = 250
+const PROBE_MS = 250
 
-const STILL: Found<never> = {
+const TIMED_OUT: Found<never> = {
   type: 'failed',
   code: 'timeout',
   reason: 'the archive did not respond in time',
 }
 
-export class Silence {
+export class CircuitBreaker {
   private readonly nowMs: () => number
   /** When a query last hung; null while the archive responds. */
-  private since: number | null = null
-  private isTrying = false
+  private hungAt: number | null = null
+  private isProbing = false
 
   constructor(nowMs: () => number = () => performance.now()) {
     this.nowMs = nowMs
   }
 
   /** Runs `request` unless the breaker is open. Rejects only if `request` does. */
-  async around<T>(ask: () => Promise<Found<T>>): Promise<Found<T>> {
-    if (this.since === null) return this.noted(ask)
-    if (this.isTrying || this.nowMs() - this.since < REST_MS) return STILL
-    this.isTrying = true
-    const tried = this.noted(ask).finally(() => {
-      this.isTrying = false
+  async call<T>(request: () => Promise<Found<T>>): Promise<Found<T>> {
+    if (this.hungAt === null) return this.observe(request)
+    if (this.isProbing || this.nowMs() - this.hungAt < COOLDOWN_MS) return TIMED_OUT
+    this.isProbing = true
+    const probe = this.observe(request).finally(() => {
+      this.isProbing = false
     })
-    return Promise.race([tried, soon()])
+    return Promise.race([probe, probeTimeout()])
   }
 
-  private async noted<T>(ask: () => Promise<Found<T>>): Promise<Found<T>> {
+  private async observe<T>(request: () => Promise<Found<T>>): Promise<Found<T>> {
     const startedAt = performance.now()
-    const found = await ask()
-    const isAway =
+    const found = await request()
+    const isDown =
       found.type === 'failed' && (found.code === 'timeout' || found.code === 'unreachable')
-    const hasHung = isAway && performance.now() - startedAt >= HUNG_MS
-    this.since = hasHung ? this.nowMs() : null
+    const hasHung = isDown && performance.now() - startedAt >= HUNG_MS
+    this.hungAt = hasHung ? this.nowMs() : null
     return found
   }
 }
 
-function soon(): Promise<Found<never>> {
-  return new Promise(resolve => setTimeout(() => resolve(STILL), TRY_MS))
+function probeTimeout(): Promise<Found<never>> {
+  return new Promise(resolve => setTimeout(() => resolve(TIMED_OUT), PROBE_MS))
 }

@@ -7,7 +7,7 @@ import { readProblem } from '../../server/client/problem.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
-import type { Silence } from './circuit-breaker.ts'
+import type { CircuitBreaker } from './circuit-breaker.ts'
 
 /** Longer than the archive spends on any search. */
 const TIMEOUT_MS = 2_000
@@ -20,6 +20,7 @@ export type Found<T> =
   | { readonly type: 'absent'; readonly reason: string }
   | {
       readonly type: 'failed'
+      /** `odd`: the response was malformed. */
       readonly code: 'unreachable' | 'timeout' | 'refused' | 'odd'
       readonly reason: string
     }
@@ -78,21 +79,21 @@ export type ArchiveClientOptions = {
   readonly token: string
   readonly timeoutMs?: number
   /** Shared by all clients of one archive. Without it, every query waits for its own timeout. */
-  readonly silence?: Silence
+  readonly breaker?: CircuitBreaker
 }
 
 export class ArchiveClient {
   readonly url: string
   private readonly headers: Readonly<Record<string, string>>
   private readonly timeoutMs: number
-  private readonly silence: Silence | null
+  private readonly breaker: CircuitBreaker | null
   private readonly connections = new Connections({ perNode: CONNECTIONS })
 
   constructor(options: ArchiveClientOptions) {
     this.url = options.url
     this.headers = { authorization: `Bearer ${options.token}` }
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS
-    this.silence = options.silence ?? null
+    this.breaker = options.breaker ?? null
   }
 
   /** `traceId` has 32 hex digits. */
@@ -149,7 +150,7 @@ export class ArchiveClient {
   }
 
   acknowledge(id: number): Promise<Found<Violation>> {
-    return this.ask('/v1/audit/acknowledge', { id }, violation, 'POST')
+    return this.send('/v1/audit/acknowledge', { id }, violation, 'POST')
   }
 
   close(): Promise<void> {
@@ -161,33 +162,37 @@ export class ArchiveClient {
     query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
   ): Promise<Found<z.output<T>>> {
-    const ask = () => this.ask(path, query, schema)
-    return this.silence === null ? ask() : this.silence.around(ask)
+    const send = () => this.send(path, query, schema)
+    return this.breaker === null ? send() : this.breaker.call(send)
   }
 
-  private async ask<T extends z.ZodType>(
+  private async send<T extends z.ZodType>(
     path: string,
     query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
     method: 'GET' | 'POST' = 'GET',
   ): Promise<Found<z.output<T>>> {
     const request = { method, path: path + queryText(query), headers: this.headers } as const
-    const answer = await this.connections.exchange(this.url, request, { timeoutMs: this.timeoutMs })
-    if (answer.type === 'failed') {
-      if (answer.cause instanceof TlsError) {
+    const response = await this.connections.exchange(this.url, request, {
+      timeoutMs: this.timeoutMs,
+    })
+    if (response.type === 'failed') {
+      if (response.cause instanceof TlsError) {
         return {
           type: 'failed',
           code: 'refused',
-          reason: `the archive is unreachable: ${answer.cause.message}`,
+          reason: `the archive is unreachable: ${response.cause.message}`,
         }
       }
-      const isLate = answer.reason === 'timeout'
-      const reason = isLate ? 'the archive did not respond in time' : 'the archive is unreachable'
-      return { type: 'failed', code: isLate ? 'timeout' : 'unreachable', reason }
+      const isTimeout = response.reason === 'timeout'
+      const reason = isTimeout
+        ? 'the archive did not respond in time'
+        : 'the archive is unreachable'
+      return { type: 'failed', code: isTimeout ? 'timeout' : 'unreachable', reason }
     }
-    if (answer.status === 200) return decoded(answer.body, schema)
-    const { detail } = readProblem(answer.status, answer.body)
-    if (answer.status === 404) return { type: 'absent', reason: detail }
+    if (response.status === 200) return decode(response.body, schema)
+    const { detail } = readProblem(response.status, response.body)
+    if (response.status === 404) return { type: 'absent', reason: detail }
     return { type: 'failed', code: 'refused', reason: detail }
   }
 }
@@ -199,7 +204,7 @@ function queryText(query: Readonly<Record<string, string | number | boolean | un
   return parts.length === 0 ? '' : `?${parts.join('&')}`
 }
 
-function decoded<T extends z.ZodType>(body: Buffer, schema: T): Found<z.output<T>> {
+function decode<T extends z.ZodType>(body: Buffer, schema: T): Found<z.output<T>> {
   let value: unknown
   try {
     value = JSON.parse(body.toString('utf8'))

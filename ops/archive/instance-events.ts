@@ -15,15 +15,15 @@ import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 export function eventsOf(span: OtlpSpan): readonly OtlpEvent[] {
   if (span.events.length > 0 || span.name !== SPAN.instance) return span.events
   const packed = attributeOf(span, ATTR.packed)
-  return packed === undefined ? gistEvents(span) : packedEvents(span, packed)
+  return packed === undefined ? summaryEvents(span) : packedEvents(span, packed)
 }
 
-function gistEvents(span: OtlpSpan): readonly OtlpEvent[] {
+function summaryEvents(span: OtlpSpan): readonly OtlpEvent[] {
   const acceptors = attributeOf(span, ATTR.acceptors)
   if (typeof acceptors !== 'string') return []
   const quorum = attributeOf(span, ATTR.quorum)
-  const accepted = acceptors.split(',').flatMap((text, place) => {
-    return acceptedEvent(text, span.startMicros, place + 1 === quorum)
+  const accepted = acceptors.split(',').flatMap((text, index) => {
+    return acceptedEvent(text, span.startMicros, index + 1 === quorum)
   })
   const plain = [
     [EVENT.proposed, ATTR.proposedAfter],
@@ -39,7 +39,7 @@ function gistEvents(span: OtlpSpan): readonly OtlpEvent[] {
 }
 
 /** Numbers per acceptor in the packed array. */
-const ANSWER_NUMBERS = 5
+const NUMBERS_PER_ACCEPTOR = 5
 
 /** Returns no events if the array is malformed. */
 function packedEvents(span: OtlpSpan, packed: AttributeValue): readonly OtlpEvent[] {
@@ -49,12 +49,12 @@ function packedEvents(span: OtlpSpan, packed: AttributeValue): readonly OtlpEven
   const add = (name: string, after: number, attributes: AttributeList = []): void => {
     if (after >= 0) events.push({ name, atMicros: span.startMicros + after, attributes })
   }
-  const [queued = 0, proposed = 0, decided = 0, applied = 0, ...answers] = packed
+  const [queued = 0, proposed = 0, decided = 0, applied = 0, ...responses] = packed
   add(EVENT.queued, queued - 1)
   add(EVENT.proposed, proposed - 1)
-  for (let at = 0; at + ANSWER_NUMBERS <= answers.length; at += ANSWER_NUMBERS) {
-    const [replica = 0, after = 0, ...timings] = answers.slice(at, at + ANSWER_NUMBERS)
-    const madeQuorum = at / ANSWER_NUMBERS + 1 === quorum
+  for (let at = 0; at + NUMBERS_PER_ACCEPTOR <= responses.length; at += NUMBERS_PER_ACCEPTOR) {
+    const [replica = 0, after = 0, ...timings] = responses.slice(at, at + NUMBERS_PER_ACCEPTOR)
+    const madeQuorum = at / NUMBERS_PER_ACCEPTOR + 1 === quorum
     add(EVENT.accepted, after, acceptedAttributes(replica, timings, madeQuorum))
   }
   add(EVENT.decided, decided - 1)

@@ -36,7 +36,7 @@ export function archivedSpan(span: OtlpSpan): ArchivedSpan {
   const events = eventsOf(span).map(event => ({
     name: event.name,
     atMicros: event.atMicros,
-    attributes: record(event.attributes),
+    attributes: toRecord(event.attributes),
   }))
   return {
     ...{ traceId, spanId, name, startMicros, durationMicros },
@@ -48,7 +48,7 @@ export function archivedSpan(span: OtlpSpan): ArchivedSpan {
     replica: numberAt(span.attributes, ATTR.replica) ?? author.replica,
     status: STATUSES[span.status] ?? 'unset',
     statusMessage: span.statusMessage === '' ? null : span.statusMessage,
-    attributes: record(span.attributes),
+    attributes: toRecord(span.attributes),
     events: events.sort((one, other) => one.atMicros - other.atMicros),
     links: [...span.links],
   }
@@ -68,7 +68,7 @@ export function spanLine(span: OtlpSpan): SpanLine {
 
 export function instanceLine(span: OtlpSpan): InstanceLine {
   const { traceId, spanId, startMicros, durationMicros, events, ...rest } = archivedSpan(span)
-  const of = span.attributes
+  const attributes = span.attributes
   const after = (name: string): number | null => {
     const found = events.find(event => event.name === name)
     return found === undefined ? null : found.atMicros - startMicros
@@ -76,15 +76,15 @@ export function instanceLine(span: OtlpSpan): InstanceLine {
   return {
     ...{ traceId, spanId, startMicros, durationMicros, node: rest.node, replica: rest.replica },
     gid: rest.gid ?? 0,
-    slot: numberAt(of, ATTR.slot) ?? 0,
-    ballot: textAt(of, ATTR.ballot),
-    origin: textAt(of, ATTR.origin),
-    path: textAt(of, ATTR.path),
-    outcome: textAt(of, ATTR.outcome),
-    commands: numberAt(of, ATTR.commands),
-    bytes: numberAt(of, ATTR.bytes),
-    quorum: numberAt(of, ATTR.quorum),
-    members: numberAt(of, ATTR.members),
+    slot: numberAt(attributes, ATTR.slot) ?? 0,
+    ballot: textAt(attributes, ATTR.ballot),
+    origin: textAt(attributes, ATTR.origin),
+    path: textAt(attributes, ATTR.path),
+    outcome: textAt(attributes, ATTR.outcome),
+    commands: numberAt(attributes, ATTR.commands),
+    bytes: numberAt(attributes, ATTR.bytes),
+    quorum: numberAt(attributes, ATTR.quorum),
+    members: numberAt(attributes, ATTR.members),
     proposedMicros: after(EVENT.proposed),
     decidedMicros: after(EVENT.decided),
     appliedMicros: after(EVENT.applied),
@@ -115,7 +115,7 @@ export function handoffLine(
   const end = Math.max(...ordered.map(span => span.startMicros + span.durationMicros))
   const last = <T>(read: (list: AttributeList) => T | null): T | null =>
     ordered.reduce<T | null>((found, span) => read(span.attributes) ?? found, null)
-  const most = (key: string): number | null => {
+  const max = (key: string): number | null => {
     const values = ordered.flatMap(span => numberAt(span.attributes, key) ?? [])
     return values.length === 0 ? null : Math.max(...values)
   }
@@ -128,10 +128,11 @@ export function handoffLine(
     from: last(list => numberAt(list, ATTR.from)),
     to: last(list => numberAt(list, ATTR.to)),
     pauseMicros: pauseOf(ordered.map(span => ({ events: eventsOf(span) }))),
-    keys: most(ATTR.keys),
-    bytes: most(ATTR.shardBytes),
-    chunks: most(ATTR.chunks),
+    keys: max(ATTR.keys),
+    bytes: max(ATTR.shardBytes),
+    chunks: max(ATTR.chunks),
     outcome: outcomes.find(outcome => outcome !== 'ok') ?? outcomes[0] ?? null,
+    // `giver` and `taker` are the released names of source and destination.
     giver: handoffSide(side('giver')),
     taker: handoffSide(side('taker')),
   }
@@ -156,7 +157,7 @@ export function timelineLine(span: OtlpSpan): TimelineLine {
 }
 
 /** `Object.fromEntries` creates own properties, so an attribute named `__proto__` is safe. */
-function record(list: AttributeList): Attributes {
+function toRecord(list: AttributeList): Attributes {
   const entries: [string, AttributeValue][] = []
   for (let at = 0; at < list.length; at += 2) {
     const name = String(list[at])

@@ -36,7 +36,7 @@ type Json = Readonly<Record<string, unknown>>
 
 /** Throws BadBody. */
 export function decodeJsonSpans(body: Buffer): Received {
-  const request = parsed(body)
+  const request = parseBody(body)
   const received = newReceived()
   for (const resourceSpans of records(request.resourceSpans)) {
     const author = readAuthor(resourceSpans.resource)
@@ -57,7 +57,7 @@ export function decodeJsonSpans(body: Buffer): Received {
  */
 const LARGE_NUMBERS = /"(intValue|[a-zA-Z]*[tT]imeUnixNano)"\s*:\s*(-?\d{16,20})(?![\d.eE])/g
 
-function parsed(body: Buffer): Json {
+function parseBody(body: Buffer): Json {
   let value: unknown
   try {
     value = JSON.parse(body.toString('utf8').replace(LARGE_NUMBERS, '"$1":"$2"'))

@@ -103,7 +103,7 @@ function readSpan(reader: ProtobufReader, author: Author, received: Received): v
   const outer = reader.enter()
   const draft = new Draft()
   const eventsMax = Math.min(EVENTS_MAX, received.eventsLeft)
-  while (reader.next()) if (!readPlain(reader, draft)) readNested(reader, draft, eventsMax)
+  while (reader.next()) if (!readScalar(reader, draft)) readNested(reader, draft, eventsMax)
   reader.leave(outer)
   received.eventsLeft -= draft.events.length
   const { traceId, spanId, parentSpanId, name, kind, startMicros, events, links } = draft
@@ -143,7 +143,7 @@ class Draft {
 }
 
 /** Reads a scalar field; returns false for any other field. */
-function readPlain(reader: ProtobufReader, draft: Draft): boolean {
+function readScalar(reader: ProtobufReader, draft: Draft): boolean {
   switch (reader.field) {
     case SPAN_FIELDS.traceId:
       draft.traceId = reader.hex()

@@ -10,7 +10,7 @@ export type PartialSuccess = {
 }
 
 /** An empty response means that all spans were stored. */
-export function exportAnswer(
+export function exportResponse(
   encoding: 'json' | 'protobuf',
   partial: PartialSuccess,
 ): string | Buffer {
@@ -18,7 +18,7 @@ export function exportAnswer(
 }
 
 /** A Status with a message only: clients act on the HTTP status code. */
-export function statusAnswer(encoding: 'json' | 'protobuf', message: string): string | Buffer {
+export function statusResponse(encoding: 'json' | 'protobuf', message: string): string | Buffer {
   if (encoding === 'json') return JSON.stringify({ message })
   const status = new ByteWriter()
   status.number(STATUS_MESSAGE)

@@ -3,14 +3,16 @@
 
 import { EVENT } from '../../server/telemetry/otlp/span-model.ts'
 
-type Told = {
+type WithEvents = {
   readonly events: readonly { readonly name: string; readonly atMicros: number }[]
 }
 
 /** µs from the source's freeze to the destination's install; null if either event is missing. */
-export function pauseOf(spans: readonly Told[]): number | null {
+export function pauseOf(spans: readonly WithEvents[]): number | null {
   const first = (name: string): number =>
-    Math.min(...spans.flatMap(({ events }) => events.filter(of => of.name === name)).map(atOf))
+    Math.min(
+      ...spans.flatMap(({ events }) => events.filter(event => event.name === name)).map(atOf),
+    )
   const [froze, served] = [first(EVENT.frozen), first(EVENT.installed)]
   // Clocks of two machines may differ by more than a short pause.
   return Number.isFinite(served - froze) ? Math.max(0, served - froze) : null

@@ -25,13 +25,13 @@ import {
   timelineLine,
 } from './lines.ts'
 import { type Scan, scan } from './scan.ts'
-import { type FoundPage, type IsOver, overAfter, type Page, type Search } from './search.ts'
-import type { Filter, Place } from './segment-reader.ts'
+import { type FoundPage, type IsTimeUp, type Page, type Search, timeUpAfter } from './search.ts'
+import type { Filter, SpanPosition } from './segment-reader.ts'
 import { type SlowRequests, slowRequests } from './slow-requests.ts'
 
 type Listing = { readonly filter: Filter; readonly page: Page }
 
-export type Question =
+export type ArchiveQuery =
   | { readonly type: 'trace'; readonly traceId: string }
   | { readonly type: 'request'; readonly traceId: string }
   | { readonly type: 'instance'; readonly gid: number; readonly slot: number }
@@ -47,35 +47,35 @@ export type Question =
 const LINKED_TRACES_MAX = 64
 
 /** A query's time budget over all its searches. It may overrun by one segment's search. */
-const QUESTION_MS_MAX = 1_000
+const QUERY_MS_MAX = 1_000
 
 /** Returns null if the requested item does not exist. A list is empty instead. */
-export function answer(
+export function runQuery(
   search: Search,
-  question: Question,
-  isOver: IsOver = overAfter(QUESTION_MS_MAX),
+  query: ArchiveQuery,
+  isTimeUp: IsTimeUp = timeUpAfter(QUERY_MS_MAX),
 ): object | null {
-  switch (question.type) {
+  switch (query.type) {
     case 'trace':
-      return trace(search, question.traceId)
+      return trace(search, query.traceId)
     case 'request':
-      return request(search, question.traceId, isOver)
+      return request(search, query.traceId, isTimeUp)
     case 'instance':
-      return instance(search, question.gid, question.slot)
+      return instance(search, query.gid, query.slot)
     case 'handoff':
-      return handoff(search, question.config, question.shard)
+      return handoff(search, query.config, query.shard)
     case 'instances':
-      return instances(search, question, isOver)
+      return instances(search, query, isTimeUp)
     case 'handoffs':
-      return handoffs(search, question, isOver)
+      return handoffs(search, query, isTimeUp)
     case 'timeline':
-      return timeline(search, question, isOver)
+      return timeline(search, query, isTimeUp)
     case 'spans':
-      return spans(search, question, isOver)
+      return spans(search, query, isTimeUp)
     case 'slowRequests':
-      return slowRequests(search, question, isOver)
+      return slowRequests(search, query, isTimeUp)
     case 'scan':
-      return scan(search, question, isOver)
+      return scan(search, query, isTimeUp)
   }
 }
 
@@ -86,7 +86,7 @@ function trace(search: Search, traceId: string): TraceAnswer | null {
 
 /** A group that was formed anew has another log, with its own trace. The newest log comes first. */
 function instance(search: Search, gid: number, slot: number): InstanceAnswer | null {
-  const found = paxosOf(search, gid, slot)
+  const found = paxosSpansOf(search, gid, slot)
   if (found.length === 0) return null
   const logs = new Map<string, OtlpSpan[]>()
   for (const span of found) logs.set(span.traceId, [...(logs.get(span.traceId) ?? []), span])
@@ -97,7 +97,7 @@ function instance(search: Search, gid: number, slot: number): InstanceAnswer | n
 }
 
 /** Filters by name, because the spans of changes and snapshots also carry a slot. */
-function paxosOf(search: Search, gid: number, slot: number): readonly OtlpSpan[] {
+function paxosSpansOf(search: Search, gid: number, slot: number): readonly OtlpSpan[] {
   return search
     .ofSlot(gid, slot)
     .filter(({ name }) => name === SPAN.instance || name === SPAN.accept)
@@ -108,7 +108,7 @@ function handoff(search: Search, config: number, shard: number): HandoffAnswer |
   return found.length === 0 ? null : { config, shard, spans: inOrder(found) }
 }
 
-function request(search: Search, traceId: string, isOver: IsOver): RequestAnswer | null {
+function request(search: Search, traceId: string, isTimeUp: IsTimeUp): RequestAnswer | null {
   const found = search.ofTrace(traceId)
   if (found.length === 0) return null
   const linked = new Set(found.flatMap(({ links }) => links.map(link => link.traceId)))
@@ -120,7 +120,7 @@ function request(search: Search, traceId: string, isOver: IsOver): RequestAnswer
   const bySpan = new Map<string, OtlpSpan>()
   let isPartial = false
   for (const next of searches) {
-    isPartial = isOver()
+    isPartial = isTimeUp()
     if (isPartial) break
     for (const span of next()) bySpan.set(span.traceId + span.spanId, span)
   }
@@ -132,68 +132,73 @@ function decidedIn(search: Search, span: OtlpSpan): readonly OtlpSpan[] {
   const gid = numberAt(span.attributes, ATTR.decidedGroup)
   const slot = numberAt(span.attributes, ATTR.decidedSlot)
   const isRead = textAt(span.attributes, ATTR.readPath) !== null
-  return gid === null || slot === null || isRead ? [] : paxosOf(search, gid, slot)
+  return gid === null || slot === null || isRead ? [] : paxosSpansOf(search, gid, slot)
 }
 
-function instances(search: Search, { filter, page }: Listing, isOver: IsOver): InstancesAnswer {
-  const found = search.page({ ...filter, names: [SPAN.instance] }, page, isOver)
-  return { instances: spansOf(search, found).map(instanceLine), ...ending(found) }
+function instances(search: Search, { filter, page }: Listing, isTimeUp: IsTimeUp): InstancesAnswer {
+  const found = search.page({ ...filter, names: [SPAN.instance] }, page, isTimeUp)
+  return { instances: spansOf(search, found).map(instanceLine), ...paginationOf(found) }
 }
 
-function timeline(search: Search, { filter, page }: Listing, isOver: IsOver): TimelineAnswer {
-  const found = search.page({ ...filter, names: TIMELINE_NAMES }, page, isOver)
-  return { entries: spansOf(search, found).map(timelineLine), ...ending(found) }
+function timeline(search: Search, { filter, page }: Listing, isTimeUp: IsTimeUp): TimelineAnswer {
+  const found = search.page({ ...filter, names: TIMELINE_NAMES }, page, isTimeUp)
+  return { entries: spansOf(search, found).map(timelineLine), ...paginationOf(found) }
 }
 
-function spans(search: Search, { filter, page }: Listing, isOver: IsOver): SpansAnswer {
-  const found = search.page(filter, page, isOver)
-  return { spans: spansOf(search, found).map(spanLine), ...ending(found) }
+function spans(search: Search, { filter, page }: Listing, isTimeUp: IsTimeUp): SpansAnswer {
+  const found = search.page(filter, page, isTimeUp)
+  return { spans: spansOf(search, found).map(spanLine), ...paginationOf(found) }
 }
 
 /** Each side of a handoff has its own span. The handoff is listed once, at its newest span. */
-function handoffs(search: Search, { filter, page }: Listing, isOver: IsOver): HandoffsAnswer {
+function handoffs(search: Search, { filter, page }: Listing, isTimeUp: IsTimeUp): HandoffsAnswer {
   const wanted = { ...filter, names: [SPAN.handoff] }
   const listed: HandoffLine[] = []
   const known = new Set<string>()
   let { before } = page
-  const ended = before === null ? null : { ...before, spanId: search.spanId(before) }
+  const previousEnd = before === null ? null : { ...before, spanId: search.spanId(before) }
   for (;;) {
-    const found = search.page(wanted, { ...page, before }, isOver)
-    for (const place of found.places) {
-      const line = joined(search, place, ended)
+    const found = search.page(wanted, { ...page, before }, isTimeUp)
+    for (const position of found.positions) {
+      const line = handoffAt(search, position, previousEnd)
       const name = line === null ? '' : `${line.config}/${line.shard}`
       if (line !== null && !known.has(name)) listed.push(line)
       known.add(name)
-      before = place
+      before = position
       // Out of time: return a short page, whose cursor continues from here.
-      if (listed.length < page.limit && !isOver()) continue
-      return { handoffs: listed, next: cursorText(place), isPartial: found.isPartial }
+      if (listed.length < page.limit && !isTimeUp()) continue
+      return { handoffs: listed, next: cursorText(position), isPartial: found.isPartial }
     }
     before = found.next
-    if (before !== null && !isOver()) continue
+    if (before !== null && !isTimeUp()) continue
     const next = before === null ? null : cursorText(before)
     return { handoffs: listed, next, isPartial: found.isPartial }
   }
 }
 
-type Ended = { readonly startMicros: number; readonly spanId: string | null }
+type PageEnd = { readonly startMicros: number; readonly spanId: string | null }
 
 /** Returns null if the span names no handoff, or an earlier page listed its other side. */
-function joined(search: Search, place: Place, ended: Ended | null): HandoffLine | null {
-  const span = search.span(place)
+function handoffAt(
+  search: Search,
+  position: SpanPosition,
+  previousEnd: PageEnd | null,
+): HandoffLine | null {
+  const span = search.span(position)
   const config = numberAt(span.attributes, ATTR.config)
   const shard = numberAt(span.attributes, ATTR.shard)
   if (config === null || shard === null) return null
   const sides = search.ofShard(SPAN.handoff, config, shard)
   const isListed = sides.some(
     ({ startMicros, spanId }) =>
-      ended !== null && (startMicros > ended.startMicros || spanId === ended.spanId),
+      previousEnd !== null &&
+      (startMicros > previousEnd.startMicros || spanId === previousEnd.spanId),
   )
   return isListed || sides.length === 0 ? null : handoffLine(config, shard, sides)
 }
 
-function spansOf(search: Search, { places }: FoundPage): readonly OtlpSpan[] {
-  return places.map(place => search.span(place))
+function spansOf(search: Search, { positions }: FoundPage): readonly OtlpSpan[] {
+  return positions.map(position => search.span(position))
 }
 
 function inOrder(spans: readonly OtlpSpan[]) {
@@ -202,6 +207,6 @@ function inOrder(spans: readonly OtlpSpan[]) {
     .map(span => archivedSpan(span))
 }
 
-function ending({ next, isPartial }: FoundPage) {
+function paginationOf({ next, isPartial }: FoundPage) {
   return { next: next === null ? null : cursorText(next), isPartial }
 }

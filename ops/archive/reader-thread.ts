@@ -1,7 +1,7 @@
 // The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
 import { parentPort } from 'node:worker_threads'
-import { answer } from './query.ts'
+import { runQuery } from './query.ts'
 import { Search } from './search.ts'
 import type { FromReader, ToReader } from './thread.ts'
 
@@ -12,8 +12,8 @@ parentPort?.on('message', (message: ToReader) => {
     case 'segments':
       search.update(message.segments)
       return
-    case 'ask':
-      post(answered(message))
+    case 'query':
+      post(execute(message))
       return
     case 'close':
       search.close()
@@ -22,9 +22,9 @@ parentPort?.on('message', (message: ToReader) => {
 })
 
 /** A damaged segment fails only the query that reads it. */
-function answered({ id, question }: Extract<ToReader, { readonly type: 'ask' }>): FromReader {
+function execute({ id, query }: Extract<ToReader, { readonly type: 'query' }>): FromReader {
   try {
-    const found = answer(search, question)
+    const found = runQuery(search, query)
     return { type: 'answer', id, json: found === null ? null : JSON.stringify(found) }
   } catch (error) {
     return { type: 'failed', id, reason: error instanceof Error ? error.message : String(error) }

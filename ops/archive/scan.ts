@@ -4,14 +4,14 @@
 import type { ArchivedSpan, ScanAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { cursorText } from './cursor.ts'
 import { archivedSpan } from './lines.ts'
-import type { IsOver, Readable, Search } from './search.ts'
-import type { Filter, Place } from './segment-reader.ts'
+import type { IsTimeUp, ReadableSegment, Search } from './search.ts'
+import type { Filter, SpanPosition } from './segment-reader.ts'
 
 export type Scan = {
   readonly filter: Filter
   readonly limit: number
   /** Where the previous page ended. Id 0 stands for the beginning of its segment. */
-  readonly after: Place | null
+  readonly after: SpanPosition | null
   /** The most recently stored first. */
   readonly isReverse: boolean
 }
@@ -19,13 +19,13 @@ export type Scan = {
 /** A page ends early at this much JSON: one span of another application may have megabytes. */
 const PAGE_CHARS_MAX = 4 * 1024 * 1024
 
-export function scan(search: Search, query: Scan, isOver: IsOver): ScanAnswer {
+export function scan(search: Search, query: Scan, isTimeUp: IsTimeUp): ScanAnswer {
   const { filter, limit, after, isReverse } = query
   const segments = remaining(search, query)
   const spans: ArchivedSpan[] = []
   const gaps = new Set<string>()
-  const pageUpTo = (place: Pick<Place, 'segment' | 'id'> | null): ScanAnswer => {
-    const next = place && cursorText({ ...place, startMicros: 0, durationMicros: 0 })
+  const pageUpTo = (position: Pick<SpanPosition, 'segment' | 'id'> | null): ScanAnswer => {
+    const next = position && cursorText({ ...position, startMicros: 0, durationMicros: 0 })
     const { fromMicros, toMicros } = filter
     return { spans, fromMicros, toMicros, next, gaps: [...gaps] }
   }
@@ -43,7 +43,7 @@ export function scan(search: Search, query: Scan, isOver: IsOver): ScanAnswer {
   let chars = 0
   for (const readable of segments) {
     const segment = readable.number
-    if (readable !== segments[0] && isOver()) return pageUpTo({ segment, id: 0 })
+    if (readable !== segments[0] && isTimeUp()) return pageUpTo({ segment, id: 0 })
     const reader = read(segment, () => search.reader(readable))
     if (reader === null) gaps.add(EVICTED)
     if (!reader) continue
@@ -63,7 +63,7 @@ export function scan(search: Search, query: Scan, isOver: IsOver): ScanAnswer {
 
 const EVICTED = 'the oldest spans were evicted while they were being read'
 
-function remaining(search: Search, { filter, after, isReverse }: Scan): readonly Readable[] {
+function remaining(search: Search, { filter, after, isReverse }: Scan): readonly ReadableSegment[] {
   const latestFirst = search.within(filter)
   if (isReverse) return latestFirst.filter(({ number }) => number <= (after?.segment ?? number))
   return latestFirst.filter(({ number }) => number >= (after?.segment ?? number)).reverse()

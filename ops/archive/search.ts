@@ -6,15 +6,15 @@ import type { RetentionClass } from '../../server/telemetry/otlp/archive-respons
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import {
   type Filter,
+  LOOKUP_SPANS_MAX,
   newerFirst,
-  type Place,
   SegmentReader,
-  SPANS_OF_ONE_MAX,
+  type SpanPosition,
   slowerFirst,
 } from './segment-reader.ts'
 
 /** A segment as the reader thread sees it. The time range of an active segment is unbounded. */
-export type Readable = {
+export type ReadableSegment = {
   readonly number: number
   readonly path: string
   readonly class: RetentionClass
@@ -26,25 +26,25 @@ export type Page = {
   readonly order: 'newest' | 'slowest'
   readonly limit: number
   /** Where the previous page ended. */
-  readonly before: Place | null
+  readonly before: SpanPosition | null
 }
 
 export type FoundPage = {
-  readonly places: readonly Place[]
+  readonly positions: readonly SpanPosition[]
   /** The cursor for the next page; null on the last page. */
-  readonly next: Place | null
+  readonly next: SpanPosition | null
   /** Time ran out before all segments were searched, and no cursor can resume the search. */
   readonly isPartial: boolean
 }
 
 /** Whether a query has used up its time budget. Checked between the steps of a search. */
-export type IsOver = () => boolean
+export type IsTimeUp = () => boolean
 
 /** Segments kept open. Each takes three file descriptors. */
 const READERS_MAX = 160
 
 export class Search {
-  private segments: readonly Readable[] = []
+  private segments: readonly ReadableSegment[] = []
   /** An LRU cache: the most recently used reader comes last. */
   private readonly readers = new Map<number, SegmentReader>()
   private readonly readersMax: number
@@ -54,7 +54,7 @@ export class Search {
   }
 
   /** Replaces the segment list (given oldest first), and closes the readers of removed segments. */
-  update(segments: readonly Readable[]): void {
+  update(segments: readonly ReadableSegment[]): void {
     const numbers = new Set(segments.map(({ number }) => number))
     for (const [number, reader] of this.readers) {
       if (numbers.has(number)) continue
@@ -69,42 +69,42 @@ export class Search {
   }
 
   ofTrace(traceId: string): readonly OtlpSpan[] {
-    return this.gathered(reader => reader.ofTrace(traceId))
+    return this.collect(reader => reader.ofTrace(traceId))
   }
 
   ofSlot(gid: number, slot: number): readonly OtlpSpan[] {
-    return this.gathered(reader => reader.ofSlot(gid, slot))
+    return this.collect(reader => reader.ofSlot(gid, slot))
   }
 
   ofShard(name: string, config: number, shard: number): readonly OtlpSpan[] {
-    return this.gathered(reader => reader.ofShard(name, config, shard))
+    return this.collect(reader => reader.ofShard(name, config, shard))
   }
 
-  span(place: Place): OtlpSpan {
-    const segment = this.segments.find(({ number }) => number === place.segment)
+  span(position: SpanPosition): OtlpSpan {
+    const segment = this.segments.find(({ number }) => number === position.segment)
     const reader = segment === undefined ? null : this.reader(segment)
     if (reader === null) throw new Error('the segment of the requested span was removed')
-    return reader.span(place.id)
+    return reader.span(position.id)
   }
 
   /** Returns null if the span has been evicted. */
-  spanId(place: Place): string | null {
-    return this.has(place.segment) && place.id > 0 ? this.span(place).spanId : null
+  spanId(position: SpanPosition): string | null {
+    return this.has(position.segment) && position.id > 0 ? this.span(position).spanId : null
   }
 
   has(segment: number): boolean {
     return this.segments.some(({ number }) => number === segment)
   }
 
-  page(filter: Filter, page: Page, isOver: IsOver): FoundPage {
+  page(filter: Filter, page: Page, isTimeUp: IsTimeUp): FoundPage {
     const { order } = page
     return order === 'newest'
-      ? this.newest(filter, page, isOver)
-      : this.slowest(filter, page, isOver)
+      ? this.newest(filter, page, isTimeUp)
+      : this.slowest(filter, page, isTimeUp)
   }
 
-  private newest(filter: Filter, { limit, before }: Page, isOver: IsOver): FoundPage {
-    const found: Place[] = []
+  private newest(filter: Filter, { limit, before }: Page, isTimeUp: IsTimeUp): FoundPage {
+    const found: SpanPosition[] = []
     const top = Math.min(before?.startMicros ?? filter.toMicros, filter.toMicros)
     const within = this.within(filter)
       .filter(({ startMin }) => startMin <= top)
@@ -114,7 +114,7 @@ export class Search {
       if (last !== undefined && last.startMicros > segment.startMax) break
       // Segments of different classes overlap in time. The results are complete down to this
       // segment's end, which must lie below the cursor for the next page to make progress.
-      if (segment.startMax < top - 1 && isOver()) return cutAt(found, segment.startMax, limit)
+      if (segment.startMax < top - 1 && isTimeUp()) return cutAt(found, segment.startMax, limit)
       found.push(...(this.reader(segment)?.newest(filter, { before, limit: limit + 1 }) ?? []))
       found.sort(newerFirst)
       found.length = Math.min(found.length, limit + 1)
@@ -122,12 +122,12 @@ export class Search {
     return wholePage(found, limit)
   }
 
-  private slowest(filter: Filter, { limit, before }: Page, isOver: IsOver): FoundPage {
-    const found: Place[] = []
+  private slowest(filter: Filter, { limit, before }: Page, isTimeUp: IsTimeUp): FoundPage {
+    const found: SpanPosition[] = []
     for (const segment of this.within(filter)) {
-      if (isOver()) return { places: found.slice(0, limit), next: null, isPartial: true }
-      const places = this.reader(segment)?.slowest(filter, { before, limit: limit + 1 }) ?? []
-      found.push(...places)
+      if (isTimeUp()) return { positions: found.slice(0, limit), next: null, isPartial: true }
+      const positions = this.reader(segment)?.slowest(filter, { before, limit: limit + 1 }) ?? []
+      found.push(...positions)
       found.sort(slowerFirst)
       found.length = Math.min(found.length, limit + 1)
     }
@@ -135,34 +135,34 @@ export class Search {
   }
 
   /** The segments that may have a match, the latest first. */
-  within({ fromMicros, toMicros, classes }: Filter): Readable[] {
+  within({ fromMicros, toMicros, classes }: Filter): ReadableSegment[] {
     return this.segments.filter(
       ({ startMin, startMax, class: name }) =>
         startMin <= toMicros && startMax >= fromMicros && (classes?.includes(name) ?? true),
     )
   }
 
-  private gathered(find: (reader: SegmentReader) => readonly OtlpSpan[]): readonly OtlpSpan[] {
+  private collect(find: (reader: SegmentReader) => readonly OtlpSpan[]): readonly OtlpSpan[] {
     const found: OtlpSpan[] = []
     for (const segment of this.segments) {
       const reader = this.reader(segment)
       if (reader !== null) found.push(...find(reader))
-      if (found.length >= SPANS_OF_ONE_MAX) break
+      if (found.length >= LOOKUP_SPANS_MAX) break
     }
-    return found.slice(0, SPANS_OF_ONE_MAX)
+    return found.slice(0, LOOKUP_SPANS_MAX)
   }
 
   /** Returns null if the segment was just removed and `update` has not reported that yet. */
-  reader(segment: Readable): SegmentReader | null {
+  reader(segment: ReadableSegment): SegmentReader | null {
     const known = this.readers.get(segment.number)
-    const reader = known ?? this.opened(segment)
+    const reader = known ?? this.open(segment)
     if (reader === null) return null
     this.readers.delete(segment.number)
     this.readers.set(segment.number, reader)
     return reader
   }
 
-  private opened(segment: Readable): SegmentReader | null {
+  private open(segment: ReadableSegment): SegmentReader | null {
     for (const [number, reader] of this.readers) {
       if (this.readers.size < this.readersMax) break
       reader.close()
@@ -178,23 +178,23 @@ export class Search {
   }
 }
 
-function wholePage(found: readonly Place[], limit: number): FoundPage {
-  const places = found.slice(0, limit)
-  const next = found.length > limit ? (places.at(-1) ?? null) : null
-  return { places, next, isPartial: false }
+function wholePage(found: readonly SpanPosition[], limit: number): FoundPage {
+  const positions = found.slice(0, limit)
+  const next = found.length > limit ? (positions.at(-1) ?? null) : null
+  return { positions, next, isPartial: false }
 }
 
 /** The page of a search that ran out of time: only matches newer than every unsearched segment. */
-function cutAt(found: readonly Place[], reachedMicros: number, limit: number): FoundPage {
-  const places = found.filter(place => place.startMicros > reachedMicros).slice(0, limit)
-  if (places.length === limit) {
-    return { places, next: places.at(-1) ?? null, isPartial: false }
+function cutAt(found: readonly SpanPosition[], reachedMicros: number, limit: number): FoundPage {
+  const positions = found.filter(position => position.startMicros > reachedMicros).slice(0, limit)
+  if (positions.length === limit) {
+    return { positions, next: positions.at(-1) ?? null, isPartial: false }
   }
   const next = { segment: 0, id: 0, startMicros: reachedMicros + 1, durationMicros: 0 }
-  return { places, next, isPartial: false }
+  return { positions, next, isPartial: false }
 }
 
-export function overAfter(ms: number): IsOver {
+export function timeUpAfter(ms: number): IsTimeUp {
   const end = performance.now() + ms
   return () => performance.now() > end
 }

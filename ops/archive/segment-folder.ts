@@ -7,8 +7,8 @@ import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
 import { DamagedBlock } from './span-block.ts'
 
 /** The disk rejects writes. The batch may be partly stored, and is safe to retry. */
-export class NoRoom extends Error {
-  override readonly name = 'NoRoom'
+export class DiskFull extends Error {
+  override readonly name = 'DiskFull'
 }
 
 const NAME = /^spans-(\d{8})\.db$/
@@ -97,18 +97,18 @@ function lockOf(folder: string): Db {
 }
 
 /** Runs a write, and converts disk errors to DiskFull. */
-export function attempt<T>(work: () => T): T {
+export function attemptWrite<T>(work: () => T): T {
   try {
     return work()
   } catch (error) {
-    throw asNoRoom(error)
+    throw asDiskFull(error)
   }
 }
 
-function asNoRoom(error: unknown): unknown {
+function asDiskFull(error: unknown): unknown {
   const code = codeOf(error)
-  const isRoom = /^(?:SQLITE_FULL|SQLITE_IOERR|SQLITE_CANTOPEN|ENOSPC|EDQUOT)/.test(code)
-  return isRoom ? new NoRoom('the disk is full', { cause: error }) : error
+  const isDiskFull = /^(?:SQLITE_FULL|SQLITE_IOERR|SQLITE_CANTOPEN|ENOSPC|EDQUOT)/.test(code)
+  return isDiskFull ? new DiskFull('the disk is full', { cause: error }) : error
 }
 
 export function isDamage(error: unknown): error is Error {

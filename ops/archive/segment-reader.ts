@@ -24,7 +24,7 @@ export type Filter = {
 }
 
 /** A span's location, and the values that lists are sorted by. */
-export type Place = {
+export type SpanPosition = {
   readonly segment: number
   readonly id: number
   readonly startMicros: number
@@ -32,15 +32,15 @@ export type Place = {
 }
 
 /** Orders by start, then segment and id: a total order, so pages never repeat or skip a span. */
-export function newerFirst(one: Place, other: Place): number {
+export function newerFirst(one: SpanPosition, other: SpanPosition): number {
   return other.startMicros - one.startMicros || laterFirst(one, other)
 }
 
-export function slowerFirst(one: Place, other: Place): number {
+export function slowerFirst(one: SpanPosition, other: SpanPosition): number {
   return other.durationMicros - one.durationMicros || laterFirst(one, other)
 }
 
-function laterFirst(one: Place, other: Place): number {
+function laterFirst(one: SpanPosition, other: SpanPosition): number {
   return other.segment - one.segment || other.id - one.id
 }
 
@@ -121,7 +121,10 @@ export class SegmentReader {
   }
 
   /** Up to `limit` matching spans, newest first, continuing from the cursor `before`. */
-  newest(filter: Filter, query: { before: Place | null; limit: number }): readonly Place[] {
+  newest(
+    filter: Filter,
+    query: { before: SpanPosition | null; limit: number },
+  ): readonly SpanPosition[] {
     const condition = this.condition(filter, query.before)
     if (condition === null) return []
     // Ignore names that this segment lacks; the index of rare spans still serves the others.
@@ -132,11 +135,14 @@ export class SegmentReader {
     if (!isRare) return view()
     const text = `SELECT id, start, duration FROM spans WHERE ${condition.text}
       AND name > ${COMMON_NAMES.length} ORDER BY start DESC, id DESC LIMIT ?`
-    return this.places(text, [...condition.values, query.limit])
+    return this.positions(text, [...condition.values, query.limit])
   }
 
   /** The slowest spans of each name, queried per name because the index is on (name, duration). */
-  slowest(filter: Filter, query: { before: Place | null; limit: number }): readonly Place[] {
+  slowest(
+    filter: Filter,
+    query: { before: SpanPosition | null; limit: number },
+  ): readonly SpanPosition[] {
     const condition = this.condition({ ...filter, names: undefined }, null)
     if (condition === null) return []
     const bound = beforeCondition(query.before, this.number, 'duration')
@@ -151,7 +157,7 @@ export class SegmentReader {
       const text = `SELECT id, start, duration FROM spans INDEXED BY spans_by_duration
         WHERE name = ? AND name > ${INSTANCE} AND ${condition.text} AND ${bound.text}
         ORDER BY duration DESC, id DESC LIMIT ?`
-      return this.places(text, [name, ...values, query.limit])
+      return this.positions(text, [name, ...values, query.limit])
     })
   }
 
@@ -159,8 +165,8 @@ export class SegmentReader {
    * Instances have no duration index: walk the blocks, slowest first, until none can improve the
    * result.
    */
-  private slowestByBlock(condition: Condition, limit: number): readonly Place[] {
-    const found: Place[] = []
+  private slowestByBlock(condition: Condition, limit: number): readonly SpanPosition[] {
+    const found: SpanPosition[] = []
     const text = `SELECT id, start, duration FROM spans
       WHERE id >= ? AND id < ? AND name = ${INSTANCE} AND duration >= ? AND ${condition.text}`
     const blocks = this.all(
@@ -170,25 +176,25 @@ export class SegmentReader {
     for (const { first = 0, count = 0, slowest = 0 } of blocks) {
       const least = found[limit - 1]?.durationMicros ?? 0
       if (slowest < least) return found
-      found.push(...this.places(text, [first, first + count, least, ...condition.values]))
+      found.push(...this.positions(text, [first, first + count, least, ...condition.values]))
       found.sort(slowerFirst)
       found.length = Math.min(found.length, limit)
     }
     if (blocks.length < BLOCKS_WALKED_MAX) return found
     const least = found[limit - 1]?.durationMicros ?? 0
     const values = [...ALL_IDS, least, ...condition.values, limit]
-    return this.places(`${text} ORDER BY duration DESC, id DESC LIMIT ?`, values)
+    return this.positions(`${text} ORDER BY duration DESC, id DESC LIMIT ?`, values)
   }
 
   /** Blocks are nearly in order of time: walked from the newest until none can hold a newer span. */
   private newestByBlock(
     filter: Filter,
     condition: Condition,
-    query: { before: Place | null; limit: number },
-  ): readonly Place[] {
+    query: { before: SpanPosition | null; limit: number },
+  ): readonly SpanPosition[] {
     const base = this.base() ?? 0
     const top = Math.min(filter.toMicros, query.before?.startMicros ?? filter.toMicros) - base
-    const found: Place[] = []
+    const found: SpanPosition[] = []
     const text = `SELECT id, start, duration FROM spans
       WHERE id >= ? AND id < ? AND ${condition.text}`
     const blocks = this.all(
@@ -199,17 +205,17 @@ export class SegmentReader {
     for (const block of blocks) {
       const { first = 0, count = 0, high = 0 } = block
       if (found.length >= query.limit && isBelow(found, query.limit, base + high)) return found
-      found.push(...this.places(text, [first, first + count, ...condition.values]))
+      found.push(...this.positions(text, [first, first + count, ...condition.values]))
       found.sort(newerFirst)
       found.length = Math.min(found.length, query.limit)
     }
     if (blocks.length < BLOCKS_WALKED_MAX) return found
     const values = [...ALL_IDS, ...condition.values, query.limit]
-    return this.places(`${text} ORDER BY start DESC, id DESC LIMIT ?`, values)
+    return this.positions(`${text} ORDER BY start DESC, id DESC LIMIT ?`, values)
   }
 
   /** The filter as SQL; null if no span in this segment can match. */
-  private condition(filter: Filter, before: Place | null): Condition | null {
+  private condition(filter: Filter, before: SpanPosition | null): Condition | null {
     const base = this.base()
     if (base === null) return null
     const parts: Condition[] = [
@@ -255,7 +261,7 @@ export class SegmentReader {
     }
   }
 
-  private places(text: string, values: readonly number[]): readonly Place[] {
+  private positions(text: string, values: readonly number[]): readonly SpanPosition[] {
     const base = this.base() ?? 0
     return this.all(text, values).map(({ id = 0, start = 0, duration = 0 }) => ({
       segment: this.number,
@@ -291,7 +297,7 @@ export class SegmentReader {
   }
 
   private ids(text: string, values: readonly number[]): readonly number[] {
-    const rows = this.all(`${text} LIMIT ?`, [...values, SPANS_OF_ONE_MAX])
+    const rows = this.all(`${text} LIMIT ?`, [...values, LOOKUP_SPANS_MAX])
     return rows.map(({ id = 0 }) => id)
   }
 
@@ -310,15 +316,15 @@ export class SegmentReader {
 }
 
 /** Spans returned for one trace, slot or handoff. A hostile trace may have any number. */
-export const SPANS_OF_ONE_MAX = 2_000
+export const LOOKUP_SPANS_MAX = 2_000
 
-function isBelow(found: readonly Place[], limit: number, micros: number): boolean {
+function isBelow(found: readonly SpanPosition[], limit: number, micros: number): boolean {
   return (found[limit - 1]?.startMicros ?? Number.NEGATIVE_INFINITY) > micros
 }
 
 /** Selects the rows that follow the cursor in descending order of `column`, segment and id. */
 function beforeCondition(
-  before: Place | null,
+  before: SpanPosition | null,
   segment: number,
   column: 'start' | 'duration',
   base = 0,

@@ -19,7 +19,7 @@ export const COMMON_NAMES = [SPAN.instance, SPAN.request, SPAN.accept] as const
  * - spans: the searchable columns. `start` is in µs after the base time, `trace` is the first 48
  *   bits of the trace id, and `name > 3` selects the rare spans.
  */
-export const STEPS: readonly string[] = [
+export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE facts (key TEXT PRIMARY KEY, value INTEGER NOT NULL) STRICT, WITHOUT ROWID;
    CREATE TABLE texts (id INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE) STRICT;
    ${COMMON_NAMES.map((name, at) => `INSERT INTO texts VALUES (${at + 1}, '${name}');`).join(' ')}
@@ -47,7 +47,7 @@ export const STEPS: readonly string[] = [
    CREATE INDEX spans_by_duration ON spans (name, duration) WHERE name > 1;`,
 ]
 
-export const SCHEMA_VERSION = STEPS.length
+export const SCHEMA_VERSION = MIGRATIONS.length
 
 /** The file was written by a later release, and has not been modified. */
 export class NewerSegment extends Error {
@@ -62,7 +62,7 @@ export type OpenOptions = {
   readonly sync: 'normal' | 'full'
   /** The size at which the segment is sealed. */
   readonly bytesMax: number
-  readonly steps?: readonly string[]
+  readonly migrations?: readonly string[]
 }
 
 const PAGE_BYTES = 4096
@@ -83,7 +83,7 @@ export function openSegment(path: string, options: OpenOptions): Db {
     const half = Math.floor(options.bytesMax / PAGE_BYTES / 2)
     db.pragma(`wal_autocheckpoint = ${Math.min(CHECKPOINT_PAGES_MAX, half)}`)
     db.pragma(`cache_size = -${CACHE_KIB}`)
-    migrate(db, options.steps ?? STEPS)
+    migrate(db, options.migrations ?? MIGRATIONS)
   } catch (error) {
     db.close()
     throw error
@@ -112,16 +112,16 @@ export function openForReading(path: string): Db {
 }
 
 /** Each migration is one transaction, so a crash leaves the file at a complete version. */
-function migrate(db: Db, steps: readonly string[]): void {
+function migrate(db: Db, migrations: readonly string[]): void {
   const version = versionOf(db)
-  if (version > steps.length) {
+  if (version > migrations.length) {
     throw new NewerSegment(
-      `${db.name} has version ${version}, this release supports ${steps.length}`,
+      `${db.name} has version ${version}, this release supports ${migrations.length}`,
     )
   }
-  for (let next = version; next < steps.length; next++) {
+  for (let next = version; next < migrations.length; next++) {
     db.transaction(() => {
-      db.exec(steps[next] ?? '')
+      db.exec(migrations[next] ?? '')
       db.pragma(`user_version = ${next + 1}`)
     })()
   }

@@ -3,7 +3,7 @@
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { isReserved, type Usage } from './retention.ts'
-import { attempt, isDamage, type SegmentFolder } from './segment-folder.ts'
+import { attemptWrite, isDamage, type SegmentFolder } from './segment-folder.ts'
 import type { Extent, SegmentWriter } from './segment-writer.ts'
 
 /** What readers need to know of a segment. */
@@ -42,7 +42,7 @@ export class SegmentSeries {
   private active: Active | null = null
   private readonly probes = new Map<number, SegmentWriter>()
   /** Damaged sealed segments. Duplicate checks skip them, but they stay readable until evicted. */
-  private readonly unsure = new Set<number>()
+  private readonly damaged = new Set<number>()
 
   constructor(name: RetentionClass, folder: SegmentFolder, ageMsMax: number) {
     this.name = name
@@ -65,7 +65,7 @@ export class SegmentSeries {
 
   /** Appends in one transaction, or throws DiskFull. A damaged active segment is replaced. */
   append(spans: readonly OtlpSpan[], nowMs: number): void {
-    attempt(() => {
+    attemptWrite(() => {
       try {
         this.write(spans, nowMs)
       } catch (error) {
@@ -85,17 +85,17 @@ export class SegmentSeries {
       for (const span of spans) {
         // A duplicate has the same start time, so only segments that cover that time can hold it.
         if (span.startMicros > segment.startMax || span.startMicros < segment.startMin) continue
-        if (!this.unsure.has(segment.number) && this.sealedHas(segment, span)) found.push(span)
+        if (!this.damaged.has(segment.number) && this.sealedHas(segment, span)) found.push(span)
       }
     }
     return found
   }
 
-  /** True if it sealed the active segment. Throws NoRoom. */
+  /** True if it sealed the active segment. Throws DiskFull. */
   sealIfFull(nowMs: number): boolean {
     if (this.active === null || !this.isFull(this.active.writer, nowMs)) return false
     const { number, writer } = this.active
-    attempt(() => writer.seal())
+    attemptWrite(() => writer.seal())
     writer.close()
     this.active = null
     this.sealed = [...this.sealed, this.asSealed(number, writer, nowMs)]
@@ -104,7 +104,7 @@ export class SegmentSeries {
 
   drop({ number }: Sealed): void {
     this.closeProbe(number)
-    this.unsure.delete(number)
+    this.damaged.delete(number)
     this.sealed = this.sealed.filter(other => other.number !== number)
     this.folder.remove(number)
   }
@@ -162,7 +162,7 @@ export class SegmentSeries {
     } catch (error) {
       if (!isDamage(error)) throw error
       this.closeProbe(segment.number)
-      this.unsure.add(segment.number)
+      this.damaged.add(segment.number)
       const effect = 'spans sent again may be stored twice'
       this.folder.note(`${segment.path} is damaged, ${effect}: ${error.message}`)
       return false
@@ -174,7 +174,7 @@ export class SegmentSeries {
     if (known !== undefined) return known
     const [oldest] = this.probes.keys()
     if (this.probes.size >= PROBES_MAX && oldest !== undefined) this.closeProbe(oldest)
-    const writer = attempt(() => this.folder.open(number))
+    const writer = attemptWrite(() => this.folder.open(number))
     this.probes.set(number, writer)
     return writer
   }

@@ -14,14 +14,14 @@ import {
   type ReservedClass,
   SHARES,
 } from './retention.ts'
-import { isDamage, NoRoom, SegmentFolder } from './segment-folder.ts'
+import { DiskFull, isDamage, SegmentFolder } from './segment-folder.ts'
 import { NewerSegment } from './segment-schema.ts'
 import { type Sealed, SegmentSeries, type SegmentView } from './segment-series.ts'
 import type { SegmentWriter } from './segment-writer.ts'
 
-export { type Bounds, NoRoom, type SegmentView }
+export { type Bounds, DiskFull, type SegmentView }
 
-export type ShelfOptions = Bounds & {
+export type SegmentStoreOptions = Bounds & {
   readonly folder: string
   readonly sync: 'normal' | 'full'
   readonly nowMs: () => number
@@ -38,7 +38,7 @@ export type Stored = {
   readonly rejected: number
 }
 
-type Sieve = {
+type FilterState = {
   readonly nowMs: number
   /** Ids of spans that are stored already, or are in `fresh`. */
   readonly known: Set<string>
@@ -50,30 +50,30 @@ const SEGMENTS_PER_BYTES = 64
 const SEGMENT_BYTES_MIN = 64 * 1024
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024
 
-export class Shelf {
-  private readonly options: ShelfOptions
+export class SegmentStore {
+  private readonly options: SegmentStoreOptions
   private readonly folder: SegmentFolder
   private readonly series: Readonly<Record<RetentionClass, SegmentSeries>>
   private readonly allSeries: readonly SegmentSeries[]
 
-  constructor(options: ShelfOptions) {
+  constructor(options: SegmentStoreOptions) {
     this.options = options
     const { folder, sync, ageMsMax, onNote = () => undefined } = options
     const share = Math.floor(options.bytesMax / SEGMENTS_PER_BYTES)
     const bytesMax = Math.min(SEGMENT_BYTES_MAX, Math.max(SEGMENT_BYTES_MIN, share))
     this.folder = new SegmentFolder(folder, { sync, bytesMax }, onNote)
-    const of = (name: RetentionClass): SegmentSeries =>
+    const seriesOf = (name: RetentionClass): SegmentSeries =>
       new SegmentSeries(name, this.folder, ageMsMax)
     this.series = {
-      rare: of('rare'),
-      failed: of('failed'),
-      slow: of('slow'),
-      ordinary: of('ordinary'),
-      overflow: of('overflow'),
-      unclassified: of('unclassified'),
+      rare: seriesOf('rare'),
+      failed: seriesOf('failed'),
+      slow: seriesOf('slow'),
+      ordinary: seriesOf('ordinary'),
+      overflow: seriesOf('overflow'),
+      unclassified: seriesOf('unclassified'),
     }
     this.allSeries = Object.values(this.series)
-    for (const number of [...this.folder.existing].reverse()) this.recall(number)
+    for (const number of [...this.folder.existing].reverse()) this.openExisting(number)
   }
 
   /**
@@ -85,8 +85,8 @@ export class Shelf {
     const all = batches.flat()
     const known = new Set(this.allSeries.flatMap(series => series.duplicates(all)).map(idOf))
     const fresh: OtlpSpan[] = []
-    const counts = batches.map(spans => this.sift(spans, { nowMs, known, fresh }))
-    for (const [name, spans] of this.classified(fresh, nowMs)) {
+    const counts = batches.map(spans => this.filterNew(spans, { nowMs, known, fresh }))
+    for (const [name, spans] of this.classify(fresh, nowMs)) {
       this.series[name].append(spans, nowMs)
     }
     return counts
@@ -95,7 +95,7 @@ export class Shelf {
   /**
    * Seals full segments and evicts those beyond the bounds. Returns whether any segment changed.
    */
-  tidy(): boolean {
+  maintain(): boolean {
     const nowMs = this.options.nowMs()
     // Evict first: on a full disk a segment cannot be sealed, but it can be removed.
     const expired = this.sealed().filter(({ sealedMs }) => nowMs - sealedMs > this.options.ageMsMax)
@@ -123,7 +123,7 @@ export class Shelf {
   }
 
   /** Quarantines a file that is damaged or from a later release, so that the others still open. */
-  private recall(number: number): void {
+  private openExisting(number: number): void {
     let writer: SegmentWriter | null = null
     try {
       writer = this.folder.open(number)
@@ -136,7 +136,7 @@ export class Shelf {
   }
 
   /** Adds the new spans to `fresh`, and counts the others by reason. */
-  private sift(spans: readonly OtlpSpan[], { nowMs, known, fresh }: Sieve): Stored {
+  private filterNew(spans: readonly OtlpSpan[], { nowMs, known, fresh }: FilterState): Stored {
     const oldest = (nowMs - this.options.ageMsMax) * 1000
     const newest = (nowMs + AHEAD_MS_MAX) * 1000
     let [stored, duplicate, expired, rejected] = [0, 0, 0, 0]
@@ -155,7 +155,7 @@ export class Shelf {
   }
 
   /** Groups spans by the class that will store them, rare ones first. */
-  private classified(
+  private classify(
     spans: readonly OtlpSpan[],
     nowMs: number,
   ): ReadonlyMap<RetentionClass, readonly OtlpSpan[]> {
@@ -209,12 +209,12 @@ export class Shelf {
           RESERVED_CLASSES.flatMap(name => this.series[name].duplicates(notable)),
         )
         const wanted = notable.filter(span => !copied.has(span))
-        for (const [name, spans] of this.classified(wanted, nowMs)) {
+        for (const [name, spans] of this.classify(wanted, nowMs)) {
           if (isReserved(name)) this.series[name].append(spans, nowMs)
         }
       }
     } catch (error) {
-      if (!(error instanceof NoRoom) && !isDamage(error)) throw error
+      if (!(error instanceof DiskFull) && !isDamage(error)) throw error
       this.folder.note(`evicting ${segment.path} with its rare spans: ${error.message}`)
     }
   }

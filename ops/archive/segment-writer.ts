@@ -83,7 +83,7 @@ export class SegmentWriter {
     try {
       if (label !== undefined) writeLabel(db, label)
       this.label = readLabel(db)
-      this.recall()
+      this.loadState()
       if (this.baseMicros === null) this.db.transaction(() => this.numberOwnNames())()
     } catch (error) {
       db.close()
@@ -147,7 +147,7 @@ export class SegmentWriter {
     this.db.close()
   }
 
-  private recall(): void {
+  private loadState(): void {
     const { db } = this
     const base = db.prepare<[], number>("SELECT value FROM facts WHERE key = 'base'").pluck().get()
     for (const row of db.prepare<[], { id: number; text: string }>('SELECT * FROM texts').all()) {
@@ -200,16 +200,16 @@ export class SegmentWriter {
       const value = attributes[at + 1]
       switch (attributes[at]) {
         case ATTR.slot:
-          slot = whole(value)
+          slot = integerOrNull(value)
           break
         case ATTR.shard:
-          shard = whole(value)
+          shard = integerOrNull(value)
           break
         case ATTR.config:
-          config = whole(value)
+          config = integerOrNull(value)
           break
         case ATTR.group:
-          gid = whole(value) ?? gid
+          gid = integerOrNull(value) ?? gid
           break
         case ATTR.outcome:
           outcome = this.textId(value)
@@ -285,6 +285,6 @@ export function traceKey(traceId: string): number {
   return Number.parseInt(traceId.slice(0, 12), 16)
 }
 
-function whole(value: unknown): number | null {
+function integerOrNull(value: unknown): number | null {
   return typeof value === 'number' && Number.isSafeInteger(value) ? value : null
 }

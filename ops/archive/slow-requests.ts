@@ -11,7 +11,7 @@ import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { cursorText } from './cursor.ts'
 import { archivedSpan, numberAt, textAt } from './lines.ts'
 import { isFailed, SLOW_MICROS } from './retention.ts'
-import type { IsOver, Page, Search } from './search.ts'
+import type { IsTimeUp, Page, Search } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 
 export type SlowRequests = {
@@ -29,21 +29,21 @@ const CANDIDATES = 1_000
 export function slowRequests(
   search: Search,
   query: SlowRequests,
-  isOver: IsOver,
+  isTimeUp: IsTimeUp,
 ): SlowRequestsAnswer {
   const filter = candidatesOf(query)
   const requests: ArchivedSpan[] = []
   let { page } = query
   for (;;) {
-    const { places, next, isPartial } = search.page(filter, page, isOver)
-    for (const place of places) {
-      const span = search.span(place)
+    const { positions, next, isPartial } = search.page(filter, page, isTimeUp)
+    for (const position of positions) {
+      const span = search.span(position)
       if (matches(span, query)) requests.push(archivedSpan(span))
-      const isLast = next === null && place === places.at(-1)
-      if (isLast || (requests.length < query.page.limit && !isOver())) continue
-      return { requests, next: cursorText(place), isPartial }
+      const isLast = next === null && position === positions.at(-1)
+      if (isLast || (requests.length < query.page.limit && !isTimeUp())) continue
+      return { requests, next: cursorText(position), isPartial }
     }
-    if (next === null || isOver()) return { requests, next: next && cursorText(next), isPartial }
+    if (next === null || isTimeUp()) return { requests, next: next && cursorText(next), isPartial }
     page = { ...page, before: next, limit: CANDIDATES }
   }
 }

@@ -144,7 +144,7 @@ export class Block {
   readonly count: number
   private readonly data: Buffer
   private readonly idsAt: number
-  private inside: Inside | null = null
+  private inflated: Inflated | null = null
 
   constructor(data: Buffer) {
     const reader = new ByteReader(data)
@@ -177,12 +177,12 @@ export class Block {
   }
 
   span(index: number): OtlpSpan {
-    this.inside ??= opened(this.data.subarray(this.idsAt + this.count * ID_BYTES), this.count)
-    const { reader, texts, authors, offsets, starts } = this.inside
+    this.inflated ??= inflate(this.data.subarray(this.idsAt + this.count * ID_BYTES), this.count)
+    const { reader, texts, authors, offsets, starts } = this.inflated
     const text = (): string => texts[reader.number()] ?? ''
     reader.at = offsets[index] ?? 0
     const name = text()
-    const author = authors[reader.number()] ?? NOBODY
+    const author = authors[reader.number()] ?? NO_AUTHOR
     const kindAndStatus = reader.number()
     reader.signed() // skip the start delta, which `starts` has already summed
     const startMicros = starts[index] ?? 0
@@ -205,7 +205,7 @@ export class Block {
   }
 }
 
-type Inside = {
+type Inflated = {
   readonly reader: ByteReader
   readonly texts: readonly string[]
   readonly authors: readonly Author[]
@@ -213,19 +213,19 @@ type Inside = {
   readonly starts: readonly number[]
 }
 
-const NOBODY: Author = { node: '', service: '', namespace: '', gid: null, replica: null }
+const NO_AUTHOR: Author = { node: '', service: '', namespace: '', gid: null, replica: null }
 
-function opened(packed: Buffer, count: number): Inside {
+function inflate(packed: Buffer, count: number): Inflated {
   const reader = new ByteReader(inflateRawSync(packed, { maxOutputLength: BLOCK_BYTES_MAX }))
-  const texts = times(reader.number(), () => reader.text())
+  const texts = repeat(reader.number(), () => reader.text())
   const text = (): string => texts[reader.number()] ?? ''
-  const authors = times(reader.number(), () => {
+  const authors = repeat(reader.number(), () => {
     const [node, service, namespace] = [text(), text(), text()]
     const [gid, replica] = [reader.number(), reader.number()]
     const orNull = (number: number): number | null => (number === 0 ? null : number - 1)
     return { node, service, namespace, gid: orNull(gid), replica: orNull(replica) }
   })
-  const lengths = times(count, () => reader.number())
+  const lengths = repeat(count, () => reader.number())
   let offset = reader.at
   let start = 0
   const starts: number[] = []
@@ -246,7 +246,7 @@ function readEvents(
   startMicros: number,
 ): readonly OtlpEvent[] {
   let atMicros = startMicros
-  return times(reader.number(), () => {
+  return repeat(reader.number(), () => {
     const name = texts[reader.number()] ?? ''
     atMicros += reader.signed()
     return { name, atMicros, attributes: readAttributes(reader, texts) }
@@ -254,7 +254,7 @@ function readEvents(
 }
 
 function readLinks(reader: ByteReader): readonly OtlpLink[] {
-  return times(reader.number(), () => ({ traceId: reader.hex(16), spanId: reader.hex(8) }))
+  return repeat(reader.number(), () => ({ traceId: reader.hex(16), spanId: reader.hex(8) }))
 }
 
 function readAttributes(reader: ByteReader, texts: readonly string[]): AttributeList {
@@ -269,7 +269,7 @@ function readAttributes(reader: ByteReader, texts: readonly string[]): Attribute
 function readValue(reader: ByteReader, texts: readonly string[]): AttributeValue {
   const tag = reader.number()
   if (tag % 8 !== VALUE.array) return readScalar(reader, texts, tag)
-  return times(Math.floor(tag / 8), () => readScalar(reader, texts, reader.number()))
+  return repeat(Math.floor(tag / 8), () => readScalar(reader, texts, reader.number()))
 }
 
 function readScalar(reader: ByteReader, texts: readonly string[], tag: number) {
@@ -292,7 +292,7 @@ function readScalar(reader: ByteReader, texts: readonly string[], tag: number) {
   }
 }
 
-function times<T>(count: number, make: () => T): T[] {
+function repeat<T>(count: number, make: () => T): T[] {
   const made: T[] = []
   for (let index = 0; index < count; index++) made.push(make())
   return made

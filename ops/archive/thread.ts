@@ -3,8 +3,8 @@
 
 import { Worker } from 'node:worker_threads'
 import type { Evidence } from '../audit/evidence.ts'
-import type { Question } from './query.ts'
-import type { Readable } from './search.ts'
+import type { ArchiveQuery } from './query.ts'
+import type { ReadableSegment } from './search.ts'
 import type { Bounds, SegmentView, Stored } from './segment-store.ts'
 import type { Sender } from './sender.ts'
 
@@ -57,8 +57,8 @@ export type FromWriter =
   | { readonly type: 'closed' }
 
 export type ToReader =
-  | { readonly type: 'segments'; readonly segments: readonly Readable[] }
-  | { readonly type: 'ask'; readonly id: number; readonly question: Question }
+  | { readonly type: 'segments'; readonly segments: readonly ReadableSegment[] }
+  | { readonly type: 'query'; readonly id: number; readonly query: ArchiveQuery }
   | { readonly type: 'close' }
 
 export type FromReader =

@@ -66,9 +66,9 @@ function standardTimeOf(text: string, nowMicros: number): number | null {
   const ago = durationOf(plain.replace(/^-/, '').replace(/ *ago$/, ''))
   if (ago !== null) return nowMicros - ago
   const moment = MOMENT.exec(plain)
-  if (moment !== null) return dated(moment[1] ?? '', moment.slice(2))
+  if (moment !== null) return onDate(moment[1] ?? '', moment.slice(2))
   const clock = CLOCK_ALONE.exec(plain)
-  return clock === null ? null : lastAt(clock.slice(1), nowMicros)
+  return clock === null ? null : latestOccurrence(clock.slice(1), nowMicros)
 }
 
 /**
@@ -89,7 +89,7 @@ function sinceEpoch(digits: string): number {
   return digits.length <= 17 ? count : Math.floor(count / 1e3)
 }
 
-function dated(date: string, clock: readonly (string | undefined)[]): number | null {
+function onDate(date: string, clock: readonly (string | undefined)[]): number | null {
   const midnight = Date.parse(`${date}T00:00:00Z`)
   // Date.parse would turn February 30 into a day in March.
   if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(date)) return null
@@ -97,7 +97,10 @@ function dated(date: string, clock: readonly (string | undefined)[]): number | n
   return after === null ? null : midnight * 1e3 + after
 }
 
-function lastAt(clock: readonly (string | undefined)[], nowMicros: number): number | null {
+function latestOccurrence(
+  clock: readonly (string | undefined)[],
+  nowMicros: number,
+): number | null {
   const after = afterMidnight(clock)
   if (after === null) return null
   const today = Math.floor(nowMicros / DAY) * DAY + after

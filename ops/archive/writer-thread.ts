@@ -7,7 +7,7 @@ import { BadBody, BODY_BYTES_MAX, type Received } from '../../server/telemetry/o
 import { evidenceIn } from '../audit/evidence.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
-import { NoRoom, Shelf, type Stored } from './segment-store.ts'
+import { DiskFull, SegmentStore, type Stored } from './segment-store.ts'
 import { withSender } from './sender.ts'
 import {
   type Delivery,
@@ -19,47 +19,47 @@ import {
 } from './thread.ts'
 
 /** Batches that arrive within this time are written together, in larger transactions and blocks. */
-const GATHER_MS = 20
+const BATCH_MS = 20
 /** This many queued bytes are written without waiting for BATCH_MS. */
-const GATHER_BYTES = 1024 * 1024
+const BATCH_BYTES = 1024 * 1024
 /** Like HELD_SPANS_MAX, in decompressed bytes. */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** The interval between checks for expired segments. */
-const TIDY_MS = 5_000
+const MAINTENANCE_MS = 5_000
 
 type Decoded = { readonly id: number; readonly received: Received; readonly bytes: number }
 type Result = { readonly id: number; readonly result: DeliveryResult }
 
 class Writer {
-  private readonly shelf: Shelf
+  private readonly store: SegmentStore
   private readonly protobuf = new ProtobufDecoder()
   private waiting: Delivery[] = []
   private waitingBytes = 0
-  private gathering: NodeJS.Timeout | null = null
+  private batchTimer: NodeJS.Timeout | null = null
   private readonly bodyBytesMax: number
 
   constructor(data: WriterData) {
     this.bodyBytesMax = data.bodyBytesMax ?? BODY_BYTES_MAX
     const onNote = (text: string): void => post({ type: 'note', text })
-    this.shelf = new Shelf({ ...data, nowMs: Date.now, onNote })
-    this.tidy()
-    post({ type: 'segments', segments: this.shelf.segments() })
+    this.store = new SegmentStore({ ...data, nowMs: Date.now, onNote })
+    this.maintain()
+    post({ type: 'segments', segments: this.store.segments() })
     setInterval(() => {
-      if (this.tidy()) post({ type: 'segments', segments: this.shelf.segments() })
-    }, TIDY_MS)
+      if (this.maintain()) post({ type: 'segments', segments: this.store.segments() })
+    }, MAINTENANCE_MS)
   }
 
   onMessage(message: ToWriter): void {
     if (message.type === 'close') return this.close()
     this.waiting.push(message.delivery)
     this.waitingBytes += message.delivery.body.length
-    if (this.waitingBytes >= GATHER_BYTES) return this.flush()
-    this.gathering ??= setTimeout(() => this.flush(), GATHER_MS)
+    if (this.waitingBytes >= BATCH_BYTES) return this.flush()
+    this.batchTimer ??= setTimeout(() => this.flush(), BATCH_MS)
   }
 
   private flush(): void {
-    if (this.gathering !== null) clearTimeout(this.gathering)
-    this.gathering = null
+    if (this.batchTimer !== null) clearTimeout(this.batchTimer)
+    this.batchTimer = null
     const deliveries = this.waiting
     this.waiting = []
     this.waitingBytes = 0
@@ -67,10 +67,10 @@ class Writer {
     let results: Result[] = []
     let decoded: Decoded[] = []
     for (const delivery of deliveries) {
-      const found = this.decoded(delivery)
+      const found = this.decode(delivery)
       if ('result' in found) results.push(found)
       else decoded.push(found)
-      if (!isMuch(decoded)) continue
+      if (!isOverLimit(decoded)) continue
       this.write(decoded, results)
       results = []
       decoded = []
@@ -81,16 +81,16 @@ class Writer {
   /** Stores `decoded`, then posts its results together with those of the `refused` batches. */
   private write(decoded: readonly Decoded[], refused: readonly Result[]): void {
     const startedAt = performance.now()
-    const results = [...refused, ...this.stored(decoded)]
+    const results = [...refused, ...this.storeBatches(decoded)]
     const seconds = (performance.now() - startedAt) / 1000
-    this.tidy()
-    post({ type: 'results', results, segments: this.shelf.segments(), seconds })
+    this.maintain()
+    post({ type: 'results', results, segments: this.store.segments(), seconds })
   }
 
-  private decoded({ id, encoding, isGzip, isFromNode, sender, body }: Delivery): Decoded | Result {
+  private decode({ id, encoding, isGzip, isFromNode, sender, body }: Delivery): Decoded | Result {
     try {
       const bytes = isGzip
-        ? inflated(body, this.bodyBytesMax)
+        ? inflate(body, this.bodyBytesMax)
         : Buffer.from(body.buffer, body.byteOffset, body.length)
       const received = encoding === 'json' ? decodeJsonSpans(bytes) : this.protobuf.decode(bytes)
       // Before storing, so that the audit also sees spans that the store rejects for their times.
@@ -104,13 +104,13 @@ class Writer {
     }
   }
 
-  private stored(decoded: readonly Decoded[]): readonly Result[] {
+  private storeBatches(decoded: readonly Decoded[]): readonly Result[] {
     if (decoded.length === 0) return []
     let counts: readonly Stored[]
     try {
-      counts = this.shelf.store(decoded.map(({ received }) => received.spans))
+      counts = this.store.store(decoded.map(({ received }) => received.spans))
     } catch (error) {
-      if (!(error instanceof NoRoom)) throw error
+      if (!(error instanceof DiskFull)) throw error
       return decoded.map(({ id }) => ({ id, result: { type: 'noRoom' } }))
     }
     return decoded.map(({ id, received }, at) => {
@@ -122,24 +122,24 @@ class Writer {
   }
 
   /** Sealing fails on a full disk. Eviction comes first and still works, so try again next time. */
-  private tidy(): boolean {
+  private maintain(): boolean {
     try {
-      return this.shelf.tidy()
+      return this.store.maintain()
     } catch (error) {
-      if (!(error instanceof NoRoom)) throw error
+      if (!(error instanceof DiskFull)) throw error
       return false
     }
   }
 
   private close(): void {
     this.flush()
-    this.shelf.close()
+    this.store.close()
     post({ type: 'closed' })
     process.exit(0) // in a worker, this ends only the thread
   }
 }
 
-function isMuch(decoded: readonly Decoded[]): boolean {
+function isOverLimit(decoded: readonly Decoded[]): boolean {
   const spans = decoded.reduce((sum, { received }) => sum + received.spans.length, 0)
   const bytes = decoded.reduce((sum, one) => sum + one.bytes, 0)
   return spans >= HELD_SPANS_MAX || bytes >= HELD_BYTES_MAX
@@ -151,7 +151,7 @@ function reasonOf({ expired, rejected }: Stored): string {
 }
 
 /** Stops at `bytesMax`, which guards against decompression bombs. */
-function inflated(body: Uint8Array, bytesMax: number): Buffer {
+function inflate(body: Uint8Array, bytesMax: number): Buffer {
   try {
     return gunzipSync(body, { maxOutputLength: bytesMax })
   } catch (error) {

@@ -24,7 +24,7 @@ const PROGRAMS = [
   'server/storage/lmdb/writer',
   'dashboard/start',
 ]
-const TAKEN_IN = [
+const BUNDLED_PACKAGES = [
   '@hono/node-server',
   '@opentelemetry/api',
   'commander',
@@ -39,8 +39,8 @@ const packages: Plugin = {
   name: 'packages',
   setup: ({ onResolve }) => {
     onResolve({ filter: /^[^./]/ }, ({ path, kind }) => {
-      const isTakenIn = TAKEN_IN.some(name => path === name || path.startsWith(`${name}/`))
-      return kind === 'entry-point' || isTakenIn ? null : { path, external: true }
+      const isBundled = BUNDLED_PACKAGES.some(name => path === name || path.startsWith(`${name}/`))
+      return kind === 'entry-point' || isBundled ? null : { path, external: true }
     })
   },
 }
@@ -54,11 +54,11 @@ function modules(dist: string): Plugin {
     name: 'modules',
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
-        const place = relative(dist, path)
-        if (place.startsWith('..')) return null
+        const relativePath = relative(dist, path)
+        if (relativePath.startsWith('..')) return null
         const text = withStableShapes(await readFile(path, 'utf8'))
-        const itself = `new URL(${JSON.stringify(`../${place}`)}, import.meta.url).href`
-        return { contents: text.replaceAll('import.meta.url', itself) }
+        const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
+        return { contents: text.replaceAll('import.meta.url', originalUrl) }
       })
     },
   }

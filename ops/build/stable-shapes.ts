@@ -8,12 +8,12 @@ import { simple } from 'acorn-walk'
 
 /** Rewrites a JavaScript module without changing its line numbers. */
 export function withStableShapes(code: string): string {
-  const places: number[] = []
+  const offsets: number[] = []
   simple(parse(code, { ecmaVersion: 'latest', sourceType: 'module' }), {
     ObjectExpression: ({ properties: [first, second] }) => {
-      if (first?.type === 'SpreadElement' && second !== undefined) places.push(first.start)
+      if (first?.type === 'SpreadElement' && second !== undefined) offsets.push(first.start)
     },
   })
-  places.sort((one, other) => one - other)
-  return [0, ...places].map((from, index) => code.slice(from, places[index])).join('...null, ')
+  offsets.sort((one, other) => one - other)
+  return [0, ...offsets].map((from, index) => code.slice(from, offsets[index])).join('...null, ')
 }

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from '../local/foreman.ts'
-import { PAGES } from '../observe/dashboard-url.ts'
+import { DASHBOARD_URL } from '../observe/dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES } from '../observe/local-prometheus.ts'
 import { ALERTMANAGER, prometheusConfig } from '../observe/prometheus-config.ts'
 import { BACKUP_UNIT } from './backup-job.ts'
@@ -12,7 +12,7 @@ import { endpointUrls, groupUrls, type Plan, serviceUrl } from './plan.ts'
 /** Path in the admin folder → content. */
 export function adminFiles(plan: Plan): Record<string, string> {
   const shipped = (path: string): string =>
-    readFileSync(join(ROOT, path), 'utf8').replaceAll(PAGES, serviceUrl(plan, 'dashboard'))
+    readFileSync(join(ROOT, path), 'utf8').replaceAll(DASHBOARD_URL, serviceUrl(plan, 'dashboard'))
   const context = {
     shardmasters: groupUrls(plan, 0).join(),
     endpoints: endpointUrls(plan).join(),

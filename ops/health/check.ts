@@ -16,7 +16,7 @@ export type HealthCheckOptions = {
 }
 
 const SETTLE_INTERVAL_MS = 2_000
-const NODES_ASKED = 12
+const NODES_QUERIED_MAX = 12
 
 /** Scrapes twice, and for longer while a possibly transient condition is on probation. */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
@@ -47,16 +47,16 @@ async function discover({
   nodes,
   token,
 }: HealthCheckOptions): Promise<readonly Target[]> {
-  const ask = (urls: readonly string[]) =>
-    newestTargets({ token: () => token, shardmasters: urls.slice(0, NODES_ASKED) })
+  const discoverFrom = (urls: readonly string[]) =>
+    newestTargets({ token: () => token, shardmasters: urls.slice(0, NODES_QUERIED_MAX) })
   const targetOf = (url: string, gid: number, replica: number): Target => {
     const name = nodes.find(node => node.url === url)?.name ?? new URL(url).host
     return { url, name, role: roleOf(gid), gid, replica }
   }
-  let listed = await ask(shardmasters)
+  let listed = await discoverFrom(shardmasters)
   // Shardmasters that lost their data respond, but know no group.
   if (!listed?.some(({ labels }) => labels.role === 'shardkv')) {
-    listed = (await ask(nodes.map(({ url }) => url))) ?? listed
+    listed = (await discoverFrom(nodes.map(({ url }) => url))) ?? listed
   }
   if (listed === null) return shardmasters.map((url, replica) => targetOf(url, 0, replica))
   return listed.map(({ targets: [host], labels }) => {

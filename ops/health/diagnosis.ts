@@ -3,7 +3,7 @@
 import { anchorOf, KINDS } from '../observe/alert.ts'
 import { CAUSES, ERRORS } from '../observe/inhibitions.ts'
 import type { Condition } from './conditions.ts'
-import { Evidence, type Round } from './evidence.ts'
+import { Evidence, type Observation } from './evidence.ts'
 import { groupBy, signatureOf } from './promql/series.ts'
 import { type Finding, type Level, worstOf } from './verdict.ts'
 
@@ -19,7 +19,7 @@ const ENDED = 'This was not seen in the last minute; its alert clears later.'
 /** Above this count, the symptoms of one alert are summarized in one line. */
 const SYMPTOMS_LISTED = 3
 
-export function diagnose(conditions: readonly Condition[], round: Round): Diagnosis {
+export function diagnose(conditions: readonly Condition[], observation: Observation): Diagnosis {
   const ranked = conditions.toSorted(byUrgency)
   const causes = causesOf(ranked)
   const rootOf = (one: Condition): Condition => {
@@ -32,15 +32,15 @@ export function diagnose(conditions: readonly Condition[], round: Round): Diagno
   const findings = groupBy(confirmed, keyOf).map((group): Finding => {
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
-    const level = worstOf(counted.map(one => levelOf(one, round)))
-    const cause = summaryOf(group, round)
-    const listed = listOf(own, round).filter(({ text }) => text !== cause.text)
+    const level = worstOf(counted.map(one => levelOf(one, observation)))
+    const cause = summaryOf(group, observation)
+    const listed = listOf(own, observation).filter(({ text }) => text !== cause.text)
     return { ...cause, key: keyOf(group[0]), level, symptoms: listed }
   })
-  const serious = roots.filter(one => levelOf(one, round) !== 'note')
+  const serious = roots.filter(one => levelOf(one, observation) !== 'note')
   const rivals = serious.filter(({ alert }) => alert.kind === serious[0]?.alert.kind)
   const suspect = rivals.find(({ state }) => state === 'probation')
-  return { findings, suspect: suspect === undefined ? null : findingOf(suspect, round) }
+  return { findings, suspect: suspect === undefined ? null : findingOf(suspect, observation) }
 }
 
 /** Conditions of equal urgency keep the order of their declaration. */
@@ -76,32 +76,32 @@ function keyOf({ alert, key, hasEnded }: Condition): string {
   return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key
 }
 
-function levelOf({ alert, since, hasEnded }: Condition, { at }: Round): Level {
+function levelOf({ alert, since, hasEnded }: Condition, { at }: Observation): Level {
   if (hasEnded) return 'note'
   const level = LEVELS[alert.severity]
   return at - since < alert.forSeconds * 1000 ? (alert.pendingLevel ?? level) : level
 }
 
-function listOf(symptoms: readonly Condition[], round: Round): readonly Finding[] {
+function listOf(symptoms: readonly Condition[], observation: Observation): readonly Finding[] {
   const names = symptoms.map(({ alert }) => alert.name)
   const repeats = ERRORS.filter(name => names.includes(name)).slice(1)
   const distinct = symptoms.filter(({ alert }) => !repeats.includes(alert.name))
   return groupBy(distinct, ({ alert }) => alert.name).flatMap(group =>
     group.length > SYMPTOMS_LISTED
-      ? summaryOf(group, round)
-      : group.map(one => findingOf(one, round)),
+      ? summaryOf(group, observation)
+      : group.map(one => findingOf(one, observation)),
   )
 }
 
 /** The worst of several instances of a condition stands for all. */
-function summaryOf(group: readonly [Condition, ...Condition[]], round: Round): Finding {
+function summaryOf(group: readonly [Condition, ...Condition[]], observation: Observation): Finding {
   const sign = group[0].alert.isLowerWorse ? -1 : 1
   const worst = group.reduce((one, other) =>
     sign * other.series.value > sign * one.series.value ? other : one,
   )
-  const first = findingOf(worst, round)
+  const first = findingOf(worst, observation)
   if (group.length === 1) return first
-  const all = group.map(one => findingOf(one, round))
+  const all = group.map(one => findingOf(one, observation))
   const isSame = all.every(({ text }) => text === first.text)
   return {
     ...first,
@@ -112,14 +112,14 @@ function summaryOf(group: readonly [Condition, ...Condition[]], round: Round): F
   }
 }
 
-function findingOf(condition: Condition, round: Round): Finding {
+function findingOf(condition: Condition, observation: Observation): Finding {
   const { key, alert, series, since } = condition
-  const evidence = new Evidence(series, round)
+  const evidence = new Evidence(series, observation)
   const { gid, target } = evidence
   return {
     key,
     condition: alert.name,
-    level: levelOf(condition, round),
+    level: levelOf(condition, observation),
     text: `${evidence.render(alert.summary)}.`,
     action: evidence.render(alert.action),
     gid,

@@ -5,7 +5,7 @@ import type { Labels, Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 
 /** Queries that supply details for the text of findings. No condition depends on them. */
-export const FACTS = {
+export const DETAIL_QUERIES = {
   leaders: 'shardglass_paxos_is_leader == 1',
   formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
   voters: 'group:shardglass_voters:sum',
@@ -16,30 +16,32 @@ export const FACTS = {
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
 } as const
 
-export type Fact = keyof typeof FACTS
+export type Detail = keyof typeof DETAIL_QUERIES
 
 /** One evaluated scrape. */
-export type Round = {
+export type Observation = {
   readonly at: number
   readonly targets: readonly Scraped[]
-  readonly facts: (fact: Fact) => Vector
+  readonly details: (detail: Detail) => Vector
 }
 
 export class Evidence {
   readonly series: Series
-  readonly round: Round
+  readonly observation: Observation
   /** Null unless the series concerns a group or one of its replicas. */
   readonly gid: number | null
   readonly replicas: readonly Scraped[]
   /** The process at fault. A series with the label `peer` is a leader's report about that replica. */
   readonly target: Scraped | undefined
 
-  constructor(series: Series, round: Round) {
+  constructor(series: Series, observation: Observation) {
     const { group, replica, peer = replica, role = roleOf(Number(group)) } = series.labels
     this.series = series
-    this.round = round
+    this.observation = observation
     this.gid = role === roleOf(Number(group)) && group !== undefined ? Number(group) : null
-    this.replicas = round.targets.filter(one => one.role === role && one.gid === Number(group))
+    this.replicas = observation.targets.filter(
+      one => one.role === role && one.gid === Number(group),
+    )
     this.target = this.replicas.find(one => String(one.replica) === peer)
   }
 
@@ -63,10 +65,10 @@ export class Evidence {
   }
 
   /** The series of this group that have the given labels. */
-  ofGroup(fact: Fact, labels: Labels = {}): Vector {
+  ofGroup(detail: Detail, labels: Labels = {}): Vector {
     const wanted = Object.entries({ ...labels, group: String(this.gid) })
-    return this.round
-      .facts(fact)
+    return this.observation
+      .details(detail)
       .filter(one => wanted.every(([name, is]) => one.labels[name] === is))
   }
 

@@ -31,12 +31,12 @@ function failoverText(evidence: Evidence): string {
 }
 
 export function quorumLost(evidence: Evidence): Explanation {
-  const { gid, group, down, replicas, round } = evidence
+  const { gid, group, down, replicas, observation } = evidence
   const nodes = down.map(({ url }) => url)
   const assigned = evidence.ofGroup('assignedShards')[0]?.value
   const shards = assigned === undefined ? 'keys' : plural(assigned, 'shard')
   const isDead = down.length === replicas.length
-  if (isDead && gid !== 0 && assigned && round.facts('unservedShards')[0]?.value === 0) {
+  if (isDead && gid !== 0 && assigned && observation.details('unservedShards')[0]?.value === 0) {
     return {
       nodes,
       text: `${group} does not respond, so the move of its ${shards} is stuck; other groups still serve them.`,
@@ -68,9 +68,11 @@ export function diskFull(evidence: Evidence): Explanation {
   return { text: `${group}: the disk is full on ${namesOf(full)}${effect}.` }
 }
 
-export function handoffStuck({ round }: Evidence): Explanation {
+export function handoffStuck({ observation }: Evidence): Explanation {
   const sideOf = (direction: string, word: string): string => {
-    const moving = round.facts('movingShards').filter(one => one.labels.direction === direction)
+    const moving = observation
+      .details('movingShards')
+      .filter(one => one.labels.direction === direction)
     const gids = moving.map(({ labels }) => labels.group)
     if (gids.length > GROUPS_LISTED) return ` ${word} ${gids.length} groups`
     return gids.length === 0 ? '' : ` ${word} group${gids.length > 1 ? 's' : ''} ${gids.join(', ')}`

@@ -5,7 +5,7 @@ import { NODE_FIGURES } from '../observe/node-figures.ts'
 import { plural } from '../views/format.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
-import { FACTS, type Round } from './evidence.ts'
+import { DETAIL_QUERIES, type Observation } from './evidence.ts'
 import type { Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 import { SnapshotReader } from './snapshot-reader.ts'
@@ -17,7 +17,7 @@ export class HealthMonitor {
   /** False while more scrapes are needed to determine the headline. */
   isSettled = false
   private readonly conditions = new Conditions()
-  private readonly queries = Object.entries({ ...FACTS, ...NODE_FIGURES }).map(
+  private readonly queries = Object.entries({ ...DETAIL_QUERIES, ...NODE_FIGURES }).map(
     ([name, expr]) => [name, this.conditions.engine.compile(expr)] as const,
   )
   private readonly reader = new SnapshotReader(this.conditions.engine.metrics)
@@ -35,22 +35,22 @@ export class HealthMonitor {
   observe(at: number, targets: readonly Scraped[]): Verdict {
     const snapshot = this.reader.read(at, targets)
     this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
-    const round: Round = {
+    const observation: Observation = {
       at,
       targets: this.named(targets),
-      facts: fact => this.results.get(fact) ?? [],
+      details: detail => this.results.get(detail) ?? [],
     }
-    const { findings, suspect } = diagnose(this.conditions.update(snapshot), round)
+    const { findings, suspect } = diagnose(this.conditions.update(snapshot), observation)
     this.isSettled = this.conditions.isComplete && suspect === null
-    this.gaps = gapsOf(round).map(gap => {
+    this.gaps = gapsOf(observation).map(gap => {
       return { ...gap, since: this.gaps.find(({ key }) => key === gap.key)?.since ?? at }
     })
-    const all = [...findings.filter(one => !isGuess(one, targets)), ...this.gaps]
+    const all = [...findings.filter(one => !isAboutDeniedTarget(one, targets)), ...this.gaps]
     if (!this.isSettled && all.every(({ level }) => level === 'note')) {
       const text = suspect ? `Checking whether this lasts: ${suspect.text}` : 'Measuring rates.'
       all.push(unknown({ condition: 'Checking', text, since: at }))
     }
-    return verdictOf(at, all, allWell(round))
+    return verdictOf(at, all, allWellText(observation))
   }
 
   /** The values that the rules compare with their thresholds, as of the last scrape. */
@@ -88,12 +88,12 @@ function ownNameOf(target: Scraped): string | null {
 /**
  * The rules mistake a process that rejects our token for a dead one, so such findings are dropped.
  */
-function isGuess({ nodes }: Finding, targets: readonly Scraped[]): boolean {
+function isAboutDeniedTarget({ nodes }: Finding, targets: readonly Scraped[]): boolean {
   return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))
 }
 
 /** Findings for what could not be checked. */
-function gapsOf({ at: since, targets, facts }: Round): readonly Finding[] {
+function gapsOf({ at: since, targets, details }: Observation): readonly Finding[] {
   const denied = targets.filter(one => one.type === 'denied')
   const [first] = denied
   if (first !== undefined) {
@@ -103,7 +103,7 @@ function gapsOf({ at: since, targets, facts }: Round): readonly Finding[] {
     const nodes = denied.map(({ url }) => url)
     return [unknown({ condition: 'MetricsDenied', text, action, nodes, since })]
   }
-  if (facts('voters').some(({ labels }) => labels.role === 'shardkv')) return []
+  if (details('voters').some(({ labels }) => labels.role === 'shardkv')) return []
   const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
     ? ['No group is known to have joined, so no keys are served.', 'Add one with shardctl join.']
     : [
@@ -113,8 +113,8 @@ function gapsOf({ at: since, targets, facts }: Round): readonly Finding[] {
   return [unknown({ condition: 'NoGroups', text, action, since })]
 }
 
-function allWell({ facts }: Round): string {
-  const margins = facts('failuresTolerated').map(({ value }) => value)
+function allWellText({ details }: Observation): string {
+  const margins = details('failuresTolerated').map(({ value }) => value)
   const margin = Math.min(...margins)
   const well = `The shardmasters and ${plural(margins.length - 1, 'group')} are serving, and all replicas are up.`
   if (margin < 1) return well

@@ -12,10 +12,10 @@ import { answeringNodes, unreadyNodes } from './ports.ts'
 
 const POLL_MS = 250
 /** Once the cluster serves, wait this long for the remaining processes, then list them. */
-const REST_MS_MAX = 10_000
+const STRAGGLER_MS_MAX = 10_000
 /** The time of the first progress message. Later intervals double, up to the maximum. */
-const FIRST_WORD_MS = 15_000
-const WORDS_MS_MAX = 300_000
+const FIRST_REPORT_MS = 15_000
+const REPORT_INTERVAL_MS_MAX = 300_000
 /** Groups 1 and 2 join at the first start, each with a configuration of its own. */
 const FIRST_CONFIG = 2
 
@@ -25,7 +25,7 @@ type Progress = {
   readonly missing: readonly string[]
 }
 
-type Start = {
+type AnnounceOptions = {
   readonly isOver: () => boolean
   readonly command: string
   /** The logs go to their file only. */
@@ -35,12 +35,12 @@ type Start = {
 /** Prints progress until the cluster serves, then the welcome message. */
 export async function announce(
   cluster: LocalCluster,
-  { isOver, command, isQuiet }: Start,
+  { isOver, command, isQuiet }: AnnounceOptions,
 ): Promise<void> {
   const { shardmasters, files } = cluster
   const client = new ShardmasterClient({ shardmasters, token: readSecret(files.adminToken) })
   let servesSinceMs = Number.POSITIVE_INFINITY
-  let nextWordMs = FIRST_WORD_MS
+  let nextReportMs = FIRST_REPORT_MS
   try {
     while (!isOver()) {
       await sleep(POLL_MS)
@@ -48,16 +48,16 @@ export async function announce(
       // counts from process start, which is when the user began to wait
       const nowMs = performance.now()
       servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
-      if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > REST_MS_MAX)) {
+      if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > STRAGGLER_MS_MAX)) {
         const link = await loginLink(cluster)
         const left = missing.length === 0 ? [] : (await progressNow(cluster, client)).missing
         console.log(welcome({ cluster, config, missing: left, link, command, isQuiet }))
         return
       }
-      if (nowMs < nextWordMs) continue
+      if (nowMs < nextReportMs) continue
       const seconds = Math.round(nowMs / 1000)
       console.log(`Waiting for ${missing.join(', ')} (${seconds} s)`)
-      nextWordMs += Math.min(nextWordMs, WORDS_MS_MAX)
+      nextReportMs += Math.min(nextReportMs, REPORT_INTERVAL_MS_MAX)
     }
   } finally {
     await client.close()
@@ -81,13 +81,13 @@ async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Pr
   if (progress === null || progress.config < config.num) {
     return { config: null, missing: [...unready, `leaders of groups ${gids.join(', ')}`] }
   }
-  const isCalm = progress.moving === 0 && haveAdopted(views, config.num)
-  return { config, missing: isCalm ? unready : [...unready, 'shard handoffs'] }
+  const isSettled = progress.moving === 0 && haveAdopted(views, config.num)
+  return { config, missing: isSettled ? unready : [...unready, 'shard handoffs'] }
 }
 
 /** Waits for the dashboard's one-time login link; null if the dashboard does not come up. */
 async function loginLink(cluster: LocalCluster): Promise<string | null> {
-  const deadline = performance.now() + REST_MS_MAX
+  const deadline = performance.now() + STRAGGLER_MS_MAX
   const dashboard = cluster.services.filter(({ name }) => name === 'dashboard')
   while (performance.now() < deadline) {
     const isUp = (await answeringNodes(dashboard)).length > 0
@@ -102,15 +102,15 @@ type Welcome = {
   readonly config: ConfigView
   readonly missing: readonly string[]
   readonly link: string | null
-} & Pick<Start, 'command' | 'isQuiet'>
+} & Pick<AnnounceOptions, 'command' | 'isQuiet'>
 
 /** The command prefix for `observe` and `reset`, given how the cluster was started. */
-function runOf(command: string): string {
+function commandPrefix(command: string): string {
   return command === 'npm start' ? 'npm run' : command.replace(/ start$/, '')
 }
 
 function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome): string {
-  const run = runOf(command)
+  const run = commandPrefix(command)
   const urls = (gid: number): readonly string[] =>
     cluster.nodes.filter(node => node.gid === gid).map(({ url }) => url)
   const serving = Object.keys(config.groups).map(Number)
@@ -119,11 +119,11 @@ function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome):
   const file = (path: string): string => relative(process.cwd(), path) || path
   const token = `-H "Authorization: Bearer $(cat ${file(cluster.files.adminToken)})"`
   const join = `npx shardctl join 3 ${urls(3).join(' ')} --wait`
-  const spares = spare.length === 0 ? '' : `, spare ${listed(spare)}`
+  const spares = spare.length === 0 ? '' : `, spare ${groupsText(spare)}`
   const verbose = command === 'npm start' ? 'npm start -- --logs' : `${command} --logs`
   const linkFile = file(cluster.loginLink)
   return [
-    `Shardglass is up: 3 shardmasters, ${listed(serving)} of 3 replicas${spares}.`,
+    `Shardglass is up: 3 shardmasters, ${groupsText(serving)} of 3 replicas${spares}.`,
     ...(missing.length === 0 ? [] : [`Still missing: ${missing.join(', ')}.`]),
     `  API           ${first}/docs (any node serves any key)`,
     `  shardmasters  ${cluster.shardmasters[0]} and the next two ports`,
@@ -133,7 +133,7 @@ function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome):
     `Try, in another terminal, in ${process.cwd()}:`,
     `  curl -X PUT ${token} --data-binary hello ${first}/v1/kv/greeting`,
     `  curl ${token} ${second}/v1/kv/greeting`,
-    `  ${settings(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}`,
+    `  ${envPrefix(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}`,
     '',
     `Ctrl-C stops the cluster; its data stays in ${file(cluster.folder)}/ (${run} reset removes it).`,
     link === null
@@ -142,12 +142,12 @@ function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome):
   ].join('\n')
 }
 
-function listed(gids: readonly number[]): string {
+function groupsText(gids: readonly number[]): string {
   return `${gids.length === 1 ? 'group' : 'groups'} ${gids.join(' and ')}`
 }
 
 /** The environment variables that shardctl needs to find this cluster, as a command prefix. */
-function settings({ basePort, folder }: LocalCluster): string {
+function envPrefix({ basePort, folder }: LocalCluster): string {
   const port = process.env.SHARDGLASS_BASE_PORT ? `SHARDGLASS_BASE_PORT=${basePort} ` : ''
   return resolve(folder) === resolve('data') ? port : `${port}SHARDGLASS_DATA=${folder} `
 }

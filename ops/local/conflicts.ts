@@ -17,7 +17,7 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
   const { folder, nodes, services } = cluster
   const runs = await Promise.all(nodes.map(({ name }) => isLocked(join(folder, name))))
   if (runs.includes(true)) {
-    const another = await elsewhere(cluster, command, true)
+    const another = await alternativeCommand(cluster, command, true)
     throw new Refusal(
       `the cluster in ${folder}/ is already running. To start a second one: ${another}`,
     )
@@ -27,17 +27,17 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
   const names = taken.map(({ name, port }) => `${name} ${port}`).join(', ')
   // Existing data is tied to its ports, so other ports need another folder.
   const hasData = nodes.some(({ name }) => existsSync(join(folder, name)))
-  const another = await elsewhere(cluster, command, hasData)
+  const another = await alternativeCommand(cluster, command, hasData)
   throw new Refusal(`these ports are in use: ${names}. To use free ports: ${another}`)
 }
 
 /** A command that starts a cluster on free ports, optionally in a new folder. */
-async function elsewhere(cluster: LocalCluster, command: string, isOther: boolean) {
+async function alternativeCommand(cluster: LocalCluster, command: string, needsNewFolder: boolean) {
   for (let base = cluster.basePort + BASE_PORT_STEP; ; base += BASE_PORT_STEP) {
     if (base > BASE_PORT_MAX) base = BASE_PORT_MIN
     const { nodes, services } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
     if ((await takenPorts([...nodes, ...services])).length > 0) continue
-    const folder = isOther ? `SHARDGLASS_DATA=data-${base} ` : ''
+    const folder = needsNewFolder ? `SHARDGLASS_DATA=data-${base} ` : ''
     return `SHARDGLASS_BASE_PORT=${base} ${folder}${command}`
   }
 }

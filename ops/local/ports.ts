@@ -4,8 +4,8 @@
 import { createSocket } from 'node:dgram'
 import { createConnection, createServer } from 'node:net'
 
-type Holder = { readonly name: string; readonly port: number }
-type Addressed = Holder & { readonly url: string }
+type Listener = { readonly name: string; readonly port: number }
+type Addressed = Listener & { readonly url: string }
 
 const HOST = '127.0.0.1'
 const CONNECT_MS = 1_000
@@ -14,15 +14,15 @@ const FIRST_PORT = 20_000
 const SPREAD = 7_000
 
 /** The listeners whose port is already in use. */
-export async function takenPorts(holders: readonly Holder[]): Promise<readonly Holder[]> {
-  const free = await Promise.all(holders.map(({ port }) => canListen(port)))
-  return holders.filter((_, index) => free[index] === false)
+export async function takenPorts(listeners: readonly Listener[]): Promise<readonly Listener[]> {
+  const free = await Promise.all(listeners.map(({ port }) => canListen(port)))
+  return listeners.filter((_, index) => free[index] === false)
 }
 
 /** The listeners whose port accepts connections. */
-export async function answeringNodes(holders: readonly Holder[]): Promise<readonly Holder[]> {
-  const open = await Promise.all(holders.map(({ port }) => canConnect(port)))
-  return holders.filter((_, index) => open[index] === true)
+export async function answeringNodes(listeners: readonly Listener[]): Promise<readonly Listener[]> {
+  const open = await Promise.all(listeners.map(({ port }) => canConnect(port)))
+  return listeners.filter((_, index) => open[index] === true)
 }
 
 /** The nodes that are not ready (no leader, not caught up, or not there). */
@@ -30,10 +30,10 @@ export async function unreadyNodes(nodes: readonly Addressed[]): Promise<readonl
   // Imported lazily, so that the port check before a start does not pay for loading the client.
   const { callNode } = await import('../../server/client/call-node.ts')
   const call = { path: '/readyz', timeoutMs: CONNECT_MS }
-  const answers = await Promise.all(nodes.map(({ url }) => callNode(url, call)))
+  const responses = await Promise.all(nodes.map(({ url }) => callNode(url, call)))
   return nodes.filter((_, index) => {
-    const answer = answers[index]
-    return answer?.type !== 'answer' || answer.status !== 200
+    const response = responses[index]
+    return response?.type !== 'answer' || response.status !== 200
   })
 }
 
@@ -56,12 +56,12 @@ export async function freePorts(
 /** Reserves a free TCP port by binding the same UDP port, which no node uses, as a lock. */
 export function reservePort(port: number, host = HOST): Promise<boolean> {
   return new Promise(resolve => {
-    const sign = createSocket('udp4')
-    sign.unref()
-    sign.once('error', () => resolve(false))
-    sign.bind({ port, address: host, exclusive: true }, async () => {
+    const lock = createSocket('udp4')
+    lock.unref()
+    lock.once('error', () => resolve(false))
+    lock.bind({ port, address: host, exclusive: true }, async () => {
       const isFree = await canListen(port, host)
-      if (!isFree) sign.close()
+      if (!isFree) lock.close()
       resolve(isFree)
     })
   })

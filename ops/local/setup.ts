@@ -46,9 +46,9 @@ function openFolder(folder: string): void {
   } catch (error) {
     throw new Error(`${folder} cannot be created: ${whyNotMade(folder, error)}`)
   }
-  const held = statSync(folder)
-  if (isWritableByOthers(held)) {
-    const mode = shownMode(held)
+  const stats = statSync(folder)
+  if (isWritableByOthers(stats)) {
+    const mode = shownMode(stats)
     throw new Error(
       `${folder} is writable by other users (mode ${mode}); run: chmod go-w ${folder}`,
     )

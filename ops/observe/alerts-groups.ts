@@ -3,7 +3,7 @@
 import { quorumLost, replicaDown } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
-import { BUT_LEFT, GROUP_LABELS, REPLICA_LABELS, REPLICAS_DOWN } from './recording-rules.ts'
+import { GROUP_LABELS, REPLICA_LABELS, REPLICAS_DOWN, UNLESS_LEFT } from './recording-rules.ts'
 
 /**
  * A ready replica proves a leader and a quorum, even if those are not scraped, as during a
@@ -67,7 +67,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassNoLeader',
-    expr: `max by (${GROUP_LABELS}) (shardglass_paxos_is_leader) == 0 ${UNLESS_READY} ${BUT_LEFT}`,
+    expr: `max by (${GROUP_LABELS}) (shardglass_paxos_is_leader) == 0 ${UNLESS_READY} ${UNLESS_LEFT}`,
     forSeconds: 10,
     findingSeconds: 4,
     kind: 'degraded',
@@ -93,7 +93,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassLeaderFlapping',
-    expr: `max by (${GROUP_LABELS}) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4 ${BUT_LEFT}`,
+    expr: `max by (${GROUP_LABELS}) (increase(shardglass_paxos_leader_changes_total[15m])) >= 4 ${UNLESS_LEFT}`,
     forSeconds: 60,
     kind: 'symptom',
     severity: 'warning',
@@ -106,7 +106,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaNotReady',
-    expr: `shardglass_paxos_is_ready == 0 ${BUT_LEFT}`,
+    expr: `shardglass_paxos_is_ready == 0 ${UNLESS_LEFT}`,
     forSeconds: 60,
     findingSeconds: 15,
     kind: 'degraded',
@@ -119,7 +119,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaHasNoVote',
     // A replica that is copying a store, or refuses to start, has no Paxos metrics.
-    expr: `(shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 ${BUT_LEFT}`,
+    expr: `(shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 ${UNLESS_LEFT}`,
     forSeconds: 300,
     findingSeconds: 10,
     kind: 'degraded',
@@ -167,7 +167,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaLagging',
-    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_lag_slots) > 1000 ${BUT_LEFT}`,
+    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_lag_slots) > 1000 ${UNLESS_LEFT}`,
     forSeconds: 60,
     findingSeconds: 20,
     kind: 'degraded',
@@ -181,7 +181,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaSilent',
-    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${BUT_LEFT}`,
+    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${UNLESS_LEFT}`,
     // Must not fire before ReplicaDown, which is the cause when both hold.
     forSeconds: 60,
     findingSeconds: 0,
@@ -208,7 +208,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassPeerSlow',
-    expr: `${NODE_FIGURES.acceptP99} > 0.15 ${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.acceptP99} > 0.15 ${UNLESS_LEFT}`,
     forSeconds: 300,
     lingers: true,
     kind: 'symptom',

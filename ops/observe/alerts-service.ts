@@ -4,7 +4,7 @@ import type { RequestOp } from '../../server/http/traffic.ts'
 import { diskFull } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
-import { BUT_LEFT, REPLICA_LABELS, type RecordedName } from './recording-rules.ts'
+import { REPLICA_LABELS, type RecordedName, UNLESS_LEFT } from './recording-rules.ts'
 
 const WHO = '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}'
 /** The error budget: 99.9 % of requests must succeed, over 30 days. */
@@ -106,7 +106,7 @@ const FSYNC_WAITS_FOR_CPU = `max by (${REPLICA_LABELS}) (${NODE_FIGURES.fsyncMed
 export const PROCESS_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassProcessFrozen',
-    expr: `${NODE_FIGURES.frozen} > 0.4 ${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.frozen} > 0.4 ${UNLESS_LEFT}`,
     forSeconds: 30,
     findingSeconds: 0,
     kind: 'fault',
@@ -132,7 +132,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassProcessorStarved',
-    expr: `${STARVED} ${BUT_LEFT}`,
+    expr: `${STARVED} ${UNLESS_LEFT}`,
     forSeconds: 120,
     lingers: true,
     kind: 'capacity',
@@ -187,7 +187,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
 export const DISK_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassDiskSlow',
-    expr: `${NODE_FIGURES.fsyncMedian} > 0.1\nunless on (${REPLICA_LABELS}) (${FSYNC_WAITS_FOR_CPU})\n${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.fsyncMedian} > 0.1\nunless on (${REPLICA_LABELS}) (${FSYNC_WAITS_FOR_CPU})\n${UNLESS_LEFT}`,
     forSeconds: 30,
     findingSeconds: 4,
     kind: 'fault',
@@ -202,7 +202,7 @@ export const DISK_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassFsyncSlow',
     // A process starved of CPU notices late that its fsync has finished.
-    expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${BUT_LEFT}`,
+    expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${UNLESS_LEFT}`,
     forSeconds: 60,
     lingers: true,
     kind: 'capacity',

@@ -3,11 +3,11 @@
 import { Refusal } from '../../server/process/lifecycle.ts'
 
 /** The dashboard of `npm start` with the default ports. */
-export const PAGES = 'http://127.0.0.1:4400'
+export const DASHBOARD_URL = 'http://127.0.0.1:4400'
 
 /** Returns SHARDGLASS_PAGES, or else `fallback`, without a trailing slash. */
-export function pagesIn(env: NodeJS.ProcessEnv, other: string): string {
-  const given = env.SHARDGLASS_PAGES?.trim() || other
+export function dashboardUrlIn(env: NodeJS.ProcessEnv, fallback: string): string {
+  const given = env.SHARDGLASS_PAGES?.trim() || fallback
   const isAddress = URL.canParse(given) && /^https?:$/.test(new URL(given).protocol)
   if (!isAddress) throw new Refusal('SHARDGLASS_PAGES must be a URL such as https://keys.example')
   return given.replace(/\/+$/, '')

@@ -25,7 +25,7 @@ export function dashboardOf(board: Board, address: string): sdk.Dashboard {
     .links(boardLinks())
     .variables(variables(address))
     .annotations(annotations())
-  return withoutMenus({ ...builder.build(), panels: placed(board) })
+  return withoutMenus({ ...builder.build(), panels: layOut(board) })
 }
 
 /** The SDK hides every link and annotation in a menu; this makes them visible. */
@@ -38,7 +38,7 @@ function withoutMenus(dashboard: sdk.Dashboard): sdk.Dashboard {
 }
 
 /** Lays out rows top to bottom and panels left to right, with ascending ids. */
-function placed(board: Board): (sdk.Panel | sdk.RowPanel)[] {
+function layOut(board: Board): (sdk.Panel | sdk.RowPanel)[] {
   const found: (sdk.Panel | sdk.RowPanel)[] = []
   let y = 0
   let id = 1
@@ -46,37 +46,37 @@ function placed(board: Board): (sdk.Panel | sdk.RowPanel)[] {
     const at = { x: 0, y, w: WIDTH, h: ROW_HEIGHT }
     found.push(new sdk.RowBuilder(row.title).id(id++).gridPos(at).build())
     y += ROW_HEIGHT
-    for (const { panel, place } of placesOf(row, y)) {
-      found.push(panelOf(panel, place, id++))
-      y = Math.max(y, place.y + place.h)
+    for (const { panel, position } of positionsOf(row, y)) {
+      found.push(panelOf(panel, position, id++))
+      y = Math.max(y, position.y + position.h)
     }
   }
   return found
 }
 
-type Placed = { readonly panel: Panel; readonly place: sdk.GridPos }
+type Positioned = { readonly panel: Panel; readonly position: sdk.GridPos }
 
-function placesOf(row: Row, top: number): readonly Placed[] {
-  const places: Placed[] = []
+function positionsOf(row: Row, top: number): readonly Positioned[] {
+  const positions: Positioned[] = []
   let [x, y, tallest] = [0, top, 0]
   for (const panel of row.panels) {
     const h = panel.height ?? (panel.kind === 'number' ? 4 : 8)
     if (x + panel.width > WIDTH) [x, y, tallest] = [0, y + tallest, 0]
-    places.push({ panel, place: { x, y, w: panel.width, h } })
+    positions.push({ panel, position: { x, y, w: panel.width, h } })
     x += panel.width
     tallest = Math.max(tallest, h)
   }
-  return places
+  return positions
 }
 
-function panelOf(panel: Panel, place: sdk.GridPos, id: number): sdk.Panel {
+function panelOf(panel: Panel, position: sdk.GridPos, id: number): sdk.Panel {
   const isTable = panel.kind === 'table'
   return panelBuilder(panel)
     .id(id)
     .title(panel.title)
     .description(panel.description)
     .datasource(DATASOURCE)
-    .gridPos(place)
+    .gridPos(position)
     .links(panelLinks(panel))
     .targets(panel.queries.map((query, index) => target(query, { index, panel, isTable })))
     .build()
@@ -101,8 +101,8 @@ function target(
 function panelLinks(panel: Panel): sdk.DashboardLinkBuilder[] {
   const entries = (panel.alerts ?? []).map(alert => `/runbook#${alert.toLowerCase()}`)
   return [
-    outside('Open in the admin dashboard', `\${pages}${withInterval(panel.page)}`),
-    ...entries.map(path => outside(`Runbook: ${path.split('#')[1]}`, `\${pages}${path}`)),
+    externalLink('Open in the admin dashboard', `\${pages}${withInterval(panel.page)}`),
+    ...entries.map(path => externalLink(`Runbook: ${path.split('#')[1]}`, `\${pages}${path}`)),
   ]
 }
 
@@ -119,11 +119,11 @@ function boardLinks(): sdk.DashboardLinkBuilder[] {
     .tags([TAG])
     .includeVars(true)
     .keepTime(true)
-  const runbook = outside('Runbook', `\${pages}/runbook`)
-  return [others, outside('Admin dashboard', `\${pages}/`), runbook]
+  const runbook = externalLink('Runbook', `\${pages}/runbook`)
+  return [others, externalLink('Admin dashboard', `\${pages}/`), runbook]
 }
 
-function outside(title: string, url: string): sdk.DashboardLinkBuilder {
+function externalLink(title: string, url: string): sdk.DashboardLinkBuilder {
   return new sdk.DashboardLinkBuilder(title)
     .type(sdk.DashboardLinkType.Link)
     .url(url)

@@ -6,14 +6,14 @@ import { ALERT_GROUPS } from './alert-rules.ts'
 import { alertmanagerConfig } from './alertmanager-config.ts'
 import { BOARDS } from './boards/all.ts'
 import { dashboardOf } from './dashboard.ts'
-import { PAGES } from './dashboard-url.ts'
+import { DASHBOARD_URL } from './dashboard-url.ts'
 import { committedPlan } from './local-prometheus.ts'
 import { prometheusConfig } from './prometheus-config.ts'
 import { RECORDING_GROUPS } from './recording-rules.ts'
 import { alertsText, recordingsText } from './rules-text.ts'
 
 /** Path in the project → content. `pages`: the base URL of the admin dashboard. */
-export function generatedFiles(pages = PAGES): ReadonlyMap<string, string> {
+export function generatedFiles(pages = DASHBOARD_URL): ReadonlyMap<string, string> {
   const boards = BOARDS.map(board => {
     const json = `${JSON.stringify(dashboardOf(board, pages), null, 2)}\n`
     return [`grafana/dashboards/${board.name}.json`, json] as const

@@ -26,7 +26,7 @@ const UNITS: Readonly<Record<Unit, string>> = {
 const UNKNOWN_COLOR = '#8e8e8e'
 const NO_DATA = 'no data'
 
-type LookBuilder =
+type VisualizationBuilder =
   | heatmap.PanelBuilder
   | stat.PanelBuilder
   | statetimeline.PanelBuilder
@@ -34,16 +34,16 @@ type LookBuilder =
   | timeseries.PanelBuilder
 
 /** The caller sets the id, title, queries and position. */
-export function panelBuilder(panel: Panel): LookBuilder {
+export function panelBuilder(panel: Panel): VisualizationBuilder {
   // The unit of a heatmap belongs to its axis; its cells are rates.
   const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
-  const builder = lookOf(panel).unit(unit).thresholds(thresholds(panel))
+  const builder = visualizationOf(panel).unit(unit).thresholds(thresholds(panel))
   if (panel.unit === 'ratio') builder.min(0)
   const mappings = [...wordsOf(panel), ...(panel.kind === 'number' ? [missingValue(panel)] : [])]
   return mappings.length === 0 ? builder : builder.mappings(mappings)
 }
 
-function lookOf(panel: Panel): LookBuilder {
+function visualizationOf(panel: Panel): VisualizationBuilder {
   switch (panel.kind) {
     case 'lines':
       return lines(panel)
@@ -55,7 +55,7 @@ function lookOf(panel: Panel): LookBuilder {
       return new stat.PanelBuilder()
         .graphMode(common.BigValueGraphMode.None)
         .colorMode(
-          hasLimits(panel) ? common.BigValueColorMode.Value : common.BigValueColorMode.None,
+          hasThresholds(panel) ? common.BigValueColorMode.Value : common.BigValueColorMode.None,
         )
         .colorScheme(byThresholds())
         .noValue(panel.emptyText ?? NO_DATA)
@@ -123,13 +123,13 @@ function lines(panel: Panel): timeseries.PanelBuilder {
         .sort(common.SortOrder.Descending),
     )
   if (!panel.keepsZeros) builder.withOverride(WITHOUT_ZEROS)
-  if (!hasLimits(panel)) return builder
+  if (!hasThresholds(panel)) return builder
   const dashed = common.GraphThresholdsStyleMode.Dashed
   return builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))
 }
 
 /** A panel without thresholds is not colored as good or bad. */
-function hasLimits({ warnFrom, badFrom, goodFrom }: Panel): boolean {
+function hasThresholds({ warnFrom, badFrom, goodFrom }: Panel): boolean {
   return warnFrom !== undefined || badFrom !== undefined || goodFrom !== undefined
 }
 

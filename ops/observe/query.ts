@@ -14,12 +14,12 @@ export type SeriesName =
   | 'up'
   | RecordedName
 
-const CHOSEN = 'cluster="$cluster", role=~"$role", group=~"$group", replica=~"$replica"'
+const SELECTED = 'cluster="$cluster", role=~"$role", group=~"$group", replica=~"$replica"'
 const WINDOW = '$__rate_interval'
 
 /** A metric's series for the replicas that the variables select. */
-export function chosen(metric: SeriesName, matchers = ''): string {
-  return `${exported(metric)}{${matchers === '' ? CHOSEN : `${CHOSEN}, ${matchers}`}}`
+export function selected(metric: SeriesName, matchers = ''): string {
+  return `${exported(metric)}{${matchers === '' ? SELECTED : `${SELECTED}, ${matchers}`}}`
 }
 
 /** A metric's series for the whole cluster, ignoring the role, group and replica variables. */
@@ -34,7 +34,7 @@ export function exported(metric: SeriesName): string {
 
 /** A counter's per-second rate. */
 export function rateOf(metric: SeriesName, matchers = ''): string {
-  return `rate(${chosen(metric, matchers)}[${WINDOW}])`
+  return `rate(${selected(metric, matchers)}[${WINDOW}])`
 }
 
 /** Empty `labels` give a single total. */
@@ -51,7 +51,7 @@ export const DOWN = [-2, 'down', 'dark-red'] as const
 
 /** One state per replica. A dead replica gets `DOWN` instead of a gap. */
 export function stateOrDown(expr: string): string {
-  const down = `(${chosen('up', 'role=~"shardmaster|shardkv"')} == 0) + ${DOWN[0]}`
+  const down = `(${selected('up', 'role=~"shardmaster|shardkv"')} == 0) + ${DOWN[0]}`
   return maxBy('role, group, replica', `(${expr}) or ${down}`)
 }
 
@@ -74,7 +74,7 @@ export function quantileWithin(
   histogram: FamilyName,
   by: string,
 ): string {
-  const buckets = `increase(${chosen(`${histogram}_bucket`)}[${window}])`
+  const buckets = `increase(${selected(`${histogram}_bucket`)}[${window}])`
   return `histogram_quantile(${quantile}, ${sumBy(`le, ${by}`, buckets)})`
 }
 

@@ -37,26 +37,26 @@ export const REPLICA_LABELS = `${GROUP_LABELS}, replica`
  * Excludes groups that have left, according to the shardmasters that respond. Discovery keeps the
  * last list of a shardmaster that is down, which may still name such groups.
  */
-export const BUT_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:max`
+export const UNLESS_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:max`
 
 /** A replica that moved may still have its old target, so one responding target is enough. */
-export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${BUT_LEFT}`
+export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${UNLESS_LEFT}`
 
-const answered = (matchers: string): string =>
+const requestRate = (matchers: string): string =>
   `sum by (cluster) (rate(shardglass_requests_total{${matchers}}[5m]))`
-const ANSWERED = answered('op!="other"')
+const REQUEST_RATE = requestRate('op!="other"')
 
 /** In dependency order: a rule may use those above it. */
-const PROMPT: readonly Recording[] = [
+const SHORT_WINDOW_RULES: readonly Recording[] = [
   {
     record: 'cluster:shardglass_requests:rate5m',
-    expr: ANSWERED,
+    expr: REQUEST_RATE,
     why: 'Requests completed per second.',
   },
   {
     record: 'cluster:shardglass_request_errors:rate5m',
     // An error that never happened may have no series: it counts as 0.
-    expr: `${answered(`op!="other", code=~"${FAILURE_CODES.join('|')}"`)}\nor 0 * ${ANSWERED}`,
+    expr: `${requestRate(`op!="other", code=~"${FAILURE_CODES.join('|')}"`)}\nor 0 * ${REQUEST_RATE}`,
     why: 'Of these, requests that the cluster failed.',
   },
   {
@@ -100,17 +100,17 @@ const PROMPT: readonly Recording[] = [
   },
   {
     record: 'group:shardglass_replicas:count',
-    expr: `count by (${GROUP_LABELS}) (max by (${REPLICA_LABELS}) (${REPLICAS}))\n${BUT_LEFT}`,
+    expr: `count by (${GROUP_LABELS}) (max by (${REPLICA_LABELS}) (${REPLICAS}))\n${UNLESS_LEFT}`,
     why: 'Replicas that a group should have.',
   },
   {
     record: 'group:shardglass_replicas_up:count',
-    expr: `sum by (${GROUP_LABELS}) (max by (${REPLICA_LABELS}) (${REPLICAS}))\n${BUT_LEFT}`,
+    expr: `sum by (${GROUP_LABELS}) (max by (${REPLICA_LABELS}) (${REPLICAS}))\n${UNLESS_LEFT}`,
     why: 'Of these, replicas that are up.',
   },
   {
     record: 'group:shardglass_voters:sum',
-    expr: `sum by (${GROUP_LABELS}) (shardglass_paxos_is_voter or 0 * ${REPLICAS})\n${BUT_LEFT}`,
+    expr: `sum by (${GROUP_LABELS}) (shardglass_paxos_is_voter or 0 * ${REPLICAS})\n${UNLESS_LEFT}`,
     why: 'Voters that are up.',
   },
   {
@@ -128,7 +128,7 @@ const PROMPT: readonly Recording[] = [
 /**
  * Averages the recorded series: the raw ones would be hundreds of millions of samples at 100 nodes.
  */
-const SLOW: readonly Recording[] = LONG_WINDOWS.map(window => {
+const LONG_WINDOW_RULES: readonly Recording[] = LONG_WINDOWS.map(window => {
   const mean = (of: string): string => `avg_over_time(${of}[${window}])`
   const errors = mean('cluster:shardglass_request_errors:rate5m')
   return {
@@ -146,8 +146,8 @@ export type RecordingGroup = {
 }
 
 export const RECORDING_GROUPS: readonly RecordingGroup[] = [
-  { name: 'shardglass-recorded', intervalSeconds: null, recordings: PROMPT },
-  { name: 'shardglass-recorded-long', intervalSeconds: 30, recordings: SLOW },
+  { name: 'shardglass-recorded', intervalSeconds: null, recordings: SHORT_WINDOW_RULES },
+  { name: 'shardglass-recorded-long', intervalSeconds: 30, recordings: LONG_WINDOW_RULES },
 ]
 
 export const RECORDINGS: readonly Recording[] = RECORDING_GROUPS.flatMap(

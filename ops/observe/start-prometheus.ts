@@ -11,7 +11,7 @@ import { type LocalCluster, localCluster } from '../local/defaults.ts'
 import { ensureSecrets } from '../local/setup.ts'
 import { applyLocalEnv } from '../local/variables.ts'
 import { ALERT_GROUPS } from './alert-rules.ts'
-import { pagesIn } from './dashboard-url.ts'
+import { dashboardUrlIn } from './dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES, runningPlan } from './local-prometheus.ts'
 import { prometheusConfig } from './prometheus-config.ts'
 import { RECORDING_GROUPS } from './recording-rules.ts'
@@ -24,7 +24,7 @@ const ABSENT = 'Prometheus is not installed (Debian: apt-get install prometheus)
 /**
  * Candidates for the alerts page: Debian's package has only the classic UI, 3.0 only the new one.
  */
-const PAGES_OF_ALERTS = ['/alerts', '/classic/alerts', '/']
+const ALERT_PAGES = ['/alerts', '/classic/alerts', '/']
 const READY_MS_MAX = 60_000
 
 async function start({ log, onFatal }: Life): Promise<Running> {
@@ -46,13 +46,13 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   for (const warning of warnings) log('warn', warning)
   const cluster = localCluster()
   const address = `127.0.0.1:${cluster.ports.prometheus}`
-  const place = writeConfig(cluster)
+  const paths = writeConfig(cluster)
   const { shardmasters, files } = cluster
   const following = followTargets({
-    ...{ path: place.targetFile, shardmasters, token: () => readSecret(files.readerToken) },
+    ...{ path: paths.targetFile, shardmasters, token: () => readSecret(files.readerToken) },
     intervalMs: INTERVAL_SECONDS * 1000,
   })
-  const child = startPrometheus(place, address)
+  const child = startPrometheus(paths, address)
   const ended = new Promise<void>(done => child.on('close', () => done()))
   const onEnd = (code: number | null): void => {
     onFatal(new Error(`Prometheus exited with code ${code}; see the lines above`))
@@ -60,7 +60,7 @@ async function start({ log, onFatal }: Life): Promise<Running> {
   child.on('error', onFatal)
   child.on('close', onEnd)
   const announce = (page: string): void => log('info', 'Prometheus scrapes the cluster', { page })
-  void pageOfAlerts(`http://${address}`).then(announce)
+  void alertsPageUrl(`http://${address}`).then(announce)
   const stop = (): Promise<void> => {
     following.stop()
     child.off('close', onEnd)
@@ -71,23 +71,23 @@ async function start({ log, onFatal }: Life): Promise<Running> {
 }
 
 /** Waits until Prometheus is ready, and returns the URL of its alerts page. */
-async function pageOfAlerts(url: string): Promise<string> {
+async function alertsPageUrl(url: string): Promise<string> {
   const statusOf = async (path: string): Promise<number> =>
     (await fetch(url + path).catch(() => null))?.status ?? 0
   const end = performance.now() + READY_MS_MAX
   while ((await statusOf('/-/ready')) !== 200 && performance.now() < end) await sleep(100)
-  for (const path of PAGES_OF_ALERTS) if ((await statusOf(path)) === 200) return url + path
+  for (const path of ALERT_PAGES) if ((await statusOf(path)) === 200) return url + path
   return url
 }
 
-type Place = { readonly config: string; readonly data: string; readonly targetFile: string }
+type Paths = { readonly config: string; readonly data: string; readonly targetFile: string }
 
-function writeConfig(cluster: LocalCluster): Place {
+function writeConfig(cluster: LocalCluster): Paths {
   const clusterId = ensureSecrets(cluster)
   const config = resolve(cluster.folder, 'prometheus.yml')
   const data = join(resolve(cluster.folder), 'prometheus')
   mkdirSync(data, { recursive: true })
-  const pages = pagesIn(process.env, `http://127.0.0.1:${cluster.ports.dashboard}`)
+  const pages = dashboardUrlIn(process.env, `http://127.0.0.1:${cluster.ports.dashboard}`)
   const texts = [alertsText(ALERT_GROUPS, pages), recordingsText(RECORDING_GROUPS)]
   const rules = resolve(cluster.folder)
   for (const [index, file] of RULE_FILES.entries()) {
@@ -99,7 +99,7 @@ function writeConfig(cluster: LocalCluster): Place {
   return { config, data, targetFile }
 }
 
-function startPrometheus({ config, data }: Place, address: string): ChildProcess {
+function startPrometheus({ config, data }: Paths, address: string): ChildProcess {
   const args = [
     `--config.file=${config}`,
     `--storage.tsdb.path=${data}`,

@@ -19,8 +19,8 @@ export type TargetFile = {
 }
 
 export const NO_TARGETS = 'no node listed its targets: check addresses, token and CA'
-const ASK_MS_MAX = 3_000
-const NODES_ASKED = 12
+const QUERY_MS_MAX = 3_000
+const NODES_QUERIED_MAX = 12
 
 /** Updates the file every `intervalMs` until stopped. */
 export function followTargets(options: TargetFile): { stop(): void } {
@@ -67,7 +67,7 @@ function nodesIn(path: string): readonly string[] {
   const text = existsSync(path) ? readFileSync(path) : Buffer.from('')
   const list = text.length === 0 ? [] : jsonOf(text)
   if (!Array.isArray(list)) throw new RangeError(`${path} exists and is not a list of targets`)
-  return list.slice(0, NODES_ASKED).flatMap(({ targets, labels }: Partial<TargetGroup>) => {
+  return list.slice(0, NODES_QUERIED_MAX).flatMap(({ targets, labels }: Partial<TargetGroup>) => {
     const base = labels?.__metrics_path__?.replace(/\/metrics$/, '')
     return base === undefined ? [] : [`${labels?.__scheme__}://${targets?.[0]}${base}`]
   })
@@ -81,7 +81,7 @@ export function urlOfTarget({ targets: [host], labels }: TargetGroup): string {
 /** Returns null if no shardmaster responds; the caller then keeps its previous list. */
 export async function newestTargets(
   options: Pick<TargetFile, 'shardmasters' | 'token'>,
-  timeoutMs = ASK_MS_MAX,
+  timeoutMs = QUERY_MS_MAX,
 ): Promise<readonly TargetGroup[] | null> {
   const token = options.token()
   const lists = await Promise.all(
@@ -93,9 +93,13 @@ export async function newestTargets(
   return known[0]?.targets ?? null
 }
 
-type Known = { readonly config: number; readonly targets: readonly TargetGroup[] }
+type TargetList = { readonly config: number; readonly targets: readonly TargetGroup[] }
 
-async function targetsFrom(url: string, token: string, timeoutMs: number): Promise<Known | null> {
+async function targetsFrom(
+  url: string,
+  token: string,
+  timeoutMs: number,
+): Promise<TargetList | null> {
   const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs })
   if (answer.type === 'failed' || answer.status !== 200) return null // another node will do
   const config = Number(answer.headers[CONFIG_HEADER.toLowerCase()] ?? -1)

@@ -4,12 +4,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { PAGES, pagesIn } from './dashboard-url.ts'
+import { DASHBOARD_URL, dashboardUrlIn } from './dashboard-url.ts'
 import { generatedFiles } from './generated.ts'
 
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 
-for (const [path, text] of generatedFiles(pagesIn(process.env, PAGES))) {
+for (const [path, text] of generatedFiles(dashboardUrlIn(process.env, DASHBOARD_URL))) {
   mkdirSync(dirname(join(ROOT, path)), { recursive: true })
   writeFileSync(join(ROOT, path), text)
   console.log(path)

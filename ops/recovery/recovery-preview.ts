@@ -3,7 +3,7 @@
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
-import { standingOf } from '../shardctl/voters.ts'
+import { voterStateOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type ShardFates, shardFates } from './shard-outcomes.ts'
@@ -116,7 +116,7 @@ function whyNeedless(
   const newest = voters[0]?.survivor
   const peers = voters.filter(({ status }) => status.formation === newest?.formation)
   if (newest === undefined || peers.some(({ status }) => isFenced(status))) return null
-  const reachable = peers.length + standingOf(String(gid), places, views).leavers.length
+  const reachable = peers.length + voterStateOf(String(gid), places, views).leavers.length
   if (reachable * 2 <= newest.voters) return null
   return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost, they will elect a leader`
 }

@@ -71,12 +71,12 @@ function changeOf(text: string): Change {
   const found = parseJson(text, 'the transaction')
   if (!isRecord(found)) throw new UsageError(FORM)
   refuseRepeatedMembers(text.trim(), 'the transaction', DEPTH)
-  refuseOthers(found, ['checks', 'ops', 'results'])
+  rejectUnknownFields(found, ['checks', 'ops', 'results'])
   const { checks = [], ops = [] } = found
   if (!isRecords(checks) || !isRecords(ops)) throw new UsageError(FORM)
   for (const check of checks) {
     // Checks are often lines of `get --json` or `list --json`, whose version pins the rest.
-    refuseOthers(check, ['key', 'version', 'value', 'base64', 'ttl'])
+    rejectUnknownFields(check, ['key', 'version', 'value', 'base64', 'ttl'])
     if ('value' in check || 'base64' in check)
       say('shardctl: note: a check compares the version, not the value')
   }
@@ -87,7 +87,7 @@ function isRecords(list: unknown): list is readonly object[] {
   return Array.isArray(list) && list.every(isRecord)
 }
 
-function refuseOthers(given: object, known: readonly string[]): void {
+function rejectUnknownFields(given: object, known: readonly string[]): void {
   const other = Object.keys(given).find(name => !known.includes(name))
   if (other === undefined) return
   throw new UsageError(`unknown field "${other}"; expected "${known.join('", "')}"`)
@@ -115,6 +115,6 @@ function operationOf(
   if (operation.op !== 'put') return operation
   const given: unknown = operation.value
   if (!isRecord(given) || typeof given.base64 !== 'string') return operation
-  refuseOthers(given, ['base64'])
+  rejectUnknownFields(given, ['base64'])
   return { ...operation, value: decodeBase64(given.base64, where) }
 }

@@ -6,14 +6,14 @@ import { checkCells, counted, slotsText, summaryOf, unseenText, WORDING } from '
 import { columns } from '../views/cluster-view.ts'
 import { timeText } from '../views/format.ts'
 import { CODE, type Session, show, wholeNumber } from './session.ts'
-import { asked, failed } from './trace.ts'
+import { reportArchiveFailure, withArchive } from './trace.ts'
 
 const CODES = { clean: CODE.ok, violated: CODE.notMet, unknown: CODE.unavailable } as const
 
 export function audit(session: Session): Promise<number> {
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const found = await archive.audit()
-    if (found.type !== 'found') return failed(session, found)
+    if (found.type !== 'found') return reportArchiveFailure(session, found)
     const { status } = summaryOf(found.value)
     show(session, { status, ...found.value }, reportText(found.value))
     return CODES[status]
@@ -22,10 +22,10 @@ export function audit(session: Session): Promise<number> {
 
 export function acknowledge(session: Session, words: readonly string[]): Promise<number> {
   const ids = words.map(word => wholeNumber(word, 'ID', 1))
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     for (const id of ids) {
       const found = await archive.acknowledge(id)
-      if (found.type !== 'found') return failed(session, found)
+      if (found.type !== 'found') return reportArchiveFailure(session, found)
       show(session, found.value, `acknowledged violation ${id}: ${escaped(found.value.summary)}`)
     }
     return CODE.ok

@@ -4,17 +4,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
-const BATCH = 1_000
+const BATCH_OPS = 1_000
 /** A batch is also full at this size of values, since a thousand values could be a gigabyte. */
 const BATCH_BYTES = 1024 * 1024
 /** The batch size when throttled: other clients queue behind each batch. */
-const GENTLE_BATCH = 100
+const THROTTLED_BATCH_OPS = 100
 /** A throttled batch is followed by a pause of this many times its duration. */
-const REST = 2
+const PAUSE_FACTOR = 2
 /** Caps that pause, since a batch may have waited for an election. */
-const REST_MS_MAX = 500
+const PAUSE_MS_MAX = 500
 /** More batches in flight add little throughput, and delay other clients. */
-const UNDER_WAY = 3
+const IN_FLIGHT_MAX = 3
 
 type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, Operation> }
 
@@ -24,20 +24,20 @@ export class Batches {
   /** Batches that were sent and not entirely rejected. */
   private effective = 0
   private readonly clerk: Pick<Clerk, 'batch'>
-  private readonly isGentle: boolean
-  private restedAt = performance.now()
+  private readonly isThrottled: boolean
+  private pausedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private waitingBytes = 0
   /** Not a Map: a long-lived Map keeps the memory of removed entries for a while. */
-  private underWay: readonly Sent[] = []
+  private inFlight: readonly Sent[] = []
 
   /** `isThrottled` leaves most of the cluster's time to other clients. */
   constructor(
     clerk: Pick<Clerk, 'batch'>,
-    { isGentle = false }: { readonly isGentle?: boolean } = {},
+    { isThrottled = false }: { readonly isThrottled?: boolean } = {},
   ) {
     this.clerk = clerk
-    this.isGentle = isGentle
+    this.isThrottled = isThrottled
   }
 
   get mayHaveEffect(): boolean {
@@ -48,36 +48,36 @@ export class Batches {
   async add(operations: Iterable<Operation>): Promise<void> {
     for (const operation of operations) {
       if (this.waiting.has(operation.key)) this.send()
-      for (const { ended, keys } of this.underWay) if (keys.has(operation.key)) await ended
+      for (const { ended, keys } of this.inFlight) if (keys.has(operation.key)) await ended
       this.waiting.set(operation.key, operation)
       if ('value' in operation) this.waitingBytes += operation.value.length
       if (!this.isFull) continue
       this.send()
-      if (this.isGentle) await this.rest()
-      else if (this.underWay.length >= UNDER_WAY) await Promise.race(this.ends)
+      if (this.isThrottled) await this.pause()
+      else if (this.inFlight.length >= IN_FLIGHT_MAX) await Promise.race(this.completions)
     }
   }
 
   private get isFull(): boolean {
-    const most = this.isGentle ? GENTLE_BATCH : BATCH
-    return this.waiting.size >= most || this.waitingBytes >= BATCH_BYTES
+    const opsMax = this.isThrottled ? THROTTLED_BATCH_OPS : BATCH_OPS
+    return this.waiting.size >= opsMax || this.waitingBytes >= BATCH_BYTES
   }
 
-  private get ends(): readonly Promise<void>[] {
-    return this.underWay.map(({ ended }) => ended)
+  private get completions(): readonly Promise<void>[] {
+    return this.inFlight.map(({ ended }) => ended)
   }
 
   /** Pauses in proportion to the time since the last pause, which includes finding the keys. */
-  private async rest(): Promise<void> {
-    await Promise.all(this.ends)
-    await sleep(Math.min(REST * (performance.now() - this.restedAt), REST_MS_MAX))
-    this.restedAt = performance.now()
+  private async pause(): Promise<void> {
+    await Promise.all(this.completions)
+    await sleep(Math.min(PAUSE_FACTOR * (performance.now() - this.pausedAt), PAUSE_MS_MAX))
+    this.pausedAt = performance.now()
   }
 
   /** Sends the last batch and waits for all to settle. Rejects if any failed. */
   async end(): Promise<void> {
     if (this.waiting.size > 0) this.send()
-    const results = await Promise.allSettled(this.ends)
+    const results = await Promise.allSettled(this.completions)
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
@@ -86,8 +86,8 @@ export class Batches {
     this.effective += 1
     const results = await this.clerk.batch(operations)
     const errors = results.flatMap(result => (result.type === 'failed' ? [result.error] : []))
-    const refusals = errors.filter(({ outcome }) => outcome === 'not_applied')
-    if (refusals.length === operations.length) this.effective -= 1
+    const rejections = errors.filter(({ outcome }) => outcome === 'not_applied')
+    if (rejections.length === operations.length) this.effective -= 1
     const error = errors.find(({ outcome }) => outcome === 'unknown') ?? errors[0]
     if (error !== undefined) throw error
   }
@@ -98,9 +98,9 @@ export class Batches {
     this.waitingBytes = 0
     const ended = this.run([...keys.values()]).then(() => {
       this.done += keys.size
-      this.underWay = this.underWay.filter(sent => sent.ended !== ended)
+      this.inFlight = this.inFlight.filter(sent => sent.ended !== ended)
     })
     ended.catch(() => undefined) // the next `add` or `end` reports the error
-    this.underWay = [...this.underWay, { ended, keys }]
+    this.inFlight = [...this.inFlight, { ended, keys }]
   }
 }

@@ -13,7 +13,7 @@ import { shardsIn } from '../views/shard-list.ts'
 import { type ChangeFlags, changeOptions, configText } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError, wholeNumber } from './session.ts'
-import { Patience } from './wait-timeout.ts'
+import { WaitTimeout } from './wait-timeout.ts'
 
 export type CancelFlags = ChangeFlags & {
   readonly to?: string
@@ -47,7 +47,7 @@ export async function cancel(
 ): Promise<number> {
   const { shardmasters } = session
   const wanted = cancelOf(text, flags)
-  const patience = new Patience(flags.waitSeconds)
+  const timeout = new WaitTimeout(flags.waitSeconds)
   const options = changeOptions(flags)
   for (const warning of (await shardmasters.plan(wanted)).warnings) {
     if (wanted.force) warn(session, warning)
@@ -58,7 +58,7 @@ export async function cancel(
   const config = await shardmasters.change(wanted, options)
   session.hasChanged = true
   const isDone =
-    flags.wait !== true || (await ended(session, { wanted, config, sources }, patience))
+    flags.wait !== true || (await waitUntilEnded(session, { wanted, config, sources }, timeout))
   const result = flags.wait === true ? await shardmasters.query() : config
   show(session, result, configText(result))
   return isDone ? CODE.ok : CODE.unavailable
@@ -68,29 +68,36 @@ export async function cancel(
  * Waits until each move is cancelled or complete; false on timeout. The destination need not
  * respond.
  */
-async function ended(session: Session, request: Request, patience: Patience): Promise<boolean> {
+async function waitUntilEnded(
+  session: Session,
+  request: Request,
+  timeout: WaitTimeout,
+): Promise<boolean> {
   const { config, sources } = request
   const urls = new Set([...nodesOf(config), ...sources.flatMap(({ servers }) => servers)])
-  let said = ''
-  while (!patience.isOver()) {
-    const text = awaited(request, await nodeViews([...urls].filter(Boolean), session.token))
+  let lastText = ''
+  while (!timeout.isOver()) {
+    const text = blockerOf(request, await nodeViews([...urls].filter(Boolean), session.token))
     if (text === null) return true
-    if (text !== said && !session.isJson) say(text)
-    said = text
-    patience.note(text)
+    if (text !== lastText && !session.isJson) say(text)
+    lastText = text
+    timeout.note(text)
     await sleep(POLL_MS)
   }
-  const detail = `the cancellation was requested, but did not finish in time: ${said}`
+  const detail = `the cancellation was requested, but did not finish in time: ${lastText}`
   sayFailure({ code: 'not-arrived', outcome: 'unknown', detail }, session.isJson)
   return false
 }
 
 /** Describes what the cancellation still waits for; null once it is finished. */
-function awaited({ wanted, config, sources }: Request, views: readonly NodeView[]): string | null {
-  const names = selectionOf(wanted)
+function blockerOf(
+  { wanted, config, sources }: Request,
+  views: readonly NodeView[],
+): string | null {
+  const isSelected = selectionOf(wanted)
   const moves = movesUnderWay(views).filter(move => {
     const isOutgoing = move.phase === 'serving' || (move.phase === 'leaving' && move.peer !== 0)
-    return isOutgoing && move.config < config.num && names(move.shard, move.peer)
+    return isOutgoing && move.config < config.num && isSelected(move.shard, move.peer)
   })
   const frozen = moves.filter(({ phase }) => phase === 'leaving').map(({ shard }) => shard)
   if (frozen.length > 0 && !wanted.force) {

@@ -26,7 +26,7 @@ import {
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
-import { Patience } from './wait-timeout.ts'
+import { WaitTimeout } from './wait-timeout.ts'
 
 export type ChangeFlags = {
   readonly reason?: string
@@ -42,14 +42,15 @@ export async function change(
   wanted: Change,
   flags: ChangeFlags,
 ): Promise<number> {
-  const patience = new Patience(flags.waitSeconds)
+  const timeout = new WaitTimeout(flags.waitSeconds)
   const before = await session.shardmasters.query()
   const config = await session.shardmasters.change(wanted, changeOptions(flags))
   session.hasChanged = true
   if (wanted.op === 'join') await checkJoin(session, wanted, before)
-  const isSettled = flags.wait !== true || (await settled(session, { before, config, patience }))
+  const isSettled =
+    flags.wait !== true || (await waitUntilSettled(session, { before, config, timeout }))
   const isNew = config.num > before.num
-  show(session, config, `${isNew ? '' : `${nothingNew(wanted)}\n`}${configText(config)}`)
+  show(session, config, `${isNew ? '' : `${noChangeText(wanted)}\n`}${configText(config)}`)
   return isSettled ? CODE.ok : CODE.unavailable
 }
 
@@ -60,7 +61,7 @@ export function changeOptions({ reason, ifConfig }: ChangeFlags): ChangeOptions 
   }
 }
 
-function nothingNew(wanted: Change): string {
+function noChangeText(wanted: Change): string {
   if (wanted.op === 'address')
     return `group ${wanted.gid} already has these addresses: nothing changes`
   if (wanted.op === 'moves') return 'these shards are already in place: nothing changes'
@@ -122,7 +123,7 @@ export async function history(session: Session, flags: { limit: string }): Promi
 
 export async function status(session: Session): Promise<number> {
   const { latest, failure, views: known } = await allNodes(session)
-  const views = [...known, ...(await leaverViews(session, latest, known))]
+  const views = [...known, ...(await departedGroupViews(session, latest, known))]
   const isEmpty = views.some(({ status }) => status?.gid === 0 && status.machine.isDataMissing)
   const unread = isEmpty
     ? 'the shardmasters have no configuration'
@@ -156,7 +157,7 @@ export async function allNodes(session: Session): Promise<{
 }
 
 /** The status of groups that have left but still serve shards that others await. */
-async function leaverViews(
+async function departedGroupViews(
   session: Session,
   latest: ConfigView | null,
   known: readonly NodeView[],
@@ -169,30 +170,30 @@ async function leaverViews(
     const before = await session.shardmasters.query(num - 1).catch(() => latest)
     for (const url of placesOf(before, gid) ?? []) urls.add(url)
   }
-  const unasked = [...urls].filter(url => url !== '' && !known.some(view => view.url === url))
-  return nodeViews(unasked, session.token)
+  const remaining = [...urls].filter(url => url !== '' && !known.some(view => view.url === url))
+  return nodeViews(remaining, session.token)
 }
 
 /**
  * Waits until all groups have adopted the configuration and no shard is moving; false on timeout.
  */
-async function settled(
+async function waitUntilSettled(
   session: Session,
-  wait: { before: ConfigView; config: ConfigView; patience: Patience },
+  wait: { before: ConfigView; config: ConfigView; timeout: WaitTimeout },
 ): Promise<boolean> {
-  const { before, config: target, patience } = wait
+  const { before, config: target, timeout } = wait
   const groups = { ...before.groups, ...target.groups } // a group that left still hands off shards
   const gids = Object.keys(groups).map(Number)
   const urls = Object.values(groups).flat()
-  let said = ''
-  while (!patience.isOver()) {
+  let lastText = ''
+  while (!timeout.isOver()) {
     const views = await nodeViews(urls, session.token)
     const progress = progressOf(views, awaitedGroups(gids, target, views))
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
     const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
-    if (text !== said && !session.isJson) say(text)
-    said = text
-    if (progress !== null) patience.note(`${text} ${bytesComing(views)}`)
+    if (text !== lastText && !session.isJson) say(text)
+    lastText = text
+    if (progress !== null) timeout.note(`${text} ${bytesComing(views)}`)
     await sleep(WAIT_POLL_MS)
   }
   const detail = 'the change was applied, but its shards did not finish moving in time'

@@ -8,9 +8,9 @@ import { Batches } from './batches.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
 /** After this many keys per shard on average, list each shard separately. */
-const MANY_IN_SHARD = 10
+const PER_SHARD_THRESHOLD = 10
 /** Keys per list request. Other requests wait while a leader lists them. */
-const TURN_KEYS = 200
+const PAGE_KEYS = 200
 
 export type PrefixFlags = {
   readonly yes?: boolean
@@ -29,9 +29,9 @@ export async function deleteKeys(
   if (prefix === '') throw new UsageError('--prefix must not be empty')
   const selection = { prefix, skipLost }
   if (!yes && !(await confirmed(session, selection))) return CODE.usage
-  const batches = new Batches(session.clerk, { isGentle: !fast })
+  const batches = new Batches(session.clerk, { isThrottled: !fast })
   try {
-    for await (const { key } of inAnyOrder(session.clerk, selection)) {
+    for await (const { key } of listUnordered(session.clerk, selection)) {
       await batches.add([{ op: 'delete', key }])
     }
     await batches.end()
@@ -49,15 +49,15 @@ export async function deleteKeys(
 /**
  * Switches to per-shard lists for many keys: a page over all shards blocks a leader much longer.
  */
-async function* inAnyOrder(clerk: Clerk, selection: Selection): AsyncGenerator<ListedKey> {
+async function* listUnordered(clerk: Clerk, selection: Selection): AsyncGenerator<ListedKey> {
   const shards = (await clerk.config())?.shards.length ?? Number.POSITIVE_INFINITY
   let count = 0
   for await (const listed of clerk.list(selection)) {
     yield listed
     count += 1
-    if (count < shards * MANY_IN_SHARD) continue
+    if (count < shards * PER_SHARD_THRESHOLD) continue
     const after = listed.key
-    return yield* inTurns(
+    return yield* listRoundRobin(
       clerk,
       Array.from({ length: shards }, (_, shard) => ({ ...selection, after, shard })),
     )
@@ -68,15 +68,18 @@ async function* inAnyOrder(clerk: Clerk, selection: Selection): AsyncGenerator<L
  * Reads the lists round-robin. A read must skip each recently deleted key of its shard, so
  * deletions should not pile up in one shard.
  */
-async function* inTurns(clerk: Clerk, lists: readonly ListOptions[]): AsyncGenerator<ListedKey> {
+async function* listRoundRobin(
+  clerk: Clerk,
+  lists: readonly ListOptions[],
+): AsyncGenerator<ListedKey> {
   for (let left = lists; left.length > 0; ) {
     const unfinished: ListOptions[] = []
-    for (const asked of left) {
+    for (const options of left) {
       let count = 0
-      for await (const listed of clerk.list({ ...asked, limit: TURN_KEYS })) {
+      for await (const listed of clerk.list({ ...options, limit: PAGE_KEYS })) {
         yield listed
         count += 1
-        if (count === TURN_KEYS) unfinished.push({ ...asked, after: listed.key })
+        if (count === PAGE_KEYS) unfinished.push({ ...options, after: listed.key })
       }
     }
     left = unfinished

@@ -14,15 +14,15 @@ export async function drain(
   flags: { readonly undo?: boolean },
 ): Promise<number> {
   const all = await allReplicas(session)
-  const going = select(all, node)
-  const names = going.map(nameOf)
+  const draining = select(all, node)
+  const names = draining.map(nameOf)
   if (flags.undo === true) {
-    await mark(session, going, '/v1/drain/undo')
+    await mark(session, draining, '/v1/drain/undo')
     show(session, { replicas: names }, `${names.join(', ')} may lead again`)
     return CODE.ok
   }
-  const affected = all.filter(({ gid }) => going.some(other => other.gid === gid))
-  let reasons = await settled(session, affected, now => quorumReasons(now, names))
+  const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
+  let reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, names))
   if (reasons.length === 0) reasons = await handOver(session, affected, names)
   const mayStop = reasons.length === 0
   const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
@@ -35,10 +35,10 @@ async function handOver(
   affected: readonly Replica[],
   names: readonly string[],
 ): Promise<readonly string[]> {
-  const going = affected.filter(one => names.includes(nameOf(one)))
-  const unmarked = (await withStatus(session, going)).filter(({ status }) => !status?.isDraining)
+  const draining = affected.filter(one => names.includes(nameOf(one)))
+  const unmarked = (await withStatus(session, draining)).filter(({ status }) => !status?.isDraining)
   await mark(session, unmarked, '/v1/drain')
-  const reasons = await settled(session, affected, now => [
+  const reasons = await waitForNoBlockers(session, affected, now => [
     ...quorumReasons(now, names),
     ...leaderReasons(now, names),
   ])
@@ -57,7 +57,7 @@ async function mark(session: Session, replicas: readonly Replica[], path: string
 }
 
 /** Polls until no blocker is left or --timeout has passed. Returns the remaining blockers. */
-async function settled(
+async function waitForNoBlockers(
   session: Session,
   replicas: readonly Replica[],
   reasonsIn: (now: readonly Replica[]) => readonly string[],
@@ -71,7 +71,7 @@ async function settled(
 }
 
 /** One sentence for each group that would lack a majority without the replicas named. */
-export function quorumReasons(all: readonly Replica[], going: readonly string[]): string[] {
+export function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
     const group = all.filter(one => one.gid === gid)
     const leader = group.find(({ status }) => status?.role === 'leader' && status.isReady)?.status
@@ -79,7 +79,7 @@ export function quorumReasons(all: readonly Replica[], going: readonly string[])
     const voters = leader.members.map(({ replica, incarnation }) => {
       const name = `${gid}/${replica}`
       const status = group.find(one => one.replica === replica)?.status
-      if (going.includes(name)) return `${name} would stop`
+      if (draining.includes(name)) return `${name} would stop`
       if (!status) return `${name} does not respond`
       if (status.isDraining) return `${name} is drained`
       return status.isReady && status.incarnation === incarnation ? null : `${name} is not ready`
@@ -90,8 +90,8 @@ export function quorumReasons(all: readonly Replica[], going: readonly string[])
   })
 }
 
-function leaderReasons(all: readonly Replica[], going: readonly string[]): string[] {
+function leaderReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return all
-    .filter(one => going.includes(nameOf(one)) && one.status?.role === 'leader')
+    .filter(one => draining.includes(nameOf(one)) && one.status?.role === 'leader')
     .map(one => `${nameOf(one)} is still the leader`)
 }

@@ -55,11 +55,11 @@ export function pairOf(
   if (Number(fields.flags ?? fields.Flags)) notes.add('Consul flags are dropped', where)
   if (dialect === 'consul')
     return { key, value: consulValue(entry, isDetected, notes), where, ttlMs }
-  const keyBytes = dumped(key, 'an etcd key', where)
+  const keyBytes = decodeDumpField(key, 'an etcd key', where)
   if (!isUtf8(keyBytes)) throw new UsageError(`${where}: the decoded key is not UTF-8`)
   return {
     key: keyBytes.toString(),
-    value: dumped(fields.value ?? '', 'an etcd value', where),
+    value: decodeDumpField(fields.value ?? '', 'an etcd value', where),
     where,
     ttlMs,
   }
@@ -92,7 +92,7 @@ function plainValue({ fields: { value, base64 }, source, where }: JsonEntry): st
 /** Consul's HTTP API capitalizes the members, and has null for an empty value. */
 function consulValue({ fields, where }: JsonEntry, isDetected: boolean, notes: Notes): Buffer {
   const value = 'value' in fields ? fields.value : fields.Value
-  const bytes = dumped(value === null ? '' : value, 'a Consul value', where)
+  const bytes = decodeDumpField(value === null ? '' : value, 'a Consul value', where)
   // People edit these dumps, and "8080" and "true" happen to be valid base64.
   if (!isUtf8(bytes) && /^(\d+|[A-Za-z][a-z]+)$/.test(String(value))) {
     if (isDetected && /^(\d+|true)$/.test(String(value))) {
@@ -105,7 +105,7 @@ function consulValue({ fields, where }: JsonEntry, isDetected: boolean, notes: N
   return bytes
 }
 
-function dumped(text: unknown, what: string, where: string): Buffer {
+function decodeDumpField(text: unknown, what: string, where: string): Buffer {
   const bytes = typeof text === 'string' ? strictBase64(text.replace(/[\r\n]/g, '')) : null
   if (bytes !== null) return bytes
   const hint = 'if the file is not encoded, use --format json'

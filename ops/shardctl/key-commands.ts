@@ -14,15 +14,15 @@ import { type Run, type Session, UsageError } from './session.ts'
 import { watch } from './watch.ts'
 
 export function addKeyCommands(program: Command, run: Run): void {
-  addSingle(program, run)
-  addCommon(program, run)
-  addLists(program, run)
+  addSingleKeyCommands(program, run)
+  addCoordinationCommands(program, run)
+  addListCommands(program, run)
   addImportCommand(program, run)
   addBackupCheck(addBackupCommand(program, run), run)
   addRestoreCommand(program, run)
 }
 
-function addSingle(program: Command, run: Run): void {
+function addSingleKeyCommands(program: Command, run: Run): void {
   program
     .command('get <key>')
     .description('print the value of a key as raw bytes')
@@ -58,7 +58,7 @@ function addSingle(program: Command, run: Run): void {
     .action(run(keys.putHash))
 }
 
-function addCommon(program: Command, run: Run): void {
+function addCoordinationCommands(program: Command, run: Run): void {
   program
     .command('atomic <change>')
     .description('run a transaction: { "checks": [{ key, version }], "ops": [{ op, key, … }] }')
@@ -77,7 +77,7 @@ function addCommon(program: Command, run: Run): void {
     )
 }
 
-function addLists(program: Command, run: Run): void {
+function addListCommands(program: Command, run: Run): void {
   withRange(program.command('list [prefix]'))
     .description('list keys in byte order, optionally by prefix')
     .option('--count', 'print only the number of keys')

@@ -21,13 +21,13 @@ export async function list(
   prefix: string | undefined,
   { count: isCounted, ...range }: RangeFlags & { readonly count?: boolean },
 ): Promise<number> {
-  const asked = { prefix: prefix ?? '', ...range }
+  const options = { prefix: prefix ?? '', ...range }
   if (isCounted === true) {
-    const count = await session.clerk.count(asked)
+    const count = await session.clerk.count(options)
     show(session, { count }, String(count))
     return CODE.ok
   }
-  await print(session.clerk.list(asked), ({ key, version }) => {
+  await print(session.clerk.list(options), ({ key, version }) => {
     if (session.isJson) return JSON.stringify({ key, version })
     // A key must not inject control sequences into a terminal.
     return process.stdout.isTTY ? escaped(key) : key

@@ -12,7 +12,7 @@ import { keptText, type Removal, replacedBy, withReplica } from '../membership/u
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
-import { standingOf } from './voters.ts'
+import { voterStateOf } from './voters.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 
@@ -28,7 +28,7 @@ export async function survivalIn(
   const views = await nodeViews(before.filter(Boolean), token)
   const roleAt = (url: string): string | null =>
     views.find(view => view.url === url && view.status?.gid === gid)?.status?.role ?? null
-  return survivalOf({ before, after, ...standingOf(String(gid), before, views), roleAt })
+  return survivalOf({ before, after, ...voterStateOf(String(gid), before, views), roleAt })
 }
 
 /** Returns `after`, plus any running replica whose unfinished replacement is being removed. */

@@ -4,12 +4,12 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
 import type { Snapshot } from '../views/node-status.ts'
-import { standingOf } from './voters.ts'
+import { voterStateOf } from './voters.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
   const rows = Object.entries(groups).flatMap(([gid, servers]) => rowsOf(gid, servers, views))
-  const lines = Object.entries(groups).map(([gid, servers]) => survivalOf(gid, servers, views))
+  const lines = Object.entries(groups).map(([gid, servers]) => survivalLine(gid, servers, views))
   return [columns([head, ...rows]), ...lines].join('\n')
 }
 
@@ -26,7 +26,7 @@ function rowsOf(gid: string, servers: readonly string[], views: readonly NodeVie
     const view = views.find(one => one.url === url)
     return url === '' ? [] : [[nameOf(gid), String(id), url, stateOf(view, leader)]]
   })
-  const leaving = (standingOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
+  const leaving = (voterStateOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
   return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'voter, pending removal'])]
 }
 
@@ -42,7 +42,7 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
   if (view?.status?.isDraining) return `${STATES[role] ?? 'learner'}, drained`
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
-  if (snapshot) return `learner: ${copied(snapshot, leader)}`
+  if (snapshot) return `learner: ${copyProgress(snapshot, leader)}`
   const behind = slotOf(leader, 'decided') - slotOf(view, 'decided')
   return `learner${behind > 0 ? `: ${behind} slots behind` : ''}`
 }
@@ -50,25 +50,25 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
 /**
  * A store copy has a known total. Otherwise it is estimated from the shards' sizes, a little low.
  */
-function copied({ bytes, total }: Snapshot, leader: NodeView | undefined): string {
+function copyProgress({ bytes, total }: Snapshot, leader: NodeView | undefined): string {
   const shards = leader?.status?.machine.shards ?? []
   const all = total ?? shards.reduce((sum, shard) => sum + shard.bytes, 0)
   const of = all > bytes ? ` of about ${Math.ceil(all / 1e6)}` : ''
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }
 
-function survivalOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
+function survivalLine(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
-  const { voters, leavers } = standingOf(gid, servers, views)
+  const { voters, leavers } = voterStateOf(gid, servers, views)
   if (voters === null) return `${name}: no leader, unavailable`
-  const well = voters.filter(id => {
+  const healthy = voters.filter(id => {
     if (!servers[id]) return leavers.includes(id)
     return views.some(({ status }) => {
       return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
     })
   })
-  const spare = spareOf(well.length, voters.length)
-  const head = `${name}: ${well.length} of ${voters.length} vote`
+  const spare = spareOf(healthy.length, voters.length)
+  const head = `${name}: ${healthy.length} of ${voters.length} vote`
   if (spare < 0) return `${head}: no majority, unavailable`
   return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`
 }

@@ -20,11 +20,11 @@ import { confirm, warn } from './confirmation.ts'
 import { keepingReplaced, planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
-import { Patience } from './wait-timeout.ts'
+import { WaitTimeout } from './wait-timeout.ts'
 
 export type MemberFlags = ChangeFlags & { readonly plan?: boolean; readonly yes?: boolean }
 
-type Place = { readonly gid: string; readonly replica: number }
+type ReplicaName = { readonly gid: string; readonly replica: number }
 
 const POLL_MS = 250
 const PROGRESS_POLLS = 12
@@ -46,31 +46,33 @@ export async function add(
   flags: MemberFlags,
 ): Promise<number> {
   let replica = 0
-  const { code, gid } = await regroup(session, group, flags, async servers => {
+  const { code, gid } = await changeMembers(session, group, flags, async servers => {
     replica = await freeIdIn(servers, session.token)
     return withReplica(servers, replica, url)
   })
-  const isOver = forGood(gid, voters => voters.includes(replica))
-  const todo = `start it with --join: ${gid}/${replica} is promoted to voter once it has caught up`
-  return (await awaited(session, flags, { todo, isOver })) ? code : CODE.unavailable
+  const isOver = whenDurable(gid, voters => voters.includes(replica))
+  const nextStep = `start it with --join: ${gid}/${replica} is promoted to voter once it has caught up`
+  return (await waitIfRequested(session, flags, { nextStep, isOver })) ? code : CODE.unavailable
 }
 
 /** `name`: GROUP/REPLICA. */
-export async function remove(session: Session, place: string, flags: MemberFlags): Promise<number> {
-  const { gid, replica } = placeOf(place)
-  const { code } = await regroup(session, gid, flags, servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
+export async function remove(session: Session, name: string, flags: MemberFlags): Promise<number> {
+  const { gid, replica } = parseReplicaName(name)
+  const { code } = await changeMembers(session, gid, flags, servers => {
+    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
     if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${place} is the last replica: use shardctl leave ${gid}`)
+      throw new UsageError(`${name} is the last replica: use shardctl leave ${gid}`)
     }
     return keepingReplaced(session, Number(gid), {
       before: servers,
       after: servers.with(replica, ''),
     })
   })
-  const isOver = forGood(gid, voters => !voters.includes(replica))
-  const todo = `${place} remains a voter until its removal is committed: see shardctl members`
-  return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
+  const isOver = whenDurable(gid, voters => !voters.includes(replica))
+  const nextStep = `${name} remains a voter until its removal is committed: see shardctl members`
+  return (await waitIfRequested(session, flags, { nextStep, isOver, removed: name }))
+    ? code
+    : CODE.unavailable
 }
 
 /**
@@ -79,36 +81,41 @@ export async function remove(session: Session, place: string, flags: MemberFlags
  */
 export async function replace(
   session: Session,
-  place: string,
+  name: string,
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { gid, replica } = placeOf(place)
+  const { gid, replica } = parseReplicaName(name)
   let successor = 0
-  const { code } = await regroup(session, gid, flags, async servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
+  const { code } = await changeMembers(session, gid, flags, async servers => {
+    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
     if (parseBaseUrl(url)?.identity === parseBaseUrl(servers[replica])?.identity) {
       throw new UsageError(
-        `${place} already has that address: start it there with an empty directory`,
+        `${name} already has that address: start it there with an empty directory`,
       )
     }
     if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${place} is the only replica: add the new one first, then remove it`)
+      throw new UsageError(`${name} is the only replica: add the new one first, then remove it`)
     }
     successor = await freeIdIn(servers, session.token)
     return withReplica(servers, successor, url).with(replica, '')
   })
-  const isOver = forGood(gid, voters => voters.includes(successor) && !voters.includes(replica))
-  const todo = `start it with --join: ${gid}/${successor} replaces ${place} once it has caught up`
-  return (await awaited(session, flags, { todo, isOver, gone: place })) ? code : CODE.unavailable
+  const isOver = whenDurable(gid, voters => voters.includes(successor) && !voters.includes(replica))
+  const nextStep = `start it with --join: ${gid}/${successor} replaces ${name} once it has caught up`
+  return (await waitIfRequested(session, flags, { nextStep, isOver, removed: name }))
+    ? code
+    : CODE.unavailable
 }
 
 /** Done once the voters are as wanted and have stored everything that was decided until then. */
-function forGood(gid: string, areRight: (voters: readonly number[]) => boolean): Ending['isOver'] {
+function whenDurable(
+  gid: string,
+  areAsWanted: (voters: readonly number[]) => boolean,
+): Completion['isOver'] {
   let changedAt: number | null = null
   return views => {
     const voters = votersOf(gid, views)
-    if (voters === null || !areRight(voters)) return false
+    if (voters === null || !areAsWanted(voters)) return false
     changedAt ??= slotOf(leaderOf(gid, views), 'decided')
     return isKept(gid, changedAt, views)
   }
@@ -129,32 +136,32 @@ async function freeIdIn(servers: readonly string[], token: string): Promise<numb
 /** Changes a replica's address. `name`: GROUP/REPLICA. */
 export async function address(
   session: Session,
-  place: string,
+  name: string,
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { gid, replica } = placeOf(place)
-  const { code } = await regroup(session, gid, flags, servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${place}`)
+  const { gid, replica } = parseReplicaName(name)
+  const { code } = await changeMembers(session, gid, flags, servers => {
+    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
     return servers.with(replica, url)
   })
   return code
 }
 
-type Regrouped = { readonly gid: string; readonly code: number }
+type ChangeResult = { readonly gid: string; readonly code: number }
 
 /**
  * Edits a group's replica list by compare-and-set, since a change names all replicas. Retries if
  * the configuration changed meanwhile, unless the user gave --if-config.
  */
-async function regroup(
+async function changeMembers(
   session: Session,
   group: string,
   flags: MemberFlags,
   edit: (servers: readonly string[]) => readonly string[] | Promise<readonly string[]>,
-): Promise<Regrouped> {
+): Promise<ChangeResult> {
   for (;;) {
-    const { num, servers, gid } = await groupNow(session, group)
+    const { num, servers, gid } = await currentGroup(session, group)
     const wanted = { op: 'address', gid: Number(gid), servers: await edit(servers) } as const
     if (flags.plan === true) return { gid, code: await planMembers(session, servers, wanted) }
     const survival = await survivalIn(session, servers, wanted)
@@ -167,13 +174,13 @@ async function regroup(
     try {
       return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {
-      const isOutdone = error instanceof ShardglassError && error.code === 'condition-failed'
-      if (!isOutdone || flags.ifConfig !== undefined) throw error
+      const isStale = error instanceof ShardglassError && error.code === 'condition-failed'
+      if (!isStale || flags.ifConfig !== undefined) throw error
     }
   }
 }
 
-async function groupNow(session: Session, gid: string) {
+async function currentGroup(session: Session, gid: string) {
   if (!/^\d{1,10}$/.test(gid))
     throw new UsageError('the group must be a number (0: the shardmasters)')
   const config = await session.shardmasters.query()
@@ -185,32 +192,32 @@ async function groupNow(session: Session, gid: string) {
   return { num: config.num, servers, gid: name }
 }
 
-type Ending = {
-  readonly todo: string
+type Completion = {
+  readonly nextStep: string
   readonly isOver: (views: readonly NodeView[]) => boolean
   /** GROUP/REPLICA of the replica that can be shut down afterwards. */
-  readonly gone?: string
+  readonly removed?: string
 }
 
 /** Prints the next step and, with `--wait`, waits for the group to change. False on timeout. */
-async function awaited(
+async function waitIfRequested(
   session: Session,
   { plan, wait, waitSeconds }: MemberFlags,
-  { todo, isOver, gone }: Ending,
+  { nextStep, isOver, removed }: Completion,
 ): Promise<boolean> {
   if (plan === true) return true
-  if (!session.isJson) say(todo)
+  if (!session.isJson) say(nextStep)
   if (wait !== true) return true
-  const patience = new Patience(waitSeconds)
-  for (let polls = 0; !patience.isOver(); polls++) {
+  const timeout = new WaitTimeout(waitSeconds)
+  for (let polls = 0; !timeout.isOver(); polls++) {
     const groups = await session.shardmasters.members()
     const urls = Object.values(groups).flat().filter(Boolean)
     const views = await nodeViews(urls, session.token)
     if (isOver(views)) {
-      if (gone !== undefined && !session.isJson) say(`${gone} can be shut down`)
+      if (removed !== undefined && !session.isJson) say(`${removed} can be shut down`)
       return true
     }
-    patience.note(String(bytesComing(views)))
+    timeout.note(String(bytesComing(views)))
     if (polls % PROGRESS_POLLS === 0 && !session.isJson)
       for (const line of learnerLines(views)) say(line)
     await sleep(POLL_MS)
@@ -220,7 +227,7 @@ async function awaited(
   return false
 }
 
-function placeOf(text: string): Place {
+function parseReplicaName(text: string): ReplicaName {
   const [, gid, replica] = /^(\d{1,10})\/(\d)$/.exec(text) ?? []
   if (gid !== undefined) return { gid: String(Number(gid)), replica: Number(replica) }
   throw new UsageError(`a replica is named GROUP/REPLICA, such as 2/1 (0: the shardmasters)`)

@@ -106,7 +106,7 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
     `Shards that only group ${change.gid} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
     `If one of its disks exists, run shardctl recover ${change.gid} instead.`,
     `Switch off first: all replicas of group ${change.gid}.`,
-    ...(await silentLeavers(session, change.gid)).map(
+    ...(await leaderlessFormerGroups(session, change.gid)).map(
       gid =>
         `Start first, unless it has handed over all its shards: group ${gid}. It has left and has no leader, so any shard it still holds may be declared LOST.`,
     ),
@@ -119,12 +119,16 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
 }
 
 /** Departed groups without a leader. The search for a shard assumes that they hold nothing. */
-async function silentLeavers(session: Session, except: number): Promise<readonly string[]> {
+async function leaderlessFormerGroups(
+  session: Session,
+  except: number,
+): Promise<readonly string[]> {
   const history = await session.shardmasters.history(HISTORY_MAX)
-  const places = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
-  for (const gid of [String(except), ...Object.keys(history[0]?.groups ?? {})]) places.delete(gid)
-  const views = await nodeViews([...places.values()].flat().filter(Boolean), session.token)
-  return [...places.keys()].filter(gid => leaderOf(gid, views) === undefined)
+  const addresses = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
+  for (const gid of [String(except), ...Object.keys(history[0]?.groups ?? {})])
+    addresses.delete(gid)
+  const views = await nodeViews([...addresses.values()].flat().filter(Boolean), session.token)
+  return [...addresses.keys()].filter(gid => leaderOf(gid, views) === undefined)
 }
 
 /** Prints the plan, and returns whether --yes was given. */

@@ -49,7 +49,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
   }
   // Loaded on demand: other commands should not wait for zod.
   const { readTop } = await import('../views/top.ts')
-  const urls = config === null ? session.knownNodes : await nodesToAsk(session, config)
+  const urls = config === null ? session.knownNodes : await nodesToQuery(session, config)
   const call = { token: session.token, timeoutMs: session.timeoutMs * NODE_TIMEOUT_SHARE }
   const found = await readTop(urls, { limit, shard }, call)
   if (found.nodes === 0) {
@@ -84,7 +84,7 @@ async function configOrNull(session: Session): Promise<ConfigView | null> {
 }
 
 /** Includes departed groups that still serve shards, if the token and the release can list them. */
-async function nodesToAsk(session: Session, config: ConfigView): Promise<readonly string[]> {
+async function nodesToQuery(session: Session, config: ConfigView): Promise<readonly string[]> {
   const pending = await session.shardmasters.handoffs().catch(error => {
     if (!(error instanceof ShardglassError)) throw error
     const isOutage = codeOf(error) === CODE.unavailable

@@ -7,14 +7,14 @@ import { bytesText, plural, timeText } from '../views/format.ts'
 import { buildFile } from './output-file.ts'
 import { Progress } from './progress.ts'
 import { CODE, type Session, say, show } from './session.ts'
-import { asked, failed, type IntervalFlags, intervalOf } from './trace.ts'
+import { type IntervalFlags, intervalOf, reportArchiveFailure, withArchive } from './trace.ts'
 
 export type ExportFlags = IntervalFlags & { readonly name?: string; readonly force?: boolean }
 
 export function exportTraces(session: Session, file: string, flags: ExportFlags): Promise<number> {
   const query = { ...intervalOf(flags), name: flags.name }
   const progress = new Progress(session)
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     try {
       const built = buildFile(file, flags, draft => copy(archive, query, draft, progress))
       const { spans, bytes, gaps } = await built.finally(() => progress.clear())
@@ -23,7 +23,7 @@ export function exportTraces(session: Session, file: string, flags: ExportFlags)
       if (!session.isJson) for (const gap of gaps) say(`incomplete: ${escaped(gap)}`)
       return gaps.length === 0 ? CODE.ok : CODE.notMet
     } catch (error) {
-      if (error instanceof ScanFailure) return failed(session, error.result)
+      if (error instanceof ScanFailure) return reportArchiveFailure(session, error.result)
       throw error
     }
   })

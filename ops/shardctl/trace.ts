@@ -15,7 +15,7 @@ import { handoffText, instanceText, requestText, slowestPart } from '../views/tr
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 /** The timeout for the shardmasters, which are only needed to list the moves in progress. */
-const ASK_MS = 1_000
+const CONFIG_TIMEOUT_MS = 1_000
 
 export type IntervalFlags = {
   readonly since: string
@@ -29,12 +29,12 @@ export async function instance(session: Session, place: string): Promise<number>
   if (match === null)
     throw new UsageError(`an instance is GROUP/SLOT, such as 1/4711, not "${place}"`)
   const [gid, slot] = [wholeNumber(match[1] ?? '', 'GROUP'), wholeNumber(match[2] ?? '', 'SLOT')]
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const found = await archive.instance(gid, slot)
     if (found.type === 'absent') {
-      return absent(session, await absentInstance(archive, gid, slot))
+      return reportAbsent(session, await absentInstance(archive, gid, slot))
     }
-    return shown(session, found, ({ spans }) => instanceText(gid, slot, spans, width()))
+    return showFound(session, found, ({ spans }) => instanceText(gid, slot, spans, width()))
   })
 }
 
@@ -48,24 +48,24 @@ export async function handoff(
   const limit = wholeNumber(flags.limit, '--limit', 1)
   const now = (await movesNow(session)).filter(move => shard === undefined || move.shard === shard)
   if (!session.isJson && now.length > 0) process.stdout.write(`${underWayText(now)}\n`)
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const query = {
       ...(shard === undefined ? {} : { shard }),
       ...(config === undefined ? {} : { config }),
     }
     const list = await archive.handoffs({ ...query, limit: shard === undefined ? limit : 1 })
-    if (list.type !== 'found') return failed(session, list)
-    const isUnderWay = now.some(move => config === undefined || move.config === config)
+    if (list.type !== 'found') return reportArchiveFailure(session, list)
+    const isInProgress = now.some(move => config === undefined || move.config === config)
     const [newest] = list.value.handoffs
     if (newest === undefined) {
       const which = shard === undefined ? 'no handoff' : `no handoff of shard ${shard}`
       const at = config === undefined ? '' : ` at configuration ${config}`
-      const code = absent(session, `the archive has ${which}${at}`)
-      return isUnderWay ? CODE.ok : code
+      const code = reportAbsent(session, `the archive has ${which}${at}`)
+      return isInProgress ? CODE.ok : code
     }
-    if (shard === undefined) return shown(session, list, value => handoffTable(value.handoffs))
+    if (shard === undefined) return showFound(session, list, value => handoffTable(value.handoffs))
     const whole = await archive.handoff(newest.config, shard)
-    return shown(session, whole, ({ spans }) => handoffText(newest, spans, width()))
+    return showFound(session, whole, ({ spans }) => handoffText(newest, spans, width()))
   })
 }
 
@@ -74,14 +74,14 @@ export async function slow(
   flags: SinceFlags & { readonly minMs?: string },
 ): Promise<number> {
   const minMicros = microsOf(flags.minMs ?? '0', 1e3, '--min-ms must be milliseconds')
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const query = {
       ...pageOf(flags),
       order: 'slowest',
       minMicros: Math.round(minMicros),
     } as const
     const found = await archive.instances(query)
-    return shown(session, found, ({ instances }) =>
+    return showFound(session, found, ({ instances }) =>
       instances.length === 0 ? 'no instance in that time' : slowTable(instances),
     )
   })
@@ -93,22 +93,22 @@ export async function request(session: Session, id: string): Promise<number> {
   if (!/^[0-9a-f]{32}$/.test(traceId)) {
     throw new UsageError('a request is named by its trace id (32 hex digits) or its traceparent')
   }
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const found = await archive.request(traceId)
     if (found.type === 'absent') {
       const text = `the archive has no trace ${traceId}
 Requests leave a trace when they were slow or failed, when their caller's traceparent is sampled (flag
 01), and otherwise by random sampling. Exporters write every second or so: it may still arrive.`
-      return absent(session, text)
+      return reportAbsent(session, text)
     }
-    return shown(session, found, value => requestText(value, width()))
+    return showFound(session, found, value => requestText(value, width()))
   })
 }
 
 export async function timeline(session: Session, flags: SinceFlags): Promise<number> {
-  return asked(session, async archive => {
+  return withArchive(session, async archive => {
     const found = await archive.timeline(pageOf(flags))
-    return shown(session, found, ({ entries }) => {
+    return showFound(session, found, ({ entries }) => {
       if (entries.length === 0) return 'nothing in that time'
       const rows = entries.map(entry => [
         timeText(entry.startMicros),
@@ -123,14 +123,16 @@ export async function timeline(session: Session, flags: SinceFlags): Promise<num
 }
 
 export function status(session: Session): Promise<number> {
-  return asked(session, async archive =>
-    shown(session, await archive.status(), value => retentionText(value, Date.now())),
+  return withArchive(session, async archive =>
+    showFound(session, await archive.status(), value => retentionText(value, Date.now())),
   )
 }
 
 /** The moves in progress according to the nodes; empty if they do not respond. */
 async function movesNow(session: Session): Promise<readonly UnderWay[]> {
-  const latest = await session.shardmasters.query(-1, { timeoutMs: ASK_MS }).catch(() => null)
+  const latest = await session.shardmasters
+    .query(-1, { timeoutMs: CONFIG_TIMEOUT_MS })
+    .catch(() => null)
   const members = latest === null ? [] : nodesOf(latest)
   const urls = [...new Set([...session.givenMasters, ...session.knownNodes, ...members])]
   return movesUnderWay(await nodeViews(urls, session.token))
@@ -190,7 +192,7 @@ function groupText(gid: number | null): string {
 }
 
 /** Runs `work` with a client for the session's archive, and closes the client afterwards. */
-export async function asked(
+export async function withArchive(
   session: Session,
   work: (archive: ArchiveClient) => Promise<number>,
 ): Promise<number> {
@@ -203,17 +205,17 @@ export async function asked(
   }
 }
 
-function shown<T extends object>(
+function showFound<T extends object>(
   session: Session,
   found: Found<T>,
   text: (value: T) => string,
 ): number {
-  if (found.type !== 'found') return failed(session, found)
+  if (found.type !== 'found') return reportArchiveFailure(session, found)
   show(session, found.value, session.isJson ? '' : text(found.value))
   return CODE.ok
 }
 
-export function failed(
+export function reportArchiveFailure(
   session: Session,
   found: Exclude<Found<unknown>, { type: 'found' }>,
 ): number {
@@ -226,7 +228,7 @@ export function failed(
 }
 
 /** Reports that the archive lacks an item; under `--json`, in the shape of a failure. */
-function absent(session: Session, detail: string): number {
+function reportAbsent(session: Session, detail: string): number {
   say(session.isJson ? JSON.stringify({ code: 'absent', detail }) : detail)
   return CODE.notMet
 }

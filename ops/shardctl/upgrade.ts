@@ -21,7 +21,7 @@ export type FinishFlags = { readonly without?: readonly string[]; readonly waitS
 const POLL_MS = 500
 
 export async function upgrade(session: Session): Promise<number> {
-  const { state, views } = await look(session)
+  const { state, views } = await readUpgrade(session)
   show(session, state, upgradeText(state, views))
   return CODE.ok
 }
@@ -29,7 +29,7 @@ export async function upgrade(session: Session): Promise<number> {
 export async function finish(session: Session, flags: FinishFlags): Promise<number> {
   const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
   const without = (flags.without ?? []).flatMap(splitList).map(replicaName)
-  const { state, views } = await look(session)
+  const { state, views } = await readUpgrade(session)
   if (isFinished(state)) {
     show(session, state, `the cluster is already at version ${state.rules}: nothing to do`)
     return CODE.ok
@@ -54,11 +54,11 @@ async function untilFinished(
   session.hasChanged = true
   const deadline = performance.now() + waitMs
   let state = begun
-  let said = ''
+  let lastText = ''
   while (!isFinished(state) && performance.now() < deadline) {
     const text = progressText(state)
-    if (text !== said && !session.isJson) say(text)
-    said = text
+    if (text !== lastText && !session.isJson) say(text)
+    lastText = text
     await sleep(POLL_MS)
     state = await session.shardmasters.upgrade()
   }
@@ -70,14 +70,14 @@ async function untilFinished(
     )
     return CODE.ok
   }
-  const { views } = await look(session)
+  const { views } = await readUpgrade(session)
   const next = nextLines(state, views).join('; ')
   const detail = `timed out waiting for the upgrade, which is still in progress: ${next}`
   sayFailure({ code: 'not-finished', detail, outcome: 'unknown' }, session.isJson)
   return CODE.unavailable
 }
 
-async function look(
+async function readUpgrade(
   session: Session,
 ): Promise<{ readonly state: UpgradeState; readonly views: readonly NodeView[] }> {
   const { views } = await allNodes(session)

@@ -4,7 +4,7 @@
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import { leaderOf, membersOf, type NodeView } from '../views/cluster-view.ts'
 
-export type Standing = {
+export type VoterState = {
   /** The voters' replica ids; null if there is no leader. */
   readonly voters: readonly number[] | null
   /** The voters pending removal that are still responsive. */
@@ -12,15 +12,15 @@ export type Standing = {
 }
 
 /** `servers`: base URLs by replica id, '' where there is none. */
-export function standingOf(
+export function voterStateOf(
   gid: string,
   servers: readonly string[],
   views: readonly NodeView[],
-): Standing {
+): VoterState {
   const witness = leaderOf(gid, views) ?? views.find(view => followsLeaver(view, gid, servers))
   if (witness === undefined) return { voters: null, leavers: [] }
   const voters = membersOf(witness)
-  return { voters, leavers: voters.filter(id => !servers[id] && hears(witness, id)) }
+  return { voters, leavers: voters.filter(id => !servers[id] && isInContact(witness, id)) }
 }
 
 function followsLeaver({ status }: NodeView, gid: string, servers: readonly string[]): boolean {
@@ -28,7 +28,7 @@ function followsLeaver({ status }: NodeView, gid: string, servers: readonly stri
   return typeof status.leader === 'number' && !servers[status.leader]
 }
 
-function hears({ status }: NodeView, id: number): boolean {
+function isInContact({ status }: NodeView, id: number): boolean {
   if (status?.leader === id) return true
   const silent = status?.members.find(({ replica }) => replica === id)?.silentMicros
   return typeof silent === 'number' && silent <= ELECTION_TIMEOUT_MAX_MS * 1_000

@@ -3,9 +3,9 @@
 
 import { microsOf } from './session.ts'
 
-const STILL_MS = 300_000
+const STALL_MS = 300_000
 
-export class Patience {
+export class WaitTimeout {
   /** Null without `--wait-seconds`. */
   private readonly givenMs: number | null
   private readonly nowMs: () => number
@@ -27,6 +27,6 @@ export class Patience {
 
   isOver(): boolean {
     this.since ??= this.nowMs()
-    return this.nowMs() - this.since >= (this.givenMs ?? STILL_MS)
+    return this.nowMs() - this.since >= (this.givenMs ?? STALL_MS)
   }
 }

@@ -217,7 +217,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'added-when-the-leader-alone-knows',
     file: 'ops/shardctl/members.ts',
-    find: 'forGood(gid, voters => voters.includes(replica))',
+    find: 'whenDurable(gid, voters => voters.includes(replica))',
     replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true',
     by: { file: 'test/ops/shardctl/members.test.ts', test: 'an added replica is waited for' },
   },

@@ -160,14 +160,14 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'wait-sees-no-progress',
     file: 'ops/shardctl/config.ts',
-    find: 'if (progress !== null) patience.note',
-    replace: 'if (progress === null) patience.note',
+    find: 'if (progress !== null) timeout.note',
+    replace: 'if (progress === null) timeout.note',
     by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'comes in for ten minutes' },
   },
   {
     name: 'members-wait-sees-no-progress',
     file: 'ops/shardctl/members.ts',
-    find: 'patience.note(String(bytesComing(views)))',
+    find: 'timeout.note(String(bytesComing(views)))',
     replace: '',
     by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'while its snapshot comes in' },
   },

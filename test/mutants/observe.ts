@@ -23,7 +23,7 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'rejected-token-is-an-outage',
     file: 'ops/health/monitor.ts',
-    find: '!isGuess(one, targets)',
+    find: '!isAboutDeniedTarget(one, targets)',
     replace: 'true',
     by: { file: 'test/ops/health/command.test.ts', test: 'a wrong token' },
   },

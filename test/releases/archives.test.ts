@@ -28,12 +28,9 @@ function copyArchive(release: Release): void {
 }
 
 function everySpan(search) {
-  const { places } = search.page(
-    ANY_TIME,
-    { order: 'newest', limit: 1e6, before: null },
-    () => false,
-  )
-  return places.map(place => search.span(place))
+  const page = search.page(ANY_TIME, { order: 'newest', limit: 1e6, before: null }, () => false)
+  // Earlier releases call the positions `places`.
+  return (page.positions ?? page.places).map(position => search.span(position))
 }
 
 /** Opens the folder with the release's own code, adds `spans`, and returns all that it has. */

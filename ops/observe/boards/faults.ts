@@ -1,7 +1,7 @@
 // The row about faults that processes detect and remember themselves.
 
 import type { Panel, Row } from '../board.ts'
-import { chosen } from '../query.ts'
+import { selected } from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const PEER = '{{role}} {{group}}-{{peer}}'
@@ -16,7 +16,7 @@ const panels: readonly Panel[] = [
     unit: 'ratio',
     alerts: ['ShardglassProcessFrozen'],
     badFrom: 0.4,
-    queries: [{ expr: chosen('event_loop_frozen_ratio'), legend: WHO }],
+    queries: [{ expr: selected('event_loop_frozen_ratio'), legend: WHO }],
   },
   {
     ...LINES,
@@ -25,7 +25,7 @@ const panels: readonly Panel[] = [
     unit: 'seconds',
     alerts: ['ShardglassDiskSlow'],
     badFrom: 0.1,
-    queries: [{ expr: chosen('wal_sync_median_seconds'), legend: WHO }],
+    queries: [{ expr: selected('wal_sync_median_seconds'), legend: WHO }],
   },
   {
     ...LINES,
@@ -36,11 +36,11 @@ const panels: readonly Panel[] = [
     alerts: ['ShardglassReplicaCorrupt'],
     queries: [
       {
-        expr: `max by (role, group, peer) (${chosen('state_is_diverged')})`,
+        expr: `max by (role, group, peer) (${selected('state_is_diverged')})`,
         legend: `${PEER} diverged`,
       },
       {
-        expr: `count by (role, group, replica) (${chosen('store_quarantine_age_seconds')} >= 0)`,
+        expr: `count by (role, group, replica) (${selected('store_quarantine_age_seconds')} >= 0)`,
         legend: `${WHO} quarantined`,
         emptyWhile: 'no store is quarantined',
       },
@@ -54,7 +54,7 @@ const panels: readonly Panel[] = [
     unit: 'seconds',
     queries: [
       {
-        expr: `min by (role, group) (${chosen('state_mismatch_age_seconds')} >= 0)`,
+        expr: `min by (role, group) (${selected('state_mismatch_age_seconds')} >= 0)`,
         legend: '{{role}} {{group}}',
         emptyWhile: 'all replicas agree',
       },
@@ -67,7 +67,7 @@ const panels: readonly Panel[] = [
     unit: 'seconds',
     queries: [
       {
-        expr: `min by (role, group, peer) (${chosen('paxos_former_leader_age_seconds')} >= 0)`,
+        expr: `min by (role, group, peer) (${selected('paxos_former_leader_age_seconds')} >= 0)`,
         legend: PEER,
         emptyWhile: 'no leader has changed',
       },
@@ -82,7 +82,7 @@ const panels: readonly Panel[] = [
     page: '/handoffs',
     queries: [
       {
-        expr: `min by (group) (${chosen('handoff_arrival_age_seconds')} >= 0)`,
+        expr: `min by (group) (${selected('handoff_arrival_age_seconds')} >= 0)`,
         legend: 'group {{group}}',
         emptyWhile: 'no shard has moved',
       },

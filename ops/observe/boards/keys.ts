@@ -2,11 +2,11 @@
 
 import { CONTENDED_KEY, HOT_KEY } from '../../../server/telemetry/keys/key-report.ts'
 import type { Row } from '../board.ts'
-import { chosen, maxBy, quantileOf, rateOf, type SeriesName, sumBy } from '../query.ts'
+import { maxBy, quantileOf, rateOf, type SeriesName, selected, sumBy } from '../query.ts'
 
 const GROUP = 'group {{group}}'
 
-const shardOf = (metric: SeriesName): string => maxBy('group', `${chosen(metric)} >= 0`)
+const shardOf = (metric: SeriesName): string => maxBy('group', `${selected(metric)} >= 0`)
 
 export const HOT_KEYS: Row = {
   title: 'Hot and contended keys',
@@ -20,7 +20,7 @@ export const HOT_KEYS: Row = {
       unit: 'operationsPerSecond',
       width: 8,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('hot_key_operations_per_second')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('hot_key_operations_per_second')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -31,7 +31,7 @@ export const HOT_KEYS: Row = {
       unit: 'ratio',
       width: 8,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('hot_key_load_ratio')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('hot_key_load_ratio')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -67,7 +67,7 @@ export const HOT_KEYS: Row = {
       queries: [
         { expr: sumBy('group', rateOf('key_conflicts_total')), legend: `${GROUP} all keys` },
         {
-          expr: maxBy('group', chosen('contended_key_conflicts_per_second')),
+          expr: maxBy('group', selected('contended_key_conflicts_per_second')),
           legend: `${GROUP} worst key`,
         },
       ],
@@ -81,7 +81,7 @@ export const HOT_KEYS: Row = {
       unit: 'count',
       width: 12,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('contended_key_waiters')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('contended_key_waiters')), legend: GROUP }],
     },
   ],
 }
@@ -160,7 +160,7 @@ export const WATCHES: Row = {
       unit: 'count',
       width: 12,
       page: '/shards',
-      queries: [{ expr: sumBy('state', chosen('watches')), legend: '{{state}}' }],
+      queries: [{ expr: sumBy('state', selected('watches')), legend: '{{state}}' }],
     },
     {
       kind: 'lines',
@@ -170,7 +170,7 @@ export const WATCHES: Row = {
       unit: 'seconds',
       width: 12,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('watch_lag_seconds')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('watch_lag_seconds')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -180,7 +180,7 @@ export const WATCHES: Row = {
       unit: 'bytes',
       width: 12,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('watch_buffered_bytes')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('watch_buffered_bytes')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -215,7 +215,7 @@ export const EXPIRY: Row = {
       unit: 'seconds',
       width: 8,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('expiry_backlog_seconds')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('expiry_backlog_seconds')), legend: GROUP }],
     },
     {
       kind: 'lines',
@@ -225,7 +225,7 @@ export const EXPIRY: Row = {
       unit: 'count',
       width: 8,
       page: '/shards',
-      queries: [{ expr: maxBy('group', chosen('expiry_backlog_shards')), legend: GROUP }],
+      queries: [{ expr: maxBy('group', selected('expiry_backlog_shards')), legend: GROUP }],
     },
   ],
 }

@@ -1,7 +1,7 @@
 // The overview board: the cluster's health, latency and activity.
 
 import type { Board, Panel } from '../board.ts'
-import { chosen, inCluster, maxBy, quantileOf, rateOf, sumBy } from '../query.ts'
+import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { ALERT_PANELS, HEALTH } from './health.ts'
 import { PROBES } from './probes.ts'
 
@@ -106,9 +106,9 @@ const requests: readonly Panel[] = [
     page: '/',
     alerts: ['ShardglassOverloaded'],
     queries: [
-      { expr: sumBy('role, group', chosen('requests_in_flight')), legend: '{{role}} {{group}}' },
+      { expr: sumBy('role, group', selected('requests_in_flight')), legend: '{{role}} {{group}}' },
       {
-        expr: sumBy('role, group', chosen('request_streams')),
+        expr: sumBy('role, group', selected('request_streams')),
         legend: 'streams of {{role}} {{group}}',
       },
     ],
@@ -176,7 +176,7 @@ const more: readonly Panel[] = [
     page: '/',
     queries: [
       {
-        expr: maxBy('role, group', chosen('client_sessions')),
+        expr: maxBy('role, group', selected('client_sessions')),
         legend: '{{role}} {{group}}',
       },
     ],
@@ -191,8 +191,11 @@ const more: readonly Panel[] = [
     page: '/groups',
     alerts: ['ShardglassReleasesDiffer', 'ShardglassReleaseTooOld'],
     queries: [
-      { expr: chosen('rules_newest'), legend: '{{role}} {{group}}-{{replica}} supported' },
-      { expr: maxBy('role, group', chosen('rules_current')), legend: '{{role}} {{group}} active' },
+      { expr: selected('rules_newest'), legend: '{{role}} {{group}}-{{replica}} supported' },
+      {
+        expr: maxBy('role, group', selected('rules_current')),
+        legend: '{{role}} {{group}} active',
+      },
     ],
   },
   {
@@ -215,7 +218,7 @@ const more: readonly Panel[] = [
     page: '/',
     queries: [
       {
-        expr: `max by (role, group, replica, version, node_version) (${chosen('build_info')})`,
+        expr: `max by (role, group, replica, version, node_version) (${selected('build_info')})`,
         legend: '',
       },
     ],

@@ -1,7 +1,7 @@
 // The Paxos board's row on followers: lag, catch-up, snapshots and resent messages.
 
 import type { Panel } from '../board.ts'
-import { chosen, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'
+import { maxBy, quantileWithin, rateOf, selected, sumBy } from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const GROUP = '{{role}} {{group}}'
@@ -18,7 +18,7 @@ export const FOLLOWERS: readonly Panel[] = [
     badFrom: 1000,
     queries: [
       {
-        expr: maxBy('role, group, peer', chosen('paxos_peer_lag_slots')),
+        expr: maxBy('role, group, peer', selected('paxos_peer_lag_slots')),
         legend: `${GROUP}-{{peer}}`,
       },
     ],
@@ -35,7 +35,7 @@ export const FOLLOWERS: readonly Panel[] = [
     badFrom: 10,
     queries: [
       {
-        expr: maxBy('role, group, peer', chosen('paxos_peer_silence_seconds')),
+        expr: maxBy('role, group, peer', selected('paxos_peer_silence_seconds')),
         legend: `${GROUP}-{{peer}}`,
       },
     ],
@@ -52,7 +52,7 @@ export const FOLLOWERS: readonly Panel[] = [
     badFrom: 1000,
     queries: [
       {
-        expr: `${chosen('paxos_decided_slot')} - ${chosen('paxos_applied_slot')}`,
+        expr: `${selected('paxos_decided_slot')} - ${selected('paxos_applied_slot')}`,
         legend: WHO,
       },
     ],
@@ -81,11 +81,11 @@ export const FOLLOWERS: readonly Panel[] = [
     page: '/traces?name=paxos.snapshot',
     queries: [
       {
-        expr: `sum by (role, group, source) (increase(${chosen('paxos_catch_ups_total')}[10m]))`,
+        expr: `sum by (role, group, source) (increase(${selected('paxos_catch_ups_total')}[10m]))`,
         legend: `${GROUP} from the {{source}}`,
       },
       {
-        expr: `sum by (role, group, op) (increase(${chosen('snapshots_total')}[10m]))`,
+        expr: `sum by (role, group, op) (increase(${selected('snapshots_total')}[10m]))`,
         legend: `${GROUP} snapshots {{op}}`,
         emptyWhile: 'no replica was so far behind that it needed a snapshot',
       },
@@ -136,7 +136,7 @@ export const FOLLOWERS: readonly Panel[] = [
     page: '/traces?name=node.recovery',
     queries: [
       {
-        expr: `max by (role, group, replica) (${chosen('paxos_ready_after_seconds')})`,
+        expr: `max by (role, group, replica) (${selected('paxos_ready_after_seconds')})`,
         legend: `${GROUP} replica {{replica}}`,
       },
     ],

@@ -3,13 +3,13 @@
 import type { Board, Panel } from '../board.ts'
 import {
   bucketsOf,
-  chosen,
   DOWN,
   maxBy,
   meanOf,
   quantileOf,
   quantileWithin,
   rateOf,
+  selected,
   stateOrDown,
   sumBy,
 } from '../query.ts'
@@ -32,7 +32,7 @@ const leaders: readonly Panel[] = [
     queries: [
       {
         expr: stateOrDown(
-          `${chosen('paxos_is_leader')} - (${chosen('paxos_has_leader')} == bool 0)`,
+          `${selected('paxos_is_leader')} - (${selected('paxos_has_leader')} == bool 0)`,
         ),
         legend: WHO,
       },
@@ -56,7 +56,7 @@ const leaders: readonly Panel[] = [
     ],
     queries: [
       {
-        expr: stateOrDown(`2 * ${chosen('paxos_is_voter')} + ${chosen('paxos_is_ready')}`),
+        expr: stateOrDown(`2 * ${selected('paxos_is_voter')} + ${selected('paxos_is_ready')}`),
         legend: WHO,
       },
     ],
@@ -72,11 +72,11 @@ const leaders: readonly Panel[] = [
     alerts: ['ShardglassLeaderFlapping'],
     queries: [
       {
-        expr: `sum by (role, group, result) (increase(${chosen('paxos_elections_total')}[10m]))`,
+        expr: `sum by (role, group, result) (increase(${selected('paxos_elections_total')}[10m]))`,
         legend: `${GROUP} {{result}}`,
       },
       {
-        expr: `max by (role, group) (increase(${chosen('paxos_leader_changes_total')}[10m]))`,
+        expr: `max by (role, group) (increase(${selected('paxos_leader_changes_total')}[10m]))`,
         legend: `${GROUP} leader changes`,
       },
     ],
@@ -91,11 +91,11 @@ const leaders: readonly Panel[] = [
     alerts: ['ShardglassLeaderFlapping'],
     queries: [
       {
-        expr: `sum by (role, group) (increase(${chosen('paxos_suspicions_total')}[10m]))`,
+        expr: `sum by (role, group) (increase(${selected('paxos_suspicions_total')}[10m]))`,
         legend: `${GROUP} leader timeouts`,
       },
       {
-        expr: `sum by (role, group, reason) (increase(${chosen('paxos_step_downs_total')}[10m]))`,
+        expr: `sum by (role, group, reason) (increase(${selected('paxos_step_downs_total')}[10m]))`,
         legend: `${GROUP} stepped down: {{reason}}`,
       },
     ],
@@ -122,7 +122,7 @@ const leaders: readonly Panel[] = [
     width: 8,
     page: '/groups',
     queries: [
-      { expr: maxBy('role, group', chosen('paxos_leader_contact_age_seconds')), legend: GROUP },
+      { expr: maxBy('role, group', selected('paxos_leader_contact_age_seconds')), legend: GROUP },
     ],
   },
   {
@@ -133,8 +133,8 @@ const leaders: readonly Panel[] = [
     width: 8,
     page: '/groups',
     queries: [
-      { expr: maxBy('role, group', chosen('paxos_ballot_round')), legend: `${GROUP} round` },
-      { expr: maxBy('role, group', chosen('paxos_members')), legend: `${GROUP} members` },
+      { expr: maxBy('role, group', selected('paxos_ballot_round')), legend: `${GROUP} round` },
+      { expr: maxBy('role, group', selected('paxos_members')), legend: `${GROUP} members` },
     ],
   },
   {
@@ -286,11 +286,11 @@ const instances: readonly Panel[] = [
     alerts: ['ShardglassOverloaded'],
     queries: [
       {
-        expr: sumBy('role, group', chosen('paxos_in_flight_instances')),
+        expr: sumBy('role, group', selected('paxos_in_flight_instances')),
         legend: `${GROUP} instances`,
       },
-      { expr: sumBy('role, group', chosen('paxos_queue_commands')), legend: `${GROUP} commands` },
-      { expr: sumBy('role, group', chosen('paxos_waiting_reads')), legend: `${GROUP} reads` },
+      { expr: sumBy('role, group', selected('paxos_queue_commands')), legend: `${GROUP} commands` },
+      { expr: sumBy('role, group', selected('paxos_waiting_reads')), legend: `${GROUP} reads` },
     ],
   },
 ]

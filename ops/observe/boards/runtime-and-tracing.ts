@@ -2,7 +2,7 @@
 // archive.
 
 import type { Board, Panel } from '../board.ts'
-import { chosen, exported, inCluster, quantileOf, rateOf, sumBy } from '../query.ts'
+import { exported, inCluster, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { FAULTS } from './faults.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
@@ -19,7 +19,7 @@ const loop: readonly Panel[] = [
     alerts: ['ShardglassEventLoopSaturated'],
     warnFrom: 0.8,
     badFrom: 0.95,
-    queries: [{ expr: chosen('event_loop_utilization_ratio'), legend: WHO }],
+    queries: [{ expr: selected('event_loop_utilization_ratio'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -63,7 +63,7 @@ const loop: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassOverloaded'],
-    queries: [{ expr: chosen('host_waiting_requests'), legend: WHO }],
+    queries: [{ expr: selected('host_waiting_requests'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -82,8 +82,8 @@ const loop: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     queries: [
-      { expr: chosen('process_resident_memory_bytes'), legend: `${WHO} resident` },
-      { expr: chosen('nodejs_heap_size_used_bytes'), legend: `${WHO} heap` },
+      { expr: selected('process_resident_memory_bytes'), legend: `${WHO} resident` },
+      { expr: selected('nodejs_heap_size_used_bytes'), legend: `${WHO} heap` },
     ],
   },
   {
@@ -110,7 +110,7 @@ const loop: readonly Panel[] = [
     alerts: ['ShardglassFileDescriptors'],
     badFrom: 0.8,
     queries: [
-      { expr: `${chosen('process_open_fds')} / ${chosen('process_max_fds')}`, legend: WHO },
+      { expr: `${selected('process_open_fds')} / ${selected('process_max_fds')}`, legend: WHO },
     ],
   },
   {
@@ -121,7 +121,7 @@ const loop: readonly Panel[] = [
     width: 12,
     page: '/nodes',
     alerts: ['ShardglassRestarting'],
-    queries: [{ expr: `time() - ${chosen('process_start_time_seconds')}`, legend: WHO }],
+    queries: [{ expr: `time() - ${selected('process_start_time_seconds')}`, legend: WHO }],
   },
   {
     kind: 'table',
@@ -131,7 +131,7 @@ const loop: readonly Panel[] = [
     width: 12,
     page: '/nodes',
     queries: [
-      { expr: `max by (name, kind, gid, id, incarnation) (${chosen('node_info')})`, legend: '' },
+      { expr: `max by (name, kind, gid, id, incarnation) (${selected('node_info')})`, legend: '' },
     ],
   },
   {
@@ -144,7 +144,7 @@ const loop: readonly Panel[] = [
     alerts: ['ShardglassCertificateExpiring'],
     queries: [
       {
-        expr: `${chosen('tls_expiry_timestamp_seconds')} - time()`,
+        expr: `${selected('tls_expiry_timestamp_seconds')} - time()`,
         legend: `${WHO} {{certificate}}`,
         emptyWhile: 'TLS is off',
       },
@@ -221,7 +221,7 @@ const transport: readonly Panel[] = [
     width: 8,
     page: '/charts',
     alerts: ['ShardglassReplicaSilent'],
-    queries: [{ expr: chosen('transport_queue_bytes'), legend: WHO }],
+    queries: [{ expr: selected('transport_queue_bytes'), legend: WHO }],
   },
 ]
 
@@ -255,7 +255,7 @@ const traces: readonly Panel[] = [
     width: 8,
     page: '/traces',
     alerts: ['ShardglassSpansLost', 'ShardglassArchiveDown'],
-    queries: [{ expr: chosen('trace_queue_spans'), legend: WHO }],
+    queries: [{ expr: selected('trace_queue_spans'), legend: WHO }],
   },
   {
     kind: 'lines',

@@ -1,7 +1,7 @@
 // The board on shard placement, handoffs and configurations.
 
 import type { Board, Panel } from '../board.ts'
-import { bucketsOf, chosen, inCluster, maxBy, quantileWithin, rateOf, sumBy } from '../query.ts'
+import { bucketsOf, inCluster, maxBy, quantileWithin, rateOf, selected, sumBy } from '../query.ts'
 import { EXPIRY, HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
 
 const GROUP = 'group {{group}}'
@@ -21,9 +21,9 @@ const configurations: readonly Panel[] = [
     alerts: ['ShardglassConfigBehind', 'ShardglassMasterUnreachable'],
     queries: [
       { expr: `max(${inCluster('master_config_number')})`, legend: 'newest' },
-      { expr: maxBy('group', chosen('config_heard_number')), legend: `${GROUP} heard` },
-      { expr: maxBy('group', chosen('config_number')), legend: `${GROUP} adopted` },
-      { expr: maxBy('group', chosen('config_settled_number')), legend: `${GROUP} settled` },
+      { expr: maxBy('group', selected('config_heard_number')), legend: `${GROUP} heard` },
+      { expr: maxBy('group', selected('config_number')), legend: `${GROUP} adopted` },
+      { expr: maxBy('group', selected('config_settled_number')), legend: `${GROUP} settled` },
     ],
   },
   {
@@ -82,7 +82,7 @@ const configurations: readonly Panel[] = [
     page: '/configs',
     alerts: ['ShardglassMasterUnreachable'],
     badFrom: 10,
-    queries: [{ expr: maxBy('group', chosen('config_poll_age_seconds')), legend: GROUP }],
+    queries: [{ expr: maxBy('group', selected('config_poll_age_seconds')), legend: GROUP }],
   },
   {
     kind: 'number',
@@ -111,7 +111,7 @@ const handoffs: readonly Panel[] = [
     width: 8,
     page: '/handoffs',
     alerts: ['ShardglassHandoffStuck', 'ShardglassShardNoOwner', 'ShardglassMovedShardDiffers'],
-    queries: [{ expr: maxBy('group, phase', chosen('shards')), legend: `${GROUP} {{phase}}` }],
+    queries: [{ expr: maxBy('group, phase', selected('shards')), legend: `${GROUP} {{phase}}` }],
   },
   {
     kind: 'lines',
@@ -122,7 +122,7 @@ const handoffs: readonly Panel[] = [
     width: 8,
     page: '/handoffs',
     alerts: ['ShardglassHandoffStuck'],
-    queries: [{ expr: maxBy('group', chosen('handoff_oldest_age_seconds')), legend: GROUP }],
+    queries: [{ expr: maxBy('group', selected('handoff_oldest_age_seconds')), legend: GROUP }],
   },
   {
     kind: 'lines',
@@ -133,7 +133,7 @@ const handoffs: readonly Panel[] = [
     page: '/handoffs',
     queries: [
       {
-        expr: maxBy('group, direction', chosen('handoffs_in_progress')),
+        expr: maxBy('group, direction', selected('handoffs_in_progress')),
         legend: `${GROUP} {{direction}}`,
       },
     ],
@@ -148,15 +148,15 @@ const handoffs: readonly Panel[] = [
     page: '/handoffs',
     queries: [
       {
-        expr: `max by (group, direction) (increase(${chosen('handoffs_total')}[10m]))`,
+        expr: `max by (group, direction) (increase(${selected('handoffs_total')}[10m]))`,
         legend: `${GROUP} {{direction}}`,
       },
       {
-        expr: `max by (group, result) (increase(${chosen('handoffs_compared_total')}[10m]))`,
+        expr: `max by (group, result) (increase(${selected('handoffs_compared_total')}[10m]))`,
         legend: `${GROUP} verification: {{result}}`,
       },
       {
-        expr: `max by (group) (increase(${chosen('handoffs_cancelled_total')}[10m]))`,
+        expr: `max by (group) (increase(${selected('handoffs_cancelled_total')}[10m]))`,
         legend: `${GROUP} cancelled`,
       },
     ],
@@ -184,7 +184,7 @@ const handoffs: readonly Panel[] = [
     page: '/handoffs',
     queries: [
       {
-        expr: `max by (group, state) (${chosen('recovery_shards')})`,
+        expr: `max by (group, state) (${selected('recovery_shards')})`,
         legend: `${GROUP} {{state}}`,
       },
     ],
@@ -198,11 +198,11 @@ const handoffs: readonly Panel[] = [
     page: '/handoffs',
     queries: [
       {
-        expr: `max by (group, outcome) (increase(${chosen('recovery_steps_total')}[10m]))`,
+        expr: `max by (group, outcome) (increase(${selected('recovery_steps_total')}[10m]))`,
         legend: `${GROUP} shards {{outcome}}`,
       },
       {
-        expr: `max by (group, outcome) (increase(${chosen('recovery_transactions_total')}[10m]))`,
+        expr: `max by (group, outcome) (increase(${selected('recovery_transactions_total')}[10m]))`,
         legend: `${GROUP} transactions {{outcome}}`,
       },
     ],
@@ -337,7 +337,7 @@ const shards: readonly Panel[] = [
     width: 8,
     page: '/shards',
     queries: [
-      { expr: `topk(10, ${maxBy('shard', chosen('shard_bytes'))})`, legend: 'shard {{shard}}' },
+      { expr: `topk(10, ${maxBy('shard', selected('shard_bytes'))})`, legend: 'shard {{shard}}' },
     ],
   },
   {
@@ -348,7 +348,7 @@ const shards: readonly Panel[] = [
     width: 8,
     page: '/shards',
     queries: [
-      { expr: `topk(10, ${maxBy('shard', chosen('shard_keys'))})`, legend: 'shard {{shard}}' },
+      { expr: `topk(10, ${maxBy('shard', selected('shard_keys'))})`, legend: 'shard {{shard}}' },
     ],
   },
   {
@@ -360,7 +360,7 @@ const shards: readonly Panel[] = [
     page: '/shards',
     queries: [
       {
-        expr: `max by (group) (increase(${chosen('sessions_retired_total')}[1h]))`,
+        expr: `max by (group) (increase(${selected('sessions_retired_total')}[1h]))`,
         legend: GROUP,
       },
     ],

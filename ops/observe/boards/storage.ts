@@ -3,12 +3,12 @@
 import type { Board, Panel } from '../board.ts'
 import {
   bucketsOf,
-  chosen,
   DOWN,
   inCluster,
   maxBy,
   quantileOf,
   rateOf,
+  selected,
   stateOrDown,
   sumBy,
 } from '../query.ts'
@@ -71,7 +71,7 @@ const log: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassFsyncSlow', 'ShardglassDiskFull'],
-    queries: [{ expr: chosen('wal_waiting_records'), legend: WHO }],
+    queries: [{ expr: selected('wal_waiting_records'), legend: WHO }],
   },
   {
     kind: 'states',
@@ -85,7 +85,7 @@ const log: readonly Panel[] = [
     words: [DOWN, [0, 'ok', 'green'], [1, 'full', 'red']],
     queries: [
       {
-        expr: stateOrDown(`${chosen('disk_is_full')} == 1 or ${chosen('wal_is_full')}`),
+        expr: stateOrDown(`${selected('disk_is_full')} == 1 or ${selected('wal_is_full')}`),
         legend: WHO,
       },
     ],
@@ -99,7 +99,9 @@ const log: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassDiskFilling', 'ShardglassDiskFull'],
-    queries: [{ expr: `${chosen('disk_free_bytes')} / ${chosen('disk_size_bytes')}`, legend: WHO }],
+    queries: [
+      { expr: `${selected('disk_free_bytes')} / ${selected('disk_size_bytes')}`, legend: WHO },
+    ],
   },
   {
     kind: 'lines',
@@ -110,7 +112,7 @@ const log: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
-    queries: [{ expr: chosen('wal_bytes'), legend: WHO }],
+    queries: [{ expr: selected('wal_bytes'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -119,7 +121,7 @@ const log: readonly Panel[] = [
     unit: 'count',
     width: 8,
     page: '/nodes',
-    queries: [{ expr: chosen('wal_segments'), legend: WHO }],
+    queries: [{ expr: selected('wal_segments'), legend: WHO }],
   },
 ]
 
@@ -134,7 +136,10 @@ const slots: readonly Panel[] = [
     page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
-      { expr: `${chosen('paxos_applied_slot')} - ${chosen('paxos_durable_slot')}`, legend: WHO },
+      {
+        expr: `${selected('paxos_applied_slot')} - ${selected('paxos_durable_slot')}`,
+        legend: WHO,
+      },
     ],
   },
   {
@@ -146,7 +151,10 @@ const slots: readonly Panel[] = [
     page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
     queries: [
-      { expr: `${chosen('paxos_durable_slot')} - ${chosen('paxos_trimmed_slot')}`, legend: WHO },
+      {
+        expr: `${selected('paxos_durable_slot')} - ${selected('paxos_trimmed_slot')}`,
+        legend: WHO,
+      },
     ],
   },
   {
@@ -156,7 +164,7 @@ const slots: readonly Panel[] = [
     unit: 'bytes',
     width: 8,
     page: '/nodes',
-    queries: [{ expr: maxBy(BY_WHO, chosen('paxos_log_bytes')), legend: WHO }],
+    queries: [{ expr: maxBy(BY_WHO, selected('paxos_log_bytes')), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -167,9 +175,9 @@ const slots: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     queries: [
-      { expr: chosen('paxos_log_entries'), legend: `${WHO} held` },
+      { expr: selected('paxos_log_entries'), legend: `${WHO} held` },
       {
-        expr: `${chosen('paxos_decided_slot')} - ${chosen('paxos_first_slot')}`,
+        expr: `${selected('paxos_decided_slot')} - ${selected('paxos_first_slot')}`,
         legend: `${WHO} back`,
       },
     ],
@@ -218,7 +226,7 @@ const store: readonly Panel[] = [
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassStoreBehind'],
-    queries: [{ expr: chosen('store_layer_bytes'), legend: WHO }],
+    queries: [{ expr: selected('store_layer_bytes'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -228,7 +236,7 @@ const store: readonly Panel[] = [
     unit: 'count',
     width: 8,
     page: '/nodes',
-    queries: [{ expr: chosen('store_unmerged_changes'), legend: WHO }],
+    queries: [{ expr: selected('store_unmerged_changes'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -237,7 +245,7 @@ const store: readonly Panel[] = [
     unit: 'bytes',
     width: 8,
     page: '/nodes',
-    queries: [{ expr: chosen('store_bytes'), legend: WHO }],
+    queries: [{ expr: selected('store_bytes'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -250,7 +258,7 @@ const store: readonly Panel[] = [
     badFrom: 1,
     queries: [
       {
-        expr: `max by (role, group, replica) (increase(${chosen('store_full_rounds_total')}[10m]))`,
+        expr: `max by (role, group, replica) (increase(${selected('store_full_rounds_total')}[10m]))`,
         legend: WHO,
       },
     ],
@@ -263,7 +271,7 @@ const store: readonly Panel[] = [
     unit: 'bytes',
     width: 12,
     page: '/nodes',
-    queries: [{ expr: chosen('store_reclaimable_bytes'), legend: WHO }],
+    queries: [{ expr: selected('store_reclaimable_bytes'), legend: WHO }],
   },
   {
     kind: 'lines',
@@ -274,7 +282,7 @@ const store: readonly Panel[] = [
     width: 12,
     page: '/nodes',
     alerts: ['ShardglassWritesMayBeLost'],
-    queries: [{ expr: chosen('disk_lost_writes_directories'), legend: WHO }],
+    queries: [{ expr: selected('disk_lost_writes_directories'), legend: WHO }],
   },
 ]
 

@@ -3,8 +3,8 @@
 import Database from 'better-sqlite3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cursorPlace } from '../../../ops/archive/cursor.ts'
-import { answer } from '../../../ops/archive/query.ts'
+import { parseCursor } from '../../../ops/archive/cursor.ts'
+import { runQuery } from '../../../ops/archive/query.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
 import { ANY_TIME, DAY_MS, TestShelf } from '../../support/traces/test-shelf.ts'
@@ -22,16 +22,19 @@ test.after.each(() => rig.remove())
 const idsOf = spans => spans.map(span => span.spanId)
 
 /** Ids on all pages of a list. */
-function listed(type, { filter = {}, limit = 7, order = 'newest', isOver = false, ...more } = {}) {
+function listed(
+  type,
+  { filter = {}, limit = 7, order = 'newest', isTimeUp = false, ...more } = {},
+) {
   const ids = []
   let before = null
   for (let pages = 0; pages < 1_000; pages++) {
     const page = { order, limit, before }
     const question = { type, filter: { ...ANY_TIME, ...filter }, page, ...more }
-    const found = answer(rig.search, question, () => isOver)
+    const found = runQuery(rig.search, question, () => isTimeUp)
     ids.push(...idsOf(found.spans ?? found.requests))
     if (found.next === null) return ids
-    before = cursorPlace(found.next)
+    before = parseCursor(found.next)
   }
   throw new Error('the pages do not end')
 }
@@ -49,9 +52,9 @@ function interleaved() {
 test('pages list every span once and in order, even if each runs out of time', () => {
   const spans = interleaved().reverse()
   const requests = spans.filter(span => span.name === SPAN.request)
-  for (const isOver of [false, true]) {
-    assert.equal(listed('spans', { isOver }), idsOf(spans))
-    assert.equal(listed('slowRequests', { isOver }), idsOf(requests))
+  for (const isTimeUp of [false, true]) {
+    assert.equal(listed('spans', { isTimeUp }), idsOf(spans))
+    assert.equal(listed('slowRequests', { isTimeUp }), idsOf(requests))
   }
 })
 
@@ -110,7 +113,7 @@ test('failed requests in the overflow are found too', () => {
 test('a scan returns each span of an interval once, in either direction', () => {
   const wanted = interleaved().slice(10, 100)
   const interval = { fromMicros: wanted[0].startMicros, toMicros: wanted.at(-1).startMicros }
-  for (const options of [{ limit: 1 }, { limit: 7 }, { isOver: () => true }]) {
+  for (const options of [{ limit: 1 }, { limit: 7 }, { isTimeUp: () => true }]) {
     const { spans, gaps } = rig.scan(interval, options)
     assert.equal([idsOf(spans).sort(), gaps], [idsOf(wanted), []])
     assert.equal(rig.scan(interval, { ...options, isReverse: true }).spans, spans.reverse())
@@ -127,9 +130,9 @@ test('a scan reports damaged and evicted segments, and returns the rest', () => 
   assert.is(found.spans.length, spans.length - first.spans)
   assert.match(found.gaps.join(), 'segment 1 is unreadable')
   rig.nowMs += 5 * DAY_MS
-  rig.shelf.tidy()
+  rig.shelf.maintain()
   const resumed = { type: 'scan', filter: ANY_TIME, limit: 5, after: { segment: 1, id: 1 } }
-  assert.match(answer(rig.search, resumed).gaps.join(), 'evicted')
+  assert.match(runQuery(rig.search, resumed).gaps.join(), 'evicted')
 })
 
 test.run()

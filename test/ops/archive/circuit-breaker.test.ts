@@ -1,7 +1,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Silence } from '../../../ops/archive/circuit-breaker.ts'
+import { CircuitBreaker } from '../../../ops/archive/circuit-breaker.ts'
 import type { Found } from '../../../ops/archive/client.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
@@ -14,11 +14,11 @@ const codeOf = (answer: Found<number>) => (answer.type === 'failed' ? answer.cod
 
 let nowMs = 0
 let asked = 0
-let silence: Silence
+let breaker: CircuitBreaker
 
 /** Asks an archive that takes so long for that answer. */
 const ask = (answer: Found<number>, ms: number) => {
-  return silence.around<number>(() => {
+  return breaker.call<number>(() => {
     asked += 1
     return new Promise<Found<number>>(done => setTimeout(() => done(answer), ms))
   })
@@ -27,7 +27,7 @@ const ask = (answer: Found<number>, ms: number) => {
 test.before.each(() => {
   nowMs = 0
   asked = 0
-  silence = new Silence(() => nowMs)
+  breaker = new CircuitBreaker(() => nowMs)
 })
 
 test('who comes after one that waited in vain is told so without a wait', async () => {

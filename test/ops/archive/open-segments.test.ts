@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { answer, type Question } from '../../../ops/archive/query.ts'
+import { type ArchiveQuery, runQuery } from '../../../ops/archive/query.ts'
 import { Search } from '../../../ops/archive/search.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -44,7 +44,7 @@ test('a bounded number is kept open, and any number is searched', () => {
   const search = searchOf([1, 2, 3, 4, 5], 2)
   const readers: unknown = Reflect.get(search, 'readers')
   for (const slot of [1, 5, 3, 1, 2]) {
-    assert.ok(answer(search, { type: 'instance', gid: 1, slot }) !== null, String(slot))
+    assert.ok(runQuery(search, { type: 'instance', gid: 1, slot }) !== null, String(slot))
     assert.is(readers instanceof Map && readers.size, 2)
   }
   search.close()
@@ -52,13 +52,13 @@ test('a bounded number is kept open, and any number is searched', () => {
 
 test('a segment that is gone has nothing; one that cannot be opened is a failure', async () => {
   const search = searchOf([9])
-  const question: Question = { type: 'instance', gid: 1, slot: 9 }
-  assert.is(answer(search, question), null)
+  const question: ArchiveQuery = { type: 'instance', gid: 1, slot: 9 }
+  assert.is(runQuery(search, question), null)
   // SQLite says the same of a socket as of any file where no descriptor is left.
   const server = createServer()
   await new Promise<void>(resolve => server.listen(pathOf(9), resolve))
   assert.throws(
-    () => answer(search, question),
+    () => runQuery(search, question),
     (error: { code?: string }) => /^SQLITE_CANTOPEN/.test(error.code ?? ''),
   )
   await new Promise(resolve => server.close(resolve))

@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { exportAnswer } from '../../../ops/archive/otlp-response.ts'
+import { exportResponse } from '../../../ops/archive/otlp-response.ts'
 import { EVENTS_OF_REQUEST_MAX } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { handoffSpans, instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 import {
@@ -137,12 +137,12 @@ test("nodes' bodies mean the same to protobufjs: read and written again, they ar
 
 test('the answer is what the definitions say', () => {
   const partial = decodeResponse(
-    Buffer.from(exportAnswer('protobuf', { rejected: 300, reason: 'wĥy' })),
+    Buffer.from(exportResponse('protobuf', { rejected: 300, reason: 'wĥy' })),
   )
   assert.equal(JSON.parse(JSON.stringify(partial)), {
     partialSuccess: { rejectedSpans: '300', errorMessage: 'wĥy' },
   })
-  const whole = decodeResponse(Buffer.from(exportAnswer('protobuf', { rejected: 0, reason: '' })))
+  const whole = decodeResponse(Buffer.from(exportResponse('protobuf', { rejected: 0, reason: '' })))
   assert.equal(JSON.parse(JSON.stringify(whole)), {})
 })
 

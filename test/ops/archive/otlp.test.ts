@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeJsonSpans } from '../../../ops/archive/otlp-json.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { exportAnswer } from '../../../ops/archive/otlp-response.ts'
+import { exportResponse } from '../../../ops/archive/otlp-response.ts'
 import { Block, BlockEncoder } from '../../../ops/archive/span-block.ts'
 import { BadBody } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { microsOf } from '../../../server/telemetry/otlp/protobuf.ts'
@@ -245,13 +245,13 @@ test('nanoseconds become microseconds without the error of doubles', () => {
 })
 
 test('the answer says in the encoding of the request what was refused', () => {
-  assert.is(exportAnswer('json', { rejected: 0, reason: '' }), '{}')
-  assert.is(exportAnswer('protobuf', { rejected: 0, reason: '' }).length, 0)
+  assert.is(exportResponse('json', { rejected: 0, reason: '' }), '{}')
+  assert.is(exportResponse('protobuf', { rejected: 0, reason: '' }).length, 0)
   assert.is(
-    exportAnswer('json', { rejected: 3, reason: 'why' }),
+    exportResponse('json', { rejected: 3, reason: 'why' }),
     '{"partialSuccess":{"rejectedSpans":"3","errorMessage":"why"}}',
   )
-  const answer = exportAnswer('protobuf', { rejected: 300, reason: 'why' })
+  const answer = exportResponse('protobuf', { rejected: 300, reason: 'why' })
   assert.is(Buffer.from(answer).toString('hex'), '0a0808ac021203776879')
 })
 

@@ -62,7 +62,7 @@ test('after ordinary instances have filled the archive ten times, the first elec
 test('a flood of slow and failed spans evicts neither rare spans nor earlier slow and failed ones', () => {
   const left = plant()
   rig.nowMs += DAY_MS
-  rig.shelf.tidy()
+  rig.shelf.maintain()
   for (let restarts = 0; restarts < 4; restarts++) rig.open().flood(['slow', 'failed'], 0.5)
   assert.equal(left(), ['election', 'failed', 'slow'])
   assert.is(plant()().length, 4, 'new spans are still stored')
@@ -103,7 +103,7 @@ test('every class lasts for the retention period, and restarts do not extend it'
   const left = plant()
   for (let day = 1; day <= 9; day++) {
     rig.nowMs += DAY_MS - 60_000
-    rig.open().shelf.tidy()
+    rig.open().shelf.maintain()
     if (day <= 7) assert.is(left().length, 4, `day ${day}`)
   }
   assert.equal(left(), [])
@@ -115,7 +115,7 @@ test('a lowered size limit is met at the expense of the class that exceeds its s
   for (let batch = 0; batch < 15; batch++) rig.store(storedSpans('slow', ++rig.nowMs, 2_000))
   assert.ok(rig.retention.slow.bytes > 2 * MB)
   resize(2 * MB)
-  rig.shelf.tidy()
+  rig.shelf.maintain()
   assert.ok(rig.diskBytes <= 2 * MB)
   assert.equal(left(), ['election', 'failed', 'ordinary'])
 })

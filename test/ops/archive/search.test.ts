@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cursorPlace } from '../../../ops/archive/cursor.ts'
+import { parseCursor } from '../../../ops/archive/cursor.ts'
 import { TIMELINE_NAMES } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { answer, type Question } from '../../../ops/archive/query.ts'
+import { type ArchiveQuery, runQuery } from '../../../ops/archive/query.ts'
 import { Search } from '../../../ops/archive/search.ts'
 import { SegmentReader } from '../../../ops/archive/segment-reader.ts'
-import { Shelf } from '../../../ops/archive/segment-store.ts'
+import { SegmentStore } from '../../../ops/archive/segment-store.ts'
 import { SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
@@ -28,13 +28,13 @@ const test = suite('search')
 const START = Date.UTC(2026, 10, 25) * 1000
 const ALL = { fromMicros: 0, toMicros: Number.MAX_SAFE_INTEGER }
 let folder = ''
-let shelf: Shelf
+let shelf: SegmentStore
 const search = new Search()
 
 /** Small segments, so that every question meets many. */
 prepare(test, () => {
   folder = mkdtempSync(join(tmpdir(), 'search-'))
-  shelf = new Shelf({
+  shelf = new SegmentStore({
     ...{ folder, sync: 'normal', bytesMax: 16 * 1024 ** 2, ageMsMax: 7 * 86_400_000 },
     nowMs: () => START / 1000,
   })
@@ -42,7 +42,7 @@ prepare(test, () => {
   const all = everySpan()
   for (let from = 0; from < all.length; from += 700) {
     shelf.store([decoder.decode(protobufBody(all.slice(from, from + 700))).spans])
-    shelf.tidy()
+    shelf.maintain()
   }
   assert.ok(shelf.segments().length >= 3, String(shelf.segments().length))
   search.update(shelf.segments())
@@ -117,12 +117,12 @@ const page = (more: object = {}) => ({
 })
 
 function instances(filter: object, more: object = {}): shape.InstancesAnswer {
-  const question: Question = {
+  const question: ArchiveQuery = {
     type: 'instances',
     filter: { ...ALL, ...filter },
     page: page(more),
   }
-  return shape.instancesAnswer.parse(answer(search, question))
+  return shape.instancesAnswer.parse(runQuery(search, question))
 }
 
 /** All pages of a list, by its own cursor. */
@@ -135,7 +135,7 @@ function everyPage<T>(
     const { lines, next } = read(before)
     found.push(...lines)
     if (next === null) return found
-    before = cursorPlace(next)
+    before = parseCursor(next)
     assert.ok(before !== null)
   }
   throw new Error('the pages do not end')
@@ -143,7 +143,7 @@ function everyPage<T>(
 
 test('an instance is found by group and slot, whole', () => {
   const found = shape.instanceAnswer.parse(
-    answer(search, { type: 'instance', gid: 1, slot: 2_222 }),
+    runQuery(search, { type: 'instance', gid: 1, slot: 2_222 }),
   )
   assert.is(found.spans.length, 1)
   const [span] = found.spans
@@ -153,12 +153,12 @@ test('an instance is found by group and slot, whole', () => {
     span?.events.map(({ name }) => name),
     ['proposed', 'accepted', 'accepted', 'decided', 'accepted', 'applied'],
   )
-  assert.is(answer(search, { type: 'instance', gid: 1, slot: 2_223 }), null, 'of the other group')
-  assert.is(answer(search, { type: 'instance', gid: 1, slot: SLOTS + 5 }), null)
+  assert.is(runQuery(search, { type: 'instance', gid: 1, slot: 2_223 }), null, 'of the other group')
+  assert.is(runQuery(search, { type: 'instance', gid: 1, slot: SLOTS + 5 }), null)
 })
 
 test("another formation's instance comes first when it is newer", () => {
-  const found = shape.instanceAnswer.parse(answer(search, { type: 'instance', gid: 1, slot: 4 }))
+  const found = shape.instanceAnswer.parse(runQuery(search, { type: 'instance', gid: 1, slot: 4 }))
   assert.equal(
     found.spans.map(({ startMicros }) => startMicros),
     [START + 8e6, START + 4_000],
@@ -230,8 +230,12 @@ test('a line of an instance has the timings of its acceptors', () => {
 })
 
 function handoffs(filter: object, more: object = {}): shape.HandoffsAnswer {
-  const question: Question = { type: 'handoffs', filter: { ...ALL, ...filter }, page: page(more) }
-  return shape.handoffsAnswer.parse(answer(search, question))
+  const question: ArchiveQuery = {
+    type: 'handoffs',
+    filter: { ...ALL, ...filter },
+    page: page(more),
+  }
+  return shape.handoffsAnswer.parse(runQuery(search, question))
 }
 
 test('handoffs are listed once, with both sides, however small the pages', () => {
@@ -254,7 +258,9 @@ test('handoffs are listed once, with both sides, however small the pages', () =>
   )
   assert.is(handoffs({ shard: 2 }).handoffs.length, 10)
   assert.is(handoffs({ gid: 2, config: 4 }).handoffs[0]?.giver?.gid, 1, 'the other side too')
-  const whole = shape.handoffAnswer.parse(answer(search, { type: 'handoff', config: 5, shard: 2 }))
+  const whole = shape.handoffAnswer.parse(
+    runQuery(search, { type: 'handoff', config: 5, shard: 2 }),
+  )
   assert.is(whole.spans.length, 2)
 })
 
@@ -265,13 +271,15 @@ test('a question has one deadline, however many searches it is', () => {
   }
   let shortPages = 0
   const lines = everyPage(before => {
-    const question: Question = {
+    const question: ArchiveQuery = {
       type: 'handoffs',
       filter: ALL,
       page: page({ limit: 25, before }),
     }
-    const isOver = afterChecks(40)
-    const { handoffs: some, next } = shape.handoffsAnswer.parse(answer(search, question, isOver))
+    const isTimeUp = afterChecks(40)
+    const { handoffs: some, next } = shape.handoffsAnswer.parse(
+      runQuery(search, question, isTimeUp),
+    )
     if (next !== null && some.length < 25) shortPages += 1
     return { lines: some, next }
   })
@@ -281,39 +289,39 @@ test('a question has one deadline, however many searches it is', () => {
   )
   assert.ok(shortPages > 0, 'a page ends where the time does')
   const of = { type: 'request', traceId: REQUEST } as const
-  const late = shape.requestAnswer.parse(answer(search, of, afterChecks(0)))
+  const late = shape.requestAnswer.parse(runQuery(search, of, afterChecks(0)))
   assert.equal([late.spans.length, late.instances.length, late.isPartial], [1, 0, true])
 })
 
 test("a request's answer has the instances that it is linked to", () => {
-  const found = shape.requestAnswer.parse(answer(search, { type: 'request', traceId: REQUEST }))
+  const found = shape.requestAnswer.parse(runQuery(search, { type: 'request', traceId: REQUEST }))
   assert.is(found.spans.length, 1)
   assert.equal(
     found.instances.map(({ gid, attributes }) => [gid, attributes[ATTR.slot]]),
     [[2, 77]],
   )
   assert.not(found.isPartial)
-  assert.is(answer(search, { type: 'request', traceId: 'b'.repeat(32) }), null)
+  assert.is(runQuery(search, { type: 'request', traceId: 'b'.repeat(32) }), null)
 })
 
 test('the timeline has what is rare, in words; the general search any span', () => {
-  const timeline: Question = { type: 'timeline', filter: ALL, page: page() }
-  const { entries } = shape.timelineAnswer.parse(answer(search, timeline))
+  const timeline: ArchiveQuery = { type: 'timeline', filter: ALL, page: page() }
+  const { entries } = shape.timelineAnswer.parse(runQuery(search, timeline))
   assert.equal(
     entries.map(({ text, gid }) => [gid, text]),
     [[1, 'replica 2, ballot 4.2, leads, inherited 3']],
   )
-  const slowest: Question = {
+  const slowest: ArchiveQuery = {
     type: 'spans',
     filter: { ...ALL, outcome: 'timeout' },
     page: page({ order: 'slowest' }),
   }
-  const { spans } = shape.spansAnswer.parse(answer(search, slowest))
+  const { spans } = shape.spansAnswer.parse(runQuery(search, slowest))
   assert.equal(
     spans.map(({ name, durationMicros }) => [name, durationMicros]),
     [[SPAN.request, 80_000]],
   )
-  const trace = shape.traceAnswer.parse(answer(search, { type: 'trace', traceId: REQUEST }))
+  const trace = shape.traceAnswer.parse(runQuery(search, { type: 'trace', traceId: REQUEST }))
   assert.is(trace.spans[0]?.links.length, 1)
 })
 
@@ -375,10 +383,10 @@ test('a thousand odd names do not hide the names of the project', () => {
 test('what is written after a question is found by the next one', () => {
   const decoder = new ProtobufDecoder()
   const late = instanceSpan({ gid: 1, slot: 70_000, startMicros: START + 1_000, outcome: 'lease' })
-  assert.is(answer(search, { type: 'instance', gid: 1, slot: 70_000 }), null)
+  assert.is(runQuery(search, { type: 'instance', gid: 1, slot: 70_000 }), null)
   shelf.store([decoder.decode(protobufBody([late])).spans])
   search.update(shelf.segments())
-  assert.ok(answer(search, { type: 'instance', gid: 1, slot: 70_000 }) !== null)
+  assert.ok(runQuery(search, { type: 'instance', gid: 1, slot: 70_000 }) !== null)
   assert.equal(
     instances({ outcome: 'lease' }).instances.map(({ slot }) => slot),
     [70_000],

@@ -15,8 +15,8 @@ import Database from 'better-sqlite3'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
-import { openForReading, STEPS, versionOf } from '../../../ops/archive/segment-schema.ts'
-import { Shelf, type ShelfOptions } from '../../../ops/archive/segment-store.ts'
+import { MIGRATIONS, openForReading, versionOf } from '../../../ops/archive/segment-schema.ts'
+import { SegmentStore, type SegmentStoreOptions } from '../../../ops/archive/segment-store.ts'
 import { extentOf, SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import type { OtlpSpan } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
@@ -26,7 +26,7 @@ const DAY_MS = 86_400_000
 const START_MS = Date.UTC(2026, 10, 25)
 const decoder = new ProtobufDecoder()
 let folder = ''
-let shelf: Shelf | null = null
+let shelf: SegmentStore | null = null
 let nowMs = START_MS
 
 test.before.each(() => {
@@ -39,9 +39,9 @@ test.after.each(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-function opened(options: Partial<ShelfOptions> = {}): Shelf {
+function opened(options: Partial<SegmentStoreOptions> = {}): SegmentStore {
   shelf?.close()
-  shelf = new Shelf({
+  shelf = new SegmentStore({
     ...{ folder, sync: 'normal', bytesMax: 64 * 1024 ** 2, ageMsMax: 7 * DAY_MS },
     nowMs: () => nowMs,
     ...options,
@@ -59,7 +59,7 @@ function spans(from: number, count: number, formation = 'f1'): readonly OtlpSpan
 
 const NONE = { stored: 0, duplicate: 0, expired: 0, rejected: 0 }
 
-function count(of: Shelf): number {
+function count(of: SegmentStore): number {
   return extentOf(of.segments()).spans
 }
 
@@ -91,7 +91,7 @@ test('a batch sent again is known although its segment is full and closed', () =
   for (let slot = 1_001; open.segments().length < 4; slot += 1_000) {
     nowMs += 1_000
     open.store([spans(slot, 1_000)])
-    open.tidy()
+    open.maintain()
   }
   assert.equal(open.store([first]), [{ ...NONE, duplicate: 1_000 }])
 })
@@ -102,7 +102,7 @@ test('the oldest leave when there are too many bytes, and the disk has them back
   for (let slot = 1; slot < 60_000; slot += 2_000) {
     nowMs += 10_000
     open.store([spans(slot, 2_000)])
-    open.tidy()
+    open.maintain()
     assert.ok(bytesIn(folder) <= bytesMax, `${bytesIn(folder)} bytes after slot ${slot}`)
   }
   const kept = open.segments()
@@ -122,20 +122,20 @@ test('spans leave when they are old enough, not before, and come in no more', ()
   const old = spans(1, 10)
   open.store([old])
   nowMs += DAY_MS / 2
-  open.tidy()
+  open.maintain()
   const newer = spans(11, 10)
   open.store([newer])
   nowMs += DAY_MS / 2 - 1
-  open.tidy()
+  open.maintain()
   assert.is(count(open), 20)
   // A segment ends after 1/28 of the time, so its spans may stay by so much longer.
   nowMs += DAY_MS / 28 + DAY_MS / 2
-  open.tidy()
+  open.maintain()
   assert.is(count(open), 10)
   assert.equal(open.store([old]), [{ ...NONE, expired: 10 }])
   nowMs += 2 * DAY_MS
-  open.tidy()
-  open.tidy()
+  open.maintain()
+  open.maintain()
   assert.is(count(open), 0)
 })
 
@@ -151,15 +151,18 @@ test('spans from clocks far ahead are rejected', () => {
 test('an older file is brought up to date with its spans, a newer one left alone', () => {
   const open = opened()
   open.store([spans(1, 100)])
-  const steps = [...STEPS, 'ALTER TABLE spans ADD COLUMN more INTEGER; CREATE TABLE later (x);']
+  const migrations = [
+    ...MIGRATIONS,
+    'ALTER TABLE spans ADD COLUMN more INTEGER; CREATE TABLE later (x);',
+  ]
   open.close()
   shelf = null
   const path = join(folder, 'spans-00000001.db')
-  const migrated = new SegmentWriter(path, { sync: 'normal', bytesMax: 1e6, steps })
+  const migrated = new SegmentWriter(path, { sync: 'normal', bytesMax: 1e6, migrations })
   assert.is(migrated.extent.spans, 100)
   migrated.close()
   const db = openForReading(path)
-  assert.is(versionOf(db), STEPS.length + 1)
+  assert.is(versionOf(db), MIGRATIONS.length + 1)
   assert.is(db.prepare('SELECT count(more IS NULL) FROM spans').pluck().get(), 100)
   db.close()
   const notes: string[] = []
@@ -176,13 +179,13 @@ test('a step that fails leaves the version before it', () => {
   shelf?.close()
   shelf = null
   const path = join(folder, 'spans-00000001.db')
-  const steps = [...STEPS, 'CREATE TABLE half (x); SELECT no_such_function();']
+  const migrations = [...MIGRATIONS, 'CREATE TABLE half (x); SELECT no_such_function();']
   assert.throws(
-    () => new SegmentWriter(path, { sync: 'normal', bytesMax: 1e6, steps }),
+    () => new SegmentWriter(path, { sync: 'normal', bytesMax: 1e6, migrations }),
     /no_such_function/,
   )
   const db = openForReading(path)
-  assert.is(versionOf(db), STEPS.length)
+  assert.is(versionOf(db), MIGRATIONS.length)
   assert.is(db.prepare("SELECT count(*) FROM sqlite_master WHERE name = 'half'").pluck().get(), 0)
   db.close()
   assert.is(count(opened()), 10)
@@ -193,7 +196,7 @@ test('a damaged segment is set aside, and the others stay', () => {
   for (let slot = 1; open.segments().length < 3; slot += 1_000) {
     nowMs += 1_000
     open.store([spans(slot, 1_000)])
-    open.tidy()
+    open.maintain()
   }
   const [first, second, third] = open.segments()
   open.close()
@@ -269,7 +272,7 @@ test('a closed segment that is damaged stops nothing, and is told of once', () =
     const first = spans(1, 1_000)
     open.store([first])
     nowMs += DAY_MS
-    open.tidy()
+    open.maintain()
     const path = open.segments()[0]?.path ?? ''
     spoil(path)
     assert.equal(open.store([first]), [{ ...NONE, stored: 1_000 }])

@@ -3,7 +3,7 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FACTS } from '../../../ops/health/evidence.ts'
+import { DETAIL_QUERIES } from '../../../ops/health/evidence.ts'
 import { Engine } from '../../../ops/health/promql/engine.ts'
 import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { NODE_FIGURES } from '../../../ops/observe/node-figures.ts'
@@ -106,7 +106,9 @@ function expectations(expr: string) {
 
 test('the table has every function, aggregation and operator that a rule uses', () => {
   const rules = [...ALERTS, ...RECORDINGS].map(({ expr }) => expr)
-  const used = [...rules, ...Object.values({ ...FACTS, ...NODE_FIGURES })].flatMap(operationsIn)
+  const used = [...rules, ...Object.values({ ...DETAIL_QUERIES, ...NODE_FIGURES })].flatMap(
+    operationsIn,
+  )
   const compared = EXPRESSIONS.flatMap(operationsIn)
   assert.ok(used.includes('rate') && used.includes('unless') && used.includes('sum'))
   assert.equal(

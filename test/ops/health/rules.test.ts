@@ -41,7 +41,7 @@ for (const { alert: name, stepSeconds, fires, spares, sparesToo = [] } of CASES)
     const [{ text, action }] = diagnose([condition], {
       at: 0,
       targets: [],
-      facts: () => [],
+      details: () => [],
     }).findings
     assert.match(`${text} ${action}`, /^[A-Z\d].*\. [A-Z].*\.$/)
     assert.doesNotMatch(text + action, /[{}<>]|undefined|null|NaN| {2}/)

@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { AlertGroup } from '../../../ops/observe/alert.ts'
 import { ALERT_GROUPS, ALERTS } from '../../../ops/observe/alert-rules.ts'
-import { PAGES } from '../../../ops/observe/dashboard-url.ts'
+import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
 import { RECORDING_GROUPS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
@@ -50,7 +50,7 @@ function run(group: AlertGroup, cases: readonly AlertCase[], stepSeconds: number
   const asksRecorded = group.alerts.some(({ expr }) => /\w:shardglass_/.test(expr))
   const recordings = asksRecorded ? RECORDING_GROUPS : []
   writeFileSync(place('recording.yml'), recordingsText(recordings))
-  writeFileSync(place('alerts.yml'), alertsText([group], PAGES))
+  writeFileSync(place('alerts.yml'), alertsText([group], DASHBOARD_URL))
   const rules = ['recording.yml', 'alerts.yml'].map(place)
   writeFileSync(place('cases.json'), JSON.stringify(fileOf(cases, rules, stepSeconds)))
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', place('cases.json')], {

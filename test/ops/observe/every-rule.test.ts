@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Engine } from '../../../ops/health/promql/engine.ts'
 import { ALERT_GROUPS, ALERTS } from '../../../ops/observe/alert-rules.ts'
-import { PAGES } from '../../../ops/observe/dashboard-url.ts'
+import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
 import { RECORDING_GROUPS, RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
 import { durationOf } from '../../../server/base/duration.ts'
@@ -140,7 +140,7 @@ if (hasPromtool) {
         check(differences(name)),
       ),
     ]
-    const rules = [recordingsText(RECORDING_GROUPS), alertsText(ALERT_GROUPS, PAGES)]
+    const rules = [recordingsText(RECORDING_GROUPS), alertsText(ALERT_GROUPS, DASHBOARD_URL)]
     const run = { series: Object.fromEntries(series), stepSeconds: STEP_SECONDS, rules, checks }
     assert.is(promtoolFailures(run), '')
   })

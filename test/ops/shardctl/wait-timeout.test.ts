@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { change } from '../../../ops/shardctl/config.ts'
 import { add } from '../../../ops/shardctl/members.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
-import { Patience } from '../../../ops/shardctl/wait-timeout.ts'
+import { WaitTimeout } from '../../../ops/shardctl/wait-timeout.ts'
 import { bytesComing } from '../../../ops/views/cluster-view.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusJson, statusWith } from '../../support/dashboard/node-views.ts'
@@ -15,8 +15,8 @@ const test = suite('shardctl --wait')
 /** The minute in which it gives up, where something gets further in each of the first twenty. */
 function minuteOfGivingUp(waitSeconds?: string): number {
   let minute = 0
-  const patience = new Patience(waitSeconds, () => minute * 60_000)
-  for (; !patience.isOver(); minute++) patience.note(String(Math.min(minute, 20)))
+  const timeout = new WaitTimeout(waitSeconds, () => minute * 60_000)
+  for (; !timeout.isOver(); minute++) timeout.note(String(Math.min(minute, 20)))
   return minute
 }
 

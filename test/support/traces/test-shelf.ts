@@ -4,11 +4,11 @@ import { createHash } from 'node:crypto'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { cursorPlace } from '../../../ops/archive/cursor.ts'
+import { parseCursor } from '../../../ops/archive/cursor.ts'
 import { retentionOf } from '../../../ops/archive/retention.ts'
 import { scan } from '../../../ops/archive/scan.ts'
 import { Search } from '../../../ops/archive/search.ts'
-import { Shelf } from '../../../ops/archive/segment-store.ts'
+import { SegmentStore } from '../../../ops/archive/segment-store.ts'
 import type { OtlpSpan } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { type SpanKind, storedSpans } from './stored-spans.ts'
 
@@ -27,14 +27,14 @@ export class TestShelf {
   /** Starts at the real time, because a restart reads the files' modification times. */
   nowMs = Date.now()
   bytesMax = 2 * 1024 ** 2
-  shelf: Shelf
+  shelf: SegmentStore
   private readonly searcher = new Search()
 
   /** Also restarts it. */
   open(): this {
     this.close()
     const { folder, bytesMax } = this
-    this.shelf = new Shelf({
+    this.shelf = new SegmentStore({
       ...{ folder, bytesMax, sync: 'normal', ageMsMax: 7 * DAY_MS },
       nowMs: () => this.nowMs,
       onNote: text => this.notes.push(text),
@@ -44,7 +44,7 @@ export class TestShelf {
 
   store(spans: readonly OtlpSpan[]) {
     const [counts] = this.shelf.store([spans])
-    this.shelf.tidy()
+    this.shelf.maintain()
     return counts
   }
 
@@ -77,12 +77,16 @@ export class TestShelf {
   }
 
   /** All pages of a scan. */
-  scan(filter = {}, { limit = 1_000, isReverse = false, isOver = () => false } = {}) {
+  scan(filter = {}, { limit = 1_000, isReverse = false, isTimeUp = () => false } = {}) {
     const pages = []
     do {
-      const after = cursorPlace(pages.at(-1)?.next ?? '')
+      const after = parseCursor(pages.at(-1)?.next ?? '')
       pages.push(
-        scan(this.search, { filter: { ...ANY_TIME, ...filter }, limit, isReverse, after }, isOver),
+        scan(
+          this.search,
+          { filter: { ...ANY_TIME, ...filter }, limit, isReverse, after },
+          isTimeUp,
+        ),
       )
     } while (pages.at(-1).next !== null)
     return { spans: pages.flatMap(page => page.spans), gaps: pages.flatMap(page => page.gaps) }
