@@ -18,7 +18,9 @@ import { type Extent, extentOf } from './segment-writer.ts'
 export type Bounds = {
   /** The total size of all segment files. */
   readonly bytesMax: number
-  /** The retention period. Classes without a reserved share are evicted sooner if space runs out. */
+  /**
+   * The retention period. Classes without a reserved share are evicted sooner if space runs out.
+   */
   readonly ageMsMax: number
 }
 
@@ -33,7 +35,8 @@ export const SHARES: Readonly<Record<ReservedClass, number>> = { rare: 0.2, fail
 
 /**
  * A class may use this fraction of its share at once, and as much again per retention period. The
- * remainder covers the oldest segment, which outlives the period, and the error of `estimatedBytes`.
+ * remainder covers the oldest segment, which outlives the period, and the error of
+ * `estimatedBytes`.
  */
 const BURST = 0.4
 
@@ -66,7 +69,9 @@ export function classOf(span: OtlpSpan): ReservedClass | 'ordinary' {
   return span.durationMicros >= SLOW_MICROS || name === SPAN.catchUp ? 'slow' : 'ordinary'
 }
 
-/** An error, an abandoned instance or a rejected accept. A failed condition is a normal response. */
+/**
+ * An error, an abandoned instance or a rejected accept. A failed condition is a normal response.
+ */
 export function isFailed({ name, status, attributes }: OtlpSpan): boolean {
   if (status === STATUS_ERROR) return true
   if (name !== SPAN.instance && name !== SPAN.accept) return false
@@ -78,8 +83,9 @@ export function isFailed({ name, status, attributes }: OtlpSpan): boolean {
 export type Usage = { readonly createdMs: number; readonly bytes: number }
 
 /**
- * Splits new spans of a class into those that it can keep for the whole period, and the rest. This is a
- * token bucket whose level is computed from the class's segments, so a restart does not refill it.
+ * Splits new spans of a class into those that it can keep for the whole period, and the rest. This
+ * is a token bucket whose level is computed from the class's segments, so a restart does not refill
+ * it.
  */
 export function admit(
   name: ReservedClass,

@@ -186,7 +186,9 @@ export class SegmentReader {
     return this.positions(`${text} ORDER BY duration DESC, id DESC LIMIT ?`, values)
   }
 
-  /** Blocks are nearly in order of time: walked from the newest until none can hold a newer span. */
+  /**
+   * Blocks are nearly in order of time: walked from the newest until none can hold a newer span.
+   */
   private newestByBlock(
     filter: Filter,
     condition: Condition,

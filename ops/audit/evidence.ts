@@ -53,7 +53,9 @@ const FIELDS = {
 type Claim<Type extends keyof typeof FIELDS> = Source &
   z.infer<(typeof FIELDS)[Type]> & { readonly type: Type }
 
-/** Consecutive slots of one log. `logId` is the group and the prefix of its instances' trace ids. */
+/**
+ * Consecutive slots of one log. `logId` is the group and the prefix of its instances' trace ids.
+ */
 type Decisions = {
   readonly type: 'decisions'
   readonly gid: number

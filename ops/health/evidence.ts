@@ -31,7 +31,9 @@ export class Evidence {
   /** Null unless the series concerns a group or one of its replicas. */
   readonly gid: number | null
   readonly replicas: readonly Scraped[]
-  /** The process at fault. A series with the label `peer` is a leader's report about that replica. */
+  /**
+   * The process at fault. A series with the label `peer` is a leader's report about that replica.
+   */
   readonly target: Scraped | undefined
 
   constructor(series: Series, observation: Observation) {

@@ -1,5 +1,5 @@
-// Parses scrapes into series, labelled with their target as in Prometheus. A series keeps its labels
-// object from scrape to scrape, which lets the evaluator cache what it derives from them.
+// Parses scrapes into series, labelled with their target as in Prometheus. A series keeps its
+// labels object from scrape to scrape, which lets the evaluator cache what it derives from them.
 
 import { parseLabels, type Sample, sampleParser } from './exposition.ts'
 import type { Snapshot } from './promql/engine.ts'

@@ -5,7 +5,9 @@ import { appendFileSync, renameSync, statSync } from 'node:fs'
 /** At this size the file is rotated to FILE.1, so the log takes at most about twice as much. */
 const FILE_BYTES_MAX = 10 * 1024 * 1024
 
-/** Returns a function that appends a line. A failure is reported once, and never stops the cluster. */
+/**
+ * Returns a function that appends a line. A failure is reported once, and never stops the cluster.
+ */
 export function logFileWriter(
   file: string,
   onFailure: (error: unknown) => void,

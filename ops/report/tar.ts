@@ -1,4 +1,5 @@
-// Streams files into a .tar.gz in the POSIX ustar format: regular files with short ASCII names only.
+// Streams files into a .tar.gz in the POSIX ustar format: regular files with short ASCII names
+// only.
 
 import { createReadStream, createWriteStream } from 'node:fs'
 import { stat } from 'node:fs/promises'

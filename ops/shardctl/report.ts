@@ -1,4 +1,5 @@
-// shardctl report: status, findings, metrics and traces in one .tar.gz, without keys, values or tokens.
+// shardctl report: status, findings, metrics and traces in one .tar.gz, without keys, values or
+// tokens.
 
 import { escaped } from '../../server/process/log.ts'
 import { versionText } from '../../server/process/version.ts'

@@ -90,7 +90,9 @@ export function aggregation(name: string, by: readonly string[]): (input: Vector
     }))
 }
 
-/** Interpolates within a bucket. An empty histogram gives NaN. All series have the same label names. */
+/**
+ * Interpolates within a bucket. An empty histogram gives NaN. All series have the same label names.
+ */
 export function histogramQuantile(quantile: number, input: Vector): Vector {
   const names = Object.keys(input[0]?.labels ?? {}).filter(name => name !== 'le')
   return groupBy(input, ({ labels }) => signatureOf(labels, names)).map((buckets): Series => {
