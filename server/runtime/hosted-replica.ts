@@ -30,7 +30,7 @@ import { hasGoneOn, recoveryRoute, storedTicket } from './forced-recovery.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
-import { keepLostWrites } from './quarantine.ts'
+import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
 import type { Storage } from './storage.ts'
 import { Lender } from './store-copy/donor.ts'
 
@@ -152,9 +152,8 @@ export class HostedReplica<Request, Reply> {
         )
       },
       onLostWrites: peer => {
-        const cause = `the group continued with replica ${gid}/${peer}, which was rolled back`
-        const next = `this replica's data is kept in ${keepLostWrites(dir)}; restarting empty, as a learner`
-        this.host.fail(new Error(`acknowledged writes may be lost: ${cause}; ${next}`))
+        const why = `the group continued with replica ${gid}/${peer}, which was rolled back`
+        this.quarantine('peerRolledBack', why)
       },
     })
   }
@@ -184,7 +183,7 @@ export class HostedReplica<Request, Reply> {
       onCall: (request, done) => this.host.submit(request, done),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
-      onRolledBack: () => this.quarantine('its data directory was rolled back'),
+      onRolledBack: () => this.quarantine('rolledBack', 'its data directory was rolled back'),
     })
   }
 
@@ -338,7 +337,8 @@ export class HostedReplica<Request, Reply> {
     return events => {
       for (const { type } of events) {
         if (type === 'electionWon' && storage.isAlone && data !== undefined) hasGoneOn(data)
-        if (type === 'outdated') this.quarantine('its group was recovered with a different log')
+        if (type === 'outdated')
+          this.quarantine('groupRecovered', 'its group was recovered with a different log')
         if (type !== 'stateDiffers') continue
         storage.setStateAside()
         this.host.fail(new Error('state diverged from the group: restarting as a learner'))
@@ -346,11 +346,13 @@ export class HostedReplica<Request, Reply> {
     }
   }
 
-  private quarantine(why: string): void {
+  private quarantine(cause: QuarantineCause, why: string): void {
     if (this.isQuarantined) return
     this.isQuarantined = true
-    this.storage.setLifeAside()
-    this.host.fail(new Error(`${why}: restarting empty, as a learner`))
+    const kept = this.storage.quarantine(cause)
+    const loss = MAY_HOLD_LOST_WRITES[cause] ? 'acknowledged writes may be lost: ' : ''
+    const place = kept === null ? '' : `this replica's data is kept in ${kept}; `
+    this.host.fail(new Error(`${loss}${why}; ${place}restarting empty, as a learner`))
   }
 
   private resolve(address: Address): string | null {

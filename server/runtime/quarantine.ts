@@ -1,5 +1,5 @@
-// The store of a replica that held another state than most of its group. It is not used any more, and
-// kept for people to look at; the replica starts again without it, and learns.
+// Data that a replica must not use any more: a store that diverged from its group, or a whole data
+// directory that belongs to another history. It is kept for inspection, and the replica restarts as a learner.
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -18,20 +18,34 @@ export function setAside(storeDir: string, nowMs = Date.now()): void {
   for (const { path } of older.slice(KEPT - 1)) rmSync(path, { recursive: true, force: true })
 }
 
-/** A whole data directory that is older than its own past: its replica begins another life in it. */
-export function setLifeAside(dir: string, nowMs = Date.now()): void {
-  const kept = join(dir, `${OLD}${nowMs}`)
-  const older = readdirSync(dir).filter(name => name.startsWith(OLD))
+/**
+ * Why a whole data directory is quarantined → whether it may hold the only copy of acknowledged writes.
+ * Such a directory raises ShardglassWritesMayBeLost until an operator removes it.
+ */
+export const MAY_HOLD_LOST_WRITES = {
+  /** It is an old copy of itself, and its group has gone on normally. */
+  rolledBack: false,
+  /** Its group has gone on with a replica that was an old copy. */
+  peerRolledBack: true,
+  /** Its group was recovered from another replica. Neither can tell what that one lacked. */
+  groupRecovered: true,
+} as const
+
+export type QuarantineCause = keyof typeof MAY_HOLD_LOST_WRITES
+
+/** Empties a data directory into a folder inside it, and returns that folder. */
+export function quarantineDirectory(
+  dir: string,
+  cause: QuarantineCause,
+  nowMs = Date.now(),
+): string {
+  const isLasting = MAY_HOLD_LOST_WRITES[cause]
+  const kept = resolve(dir, `${isLasting ? LOST_WRITES : OLD}${nowMs}`)
+  const older = isLasting ? [] : readdirSync(dir).filter(name => name.startsWith(OLD))
   moveData(dir, kept)
   for (const name of older.sort().slice(0, 1 - KEPT)) {
     rmSync(join(dir, name), { recursive: true, force: true })
   }
-}
-
-/** The same for data that may be the only copy of acknowledged writes. Only an operator removes it. */
-export function keepLostWrites(dir: string, nowMs = Date.now()): string {
-  const kept = resolve(dir, `${LOST_WRITES}${nowMs}`)
-  moveData(dir, kept)
   return kept
 }
 

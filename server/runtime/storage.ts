@@ -15,7 +15,13 @@ import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
 import { hasAmpleSpace } from './disk/disk-monitor.ts'
 import { isToGoOnAlone } from './forced-recovery.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
-import { refuseIfAgain, setAside, setLifeAside, watchQuarantine } from './quarantine.ts'
+import {
+  type QuarantineCause,
+  quarantineDirectory,
+  refuseIfAgain,
+  setAside,
+  watchQuarantine,
+} from './quarantine.ts'
 
 export type Storage = {
   readonly incarnation: string
@@ -30,8 +36,8 @@ export type Storage = {
   readonly startCounts: StartCounts
   /** The rest of its group is given up: see recovery.ts. */
   readonly isAlone: boolean
-  /** The directory is an old one: the next start is with an empty one. */
-  setLifeAside(): void
+  /** The next start is with an empty directory. Returns where the data is kept; null with storage in memory. */
+  quarantine(cause: QuarantineCause): string | null
   /** Lets the directory go; store and log are closed by the host before. */
   release(): void | Promise<void>
 }
@@ -111,7 +117,7 @@ export async function openStorage(
     records: recovered.map(decodeRecord),
     isAlone: isToGoOnAlone(dir),
     setStateAside: () => setAside(storeDir),
-    setLifeAside: () => setLifeAside(dir),
+    quarantine: cause => quarantineDirectory(dir, cause),
     release: () => directory.release(),
   }
 }
@@ -122,6 +128,6 @@ function inMemory(): Storage {
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
     ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isAlone: false },
-    ...{ setStateAside: nothing, setLifeAside: nothing, release: nothing },
+    ...{ setStateAside: nothing, quarantine: () => null, release: nothing },
   }
 }

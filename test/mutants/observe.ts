@@ -7,6 +7,27 @@ const SCRAPED = 'test/ops/observe/local-prometheus.test.ts'
 
 export const OBSERVE_MUTANTS: readonly Mutant[] = [
   {
+    name: 'dead-targets-counted',
+    file: 'ops/observe/rules-text.ts',
+    find: 'ofLiveTargets(expr).replace',
+    replace: 'expr.replace',
+    by: { file: 'test/ops/observe/every-rule.test.ts', test: 'die while Prometheus restarts' },
+  },
+  {
+    name: 'rate-over-the-samples-only',
+    file: 'ops/health/promql/range-window.ts',
+    find: 'increase(samples, bounds) / secondsOf(bounds)',
+    replace: 'increase(samples, bounds) / secondsOf({ ...bounds, end: samples.times.at(-1) ?? 0 })',
+    by: { file: 'test/ops/health/promql.test.ts', test: 'after its node has died' },
+  },
+  {
+    name: 'recovery-hides-lost-writes',
+    file: 'server/runtime/quarantine.ts',
+    find: 'groupRecovered: true',
+    replace: 'groupRecovered: false',
+    by: { file: 'test/server/runtime/quarantine.test.ts', test: 'groupRecovered' },
+  },
+  {
     name: 'restart-forgets-old-trouble',
     file: 'ops/health/conditions.ts',
     find: "? 'pending' : 'probation'",

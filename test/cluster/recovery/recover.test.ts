@@ -1,11 +1,11 @@
 // Two of three disks are lost: what is left serves again by one command, and new disks join it.
 
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { isRecord } from '../../../server/base/json.ts'
 import { benchmark } from '../../support/benchmark.ts'
-import { type ClusterNode, TestCluster, until } from '../../support/cluster/cluster.ts'
+import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { joined } from '../../support/cluster/joined.ts'
 import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -18,6 +18,9 @@ prepare(test, async () => {
   await joined(cluster, 1)
 })
 test.after(() => cluster?.stop())
+
+/** Written while the survivor is down. */
+const MISSED = Array.from({ length: 20 }, (_, at) => `missed/${at}`)
 
 const textOf = ({ out, err }: Said) => `${out}${err}`
 const recover = (...flags: readonly string[]) =>
@@ -41,20 +44,33 @@ test('what is left serves again, and new disks get their votes', async () => {
   // A follower whose vote is not needed is told later, and what it lacks then is lost with the others.
   const decided = Math.max(...(await Promise.all([one, two, three].map(decidedAt))))
   await until('the one that is left has them all', async () => (await decidedAt(three)) >= decided)
+  await cluster.kill(three.name)
+  for (const key of MISSED) await clerk.put(key, 'acknowledged')
   for (const { name } of [one, two]) await cluster.kill(name)
+  cluster.restart(three.name)
   rmSync(one.folder, { recursive: true })
   renameSync(two.folder, `${two.folder}.lost`)
-  // Its leader must be missed for a while, or somebody may only be late.
+  // The shardmasters must have missed the majority for a while, or it may only be late.
   let plan = ''
   await until('it may go on', async () => {
     const status = await cluster.status(three.name)
-    return Number(status?.leaderSilentMicros) > 5_000_000
+    if (status === null) return false
+    const query = new URLSearchParams({ formation: status.formation, dryRun: 'true' })
+    const init = { method: 'POST', headers: { authorization: `Bearer ${TOKEN}` } }
+    const response = await fetch(`${three.url}/v1/recover?${query}`, init)
+    await response.arrayBuffer()
+    return response.ok
   })
   plan = textOf(await recover())
   assert.match(plan, '2 of 3 replicas of group 1 are unreachable')
   const startedAt = performance.now()
   const recovering = recover('--yes')
-  await until('it ends', () => !three.isRunning)
+  let early: Said | undefined
+  void recovering.then(said => {
+    early = said
+  })
+  await until('it ends', () => early !== undefined || !three.isRunning)
+  assert.not(three.isRunning, early && `${textOf(early)}\n${three.output}`)
   cluster.restart(three.name)
   const said = await recovering
   assert.is(said.code, 0, textOf(said))
@@ -67,19 +83,36 @@ test('what is left serves again, and new disks get their votes', async () => {
   assert.match(textOf(await runShardctl(['history'], cluster.shardctlEnv)), 'recovered from 1/2')
 })
 
-test('a disk that comes back after all is set aside, and its replica learns', async () => {
+test('a disk that comes back is quarantined with an alert, and its writes can be imported', async () => {
   const [, two] = cluster.group(1) as [ClusterNode, ClusterNode]
   await cluster.kill(two.name)
   rmSync(two.folder, { recursive: true })
   renameSync(`${two.folder}.lost`, two.folder)
   cluster.restart(two.name)
   await until('it ends', () => !two.isRunning)
-  assert.match(two.output, 'its group was recovered with a different log')
-  assert.ok(readdirSync(two.folder).some(name => name.startsWith('old-')))
+  assert.match(two.output, 'writes may be lost: its group was recovered with a different log')
   assert.not.ok(existsSync(`${two.folder}/identity.json`))
   cluster.restart(two.name)
   await cluster.ready()
-  assert.is((await cluster.clerk().get('key19'))?.value.toString(), 'value 19')
+  const clerk = cluster.clerk()
+  assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
+  assert.is(await clerk.count({ prefix: 'missed/' }), 0)
+
+  const health = JSON.parse(
+    String((await runShardctl(['health', '--json'], cluster.shardctlEnv)).out),
+  )
+  assert.equal(
+    [health.status, health.findings[0].condition],
+    ['critical', 'ShardglassWritesMayBeLost'],
+  )
+  const [dir] = (await cluster.status(two.name)).disk.lostWrites
+  assert.match(textOf(await runShardctl(['status'], cluster.shardctlEnv)), dir)
+  const exported = await runShardctl(['export', 'missed/', '--dir', dir], {})
+  const imported = await runShardctl(['import', '-'], cluster.shardctlEnv, exported.out)
+  assert.is(imported.code, 0, exported.err + imported.err)
+  assert.is(await clerk.count({ prefix: 'missed/' }), MISSED.length)
+  rmSync(dir, { recursive: true })
+  assert.equal((await cluster.status(two.name)).disk.lostWrites, [])
 })
 
 test.run()

@@ -1,11 +1,17 @@
 // A value that a bad disk changed is found by comparison, and the replica that holds it learns again.
 
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { refuseIfAgain, setAside } from '../../../server/runtime/quarantine.ts'
+import {
+  lostWritesIn,
+  MAY_HOLD_LOST_WRITES,
+  quarantineDirectory,
+  refuseIfAgain,
+  setAside,
+} from '../../../server/runtime/quarantine.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { damage } from '../../support/storage/damage.ts'
 
@@ -65,5 +71,27 @@ test('whoever differs twice within an hour stays out, until somebody has looked'
   rmSync(join(folder, `store-differed-${minutes(100)}`), { recursive: true })
   refuseIfAgain(store, minutes(101))
 })
+
+/** Of three quarantines in a row: how many are still there, and how many raise the alert. */
+const DIRECTORIES = {
+  rolledBack: { kept: 2, reported: 0 },
+  peerRolledBack: { kept: 3, reported: 3 },
+  groupRecovered: { kept: 3, reported: 3 },
+}
+
+for (const cause of Object.keys(MAY_HOLD_LOST_WRITES)) {
+  test(`${cause}: a directory that may hold lost writes is reported and never pruned`, () => {
+    const dir = mkdtempSync(join(folder, 'data-'))
+    const quarantine = (reason: string, at: number): string => {
+      mkdirSync(join(dir, 'store'))
+      return quarantineDirectory(dir, reason, at)
+    }
+    const paths = [1, 2, 3].map(at => quarantine(cause, at))
+    const kept = paths.filter(path => existsSync(join(path, 'store'))).length
+    assert.equal({ kept, reported: lostWritesIn(dir).length }, DIRECTORIES[cause])
+    for (const at of [4, 5, 6]) quarantine('rolledBack', at)
+    assert.is(lostWritesIn(dir).length, DIRECTORIES[cause].reported)
+  })
+}
 
 test.run()
