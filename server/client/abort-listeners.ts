@@ -1,5 +1,6 @@
-// One event listener for each abort signal, however many calls share it. A batch would otherwise add one for
-// each operation: Node warns of a leak from the eleventh on, and each addition walks through all earlier ones.
+// Registers one event listener per abort signal, however many calls share the signal. A batch would
+// otherwise add a listener per operation: Node warns of a leak from the eleventh on, and each
+// addition scans all earlier listeners.
 
 type Shared = { readonly listeners: Set<() => void>; readonly dispatch: () => void }
 
@@ -17,7 +18,7 @@ export function addAbortListener(signal: AbortSignal, listener: () => void): voi
   signal.addEventListener('abort', dispatch, { once: true })
 }
 
-/** After the last one, nothing stays attached to the signal. */
+/** Removing the last listener also detaches the shared event listener from the signal. */
 export function removeAbortListener(signal: AbortSignal, listener: () => void): void {
   const known = bySignal.get(signal)
   known?.listeners.delete(listener)

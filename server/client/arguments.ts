@@ -1,9 +1,9 @@
-// What a program gives to the client library, looked at before anything is queued: parsed JSON and plain
-// JavaScript hold any type. Whatever cannot mean what was wished for is refused by the call itself.
+// Validates the arguments of the client library before anything is queued. Types are not enough:
+// parsed JSON and plain JavaScript can pass any value.
 
 import type { Outcome } from './problem.ts'
 
-/** A call that was wrong in itself: nothing was sent, and repeating it gives the same. */
+/** The arguments of a call are invalid. Nothing was sent, and a retry would fail the same way. */
 export class ArgumentError extends TypeError {
   readonly code = 'bad-request'
   readonly outcome: Outcome = 'not_applied'
@@ -16,14 +16,14 @@ export class ArgumentError extends TypeError {
   }
 }
 
-/** Says what a value has to be, or null when it is that. */
+/** Returns null for a valid value, otherwise what was expected, such as 'a whole number'. */
 type Check = (value: unknown) => string | null
 export type OptionChecks = ReadonlyMap<string, Check>
 
-/** For calls that give none: it need not be looked at. */
+/** The default for omitted options. `checkOptions` recognizes this object and skips its checks. */
 export const NO_OPTIONS = Object.freeze({})
 
-/** Undefined stands for an option that is not given. */
+/** Throws on an unknown or invalid option. An undefined option counts as omitted. */
 export function checkOptions(given: unknown, checks: OptionChecks): void {
   if (given === NO_OPTIONS) return
   if (!isObject(given)) throw new ArgumentError(`options must be an object, not ${kindOf(given)}`)
@@ -49,11 +49,11 @@ export const isBoolean: Check = value => (typeof value === 'boolean' ? null : 't
 
 export const isWhole: Check = value => (Number.isSafeInteger(value) ? null : 'a whole number')
 
-/** Versions and numbers of configurations. */
+/** For key versions and configuration numbers. */
 export const isCount: Check = value =>
   Number.isSafeInteger(value) && Number(value) >= 0 ? null : 'a non-negative whole number'
 
-/** What is left of a budget may be nothing: such a call ends at once. Infinity: no limit. */
+/** Accepts zero and less, as an exhausted budget: the call ends at once. Infinity: no limit. */
 export const isMs: Check = value =>
   typeof value === 'number' && !Number.isNaN(value) ? null : 'a number of milliseconds'
 
@@ -74,7 +74,7 @@ export const isUrls: Check = value =>
     ? null
     : 'an array of URLs that begin with http:// or https://'
 
-/** A token read from a file often ends with the file's line end. */
+/** Allows surrounding whitespace: a token read from a file often ends with a newline. */
 export const isToken: Check = value =>
   typeof value === 'string' &&
   /^[\x21-\x7e\x80-\xff]+(?: +[\x21-\x7e\x80-\xff]+)*$/.test(value.trim())
@@ -90,7 +90,7 @@ export const isPositiveMs: Check = value =>
 /** PEM text with one or more CA certificates, or several such texts. */
 export type Ca = string | Uint8Array | readonly (string | Uint8Array)[]
 
-/** Node ignores what is not PEM, such as a path, and then trusts nobody. */
+/** Node silently ignores anything but PEM text, such as a path, and then trusts no server. */
 export const isCa: Check = value => {
   const items = [value].flat()
   return items.length > 0 && items.every(item => pemOf(item).includes('BEGIN CERTIFICATE'))
@@ -99,7 +99,7 @@ export const isCa: Check = value => {
 }
 
 /** The TLS settings for a client's option `ca`. */
-export function trusting(ca: Ca | undefined): { readonly ca: string[] } | null {
+export function tlsSettingsOf(ca: Ca | undefined): { readonly ca: string[] } | null {
   return ca === undefined ? null : { ca: [ca].flat().map(pemOf) }
 }
 
@@ -115,7 +115,7 @@ export const CALL_OPTIONS: OptionChecks = new Map([
   ['signal', isSignal],
 ])
 
-/** What clients of all kinds are made with. */
+/** The options common to Clerk and ShardmasterClient. */
 export const CLIENT_OPTIONS: OptionChecks = new Map([
   ['shardmasters', isUrls],
   ['token', value => isToken(resultOf(value))],
@@ -134,7 +134,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return Object.prototype.toString.call(value) === '[object Object]'
 }
 
-/** Never the value itself: it may be a secret. */
+/** Describes a value for an error message. Never quotes a string, which may be a secret. */
 export function kindOf(value: unknown): string {
   if (value === null || value === undefined) return String(value)
   if (typeof value === 'number') return String(value)

@@ -1,4 +1,5 @@
-// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its response.
+// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its
+// response.
 
 import {
   isTransactional,
@@ -11,15 +12,16 @@ import { operationOfBatch } from './build-operation.ts'
 import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 
+/** An operation that `Clerk.atomic` accepts: a put, a delete or an add. */
 export type AtomicOperation = Extract<Operation, { readonly op: TransactionalName }>
 
 export type OperationResult = {
   readonly key: string
   /** The key's new version; 0 after a delete. */
   readonly version: number
-  /** Of an add. */
+  /** For an add: the counter's new value. */
   readonly sum?: number
-  /** Of a delete: whether there was a key to delete. */
+  /** For a delete: whether the key existed. */
   readonly existed?: boolean
 }
 
@@ -31,7 +33,7 @@ export function checkOf(given: Check): Check {
   throw new ArgumentError(`a check must be { key, version }, not ${kindOf(given)}`)
 }
 
-/** Members that are undefined are left out when it is serialized. */
+/** Undefined members are dropped by `JSON.stringify`. */
 export function jsonOf(given: AtomicOperation): Json & { readonly key: string } {
   const operation = operationOfBatch(given)
   if (!isTransactional(operation)) {
@@ -57,7 +59,7 @@ function conditionJson(condition: WriteCondition | undefined): Json {
   return { version: 'ifVersion' in condition ? condition.ifVersion : 0 }
 }
 
-/** Null if the response has none. */
+/** Null if the response contains no results. */
 export function resultsIn(body: Buffer): readonly OperationResult[] | null {
   try {
     const { results } = JSON.parse(body.toString())

@@ -1,5 +1,6 @@
-// Changes of several keys at once. `transact` reads, keeps what is written to itself, and asks for all of it if nothing
-// that was read has changed: otherwise it begins anew.
+// The client side of transactions. `commitAtomic` sends checks and writes to the coordinator as one
+// request. `transact` adds optimistic concurrency: it buffers the callback's writes, commits them
+// if no key that was read has changed, and otherwise runs the callback again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
@@ -23,11 +24,14 @@ import { type Check, Transaction } from './transaction.ts'
 export type { AtomicOperation, Check, OperationResult, Transaction }
 
 export type AtomicOptions = CallOptions & {
-  /** Return the result of each operation. The call then waits until every group has applied its writes. */
+  /**
+   * Return the result of each operation. The call then waits until every group has applied its
+   * writes.
+   */
   readonly results?: boolean
 }
 
-/** `isDone` false: nothing happened, since `key` has that version. */
+/** If `isDone` is false, nothing was written: a check failed on `key`, which is at `version`. */
 export type AtomicResult =
   | { readonly isDone: true; readonly results?: readonly OperationResult[] }
   | { readonly isDone: false; readonly key: string; readonly version: number }
@@ -40,14 +44,14 @@ export type AtomicSources = {
   readonly timeoutMs: number
 }
 
-/** What a node has not answered by then, another may. */
+/** After this long without a response, another node is tried. */
 const ATTEMPT_MS_MAX = 3_000
-/** Others have changed something: there is nothing to wait for. */
+/** Short: the conflicting write has already happened, so there is nothing to wait for. */
 const BACKOFF_MS_MAX = 20
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const ATOMIC_OPTIONS = new Map([...CALL_OPTIONS, ['results', isBoolean]])
 
-export async function changeAll(
+export async function commitAtomic(
   checks: readonly Check[],
   operations: readonly AtomicOperation[],
   options: AtomicOptions,
@@ -58,7 +62,7 @@ export async function changeAll(
     throw new ArgumentError('checks and operations must be arrays')
   }
   const { results = false } = options
-  const asked = {
+  const payload = {
     checks: checks.map(checkOf),
     ops: operations.map(jsonOf),
     ...(results && { results }),
@@ -66,7 +70,7 @@ export async function changeAll(
   if (checks.length + operations.length === 0)
     return { isDone: true, ...(results && { results: [] }) }
   const { timeoutMs = sources.timeoutMs, signal } = options
-  const change = new Change(sources, asked, signal)
+  const change = new Change(sources, payload, signal)
   try {
     const time = new CallTime(timeoutMs, signal)
     return await untilDone(time, () => change.attempt(time))
@@ -75,13 +79,13 @@ export async function changeAll(
   }
 }
 
-type Asked = {
+type AtomicRequest = {
   readonly checks: readonly Check[]
   readonly ops: readonly { readonly key: string }[]
   readonly results?: boolean
 }
 
-/** One change over all its attempts, which have one number. */
+/** One atomic change across its attempts, which share a request number. */
 class Change {
   private readonly sources: AtomicSources
   private readonly body: string
@@ -90,12 +94,12 @@ class Change {
   private readonly wantsResults: boolean
   private numbers: Numbers
 
-  constructor(sources: AtomicSources, asked: Asked, signal: AbortSignal | undefined) {
+  constructor(sources: AtomicSources, payload: AtomicRequest, signal: AbortSignal | undefined) {
     this.sources = sources
-    this.body = JSON.stringify(asked)
-    this.keys = [...asked.checks, ...asked.ops].map(({ key }) => keyBytes(key))
+    this.body = JSON.stringify(payload)
+    this.keys = [...payload.checks, ...payload.ops].map(({ key }) => keyBytes(key))
     this.signal = signal
-    this.wantsResults = asked.results === true
+    this.wantsResults = payload.results === true
     this.numbers = sources.numbering.take(1)
   }
 
@@ -107,7 +111,7 @@ class Change {
     const { sources, body, numbers, signal } = this
     const { connections, router } = sources
     await router.latest(remaining(time))
-    const target = router.home(this.keys)
+    const target = router.coordinator(this.keys)
     if (target === null) {
       await time.during(router.refresh())
       return { type: 'again', error: noGroup('no group serves these keys') }
@@ -124,7 +128,7 @@ class Change {
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const
     const answer = await connections.exchange(target.base, request, { timeoutMs, signal })
-    if (answer.type === 'answer') return this.judge(target, answer.status, answer.body, time)
+    if (answer.type === 'answer') return this.interpret(target, answer.status, answer.body, time)
     const error = failure(answer, true, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
     router.suspect(target)
@@ -139,7 +143,7 @@ class Change {
     return { type: 'done', value: { isDone: true, results } }
   }
 
-  private async judge(
+  private async interpret(
     target: Target,
     status: number,
     body: Buffer,
@@ -155,14 +159,14 @@ class Change {
     const error = errorOf(problem, status, true)
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (code === 'given-up') {
-      // It will never happen under this number.
+      // The coordinator aborted the transaction for good, so a retry needs a new request number.
       numbering.release(this.numbers)
       this.numbers = numbering.take(1)
-      return { type: 'again', error, isFree: true }
+      return { type: 'again', error, isImmediate: true }
     }
-    const lesson = router.learn(target, problem)
-    if (lesson === 'config') await time.during(router.refresh())
-    return { type: 'again', error, isFree: lesson !== 'wait' }
+    const hint = router.learn(target, problem)
+    if (hint === 'config') await time.during(router.refresh())
+    return { type: 'again', error, isImmediate: hint !== 'wait' }
   }
 }
 
@@ -177,8 +181,8 @@ function notSent({ end }: CallTime): ShardglassError {
 }
 
 /**
- * `timeoutMs` and `signal` cover the callback too. Without a `timeoutMs` the callback may take any time: `defaultMs`
- * then bounds each request, and how long conflicts are retried.
+ * `timeoutMs` and `signal` cover the callback too. Without a `timeoutMs` the callback may take any
+ * time, and `defaultMs` bounds each request and how long conflicts are retried.
  */
 export async function transact<T>(
   clerk: Pick<Clerk, 'get' | 'atomic'>,
@@ -241,7 +245,8 @@ async function attemptOnce<T>(
     const unmet = await transaction.close()
     if (unmet !== null) throw unmet
   } catch (error) {
-    // Keys that are read one after the other may show a state that never was: what it makes `work` throw does not count.
+    // Keys read one after another may show a state that never existed. An error from `work` counts
+    // only if its reads were consistent.
     const { checks } = transaction
     const isRequestFailure = error instanceof ShardglassError && error.code !== 'condition-failed'
     if (checks.length < 2 || isRequestFailure) throw error
@@ -252,13 +257,13 @@ async function attemptOnce<T>(
     return result
   }
   const { checks, operations } = transaction
-  // One read has seen one state.
+  // A single read is consistent by itself.
   if (checks.length <= 1 && operations.length === 0) return { isDone: true, value }
   const result = await commit(checks, operations)
   return result.isDone ? { isDone: true, value } : result
 }
 
-/** The callback's error may rest on inconsistent reads, so it is only the cause of the failed validation. */
+/** The callback's error may stem from inconsistent reads, so it is reported only as `cause`. */
 function unvalidated(failed: unknown, thrown: unknown): unknown {
   if (!(failed instanceof ShardglassError)) return failed
   const { code, status } = failed

@@ -1,4 +1,5 @@
-// Calls on keys from their first attempt to their end: which node is asked, what its answer means, and whether to go on.
+// Runs single-key calls from their first attempt to their end: picks the node, interprets its
+// response, and decides whether to retry.
 
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import { Call, type NodeAnswer } from './call.ts'
@@ -23,7 +24,7 @@ type Parts = {
   readonly numbering: Numbering
 }
 
-/** Who hears how calls end, each by the number that it was begun with. */
+/** Receives the outcome of each call, with the index that was passed to `begin`. */
 export type Listener = {
   onResult(index: number, result: Result): void
   onError(index: number, error: unknown): void
@@ -31,20 +32,22 @@ export type Listener = {
 
 type Step = Attempt<Result> | Promise<Attempt<Result>>
 
-/** Longer than a healthy answer by far, shorter than a user's patience with a dead leader. */
+/** Far longer than a healthy response takes, yet short enough to get past a dead leader. */
 const ATTEMPT_TIMEOUT_MS = 2_000
-/** A node may have used its whole deadline before it reports one of these. */
+/** A node may use its whole deadline before it reports one of these codes. */
 const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
 export class Attempts {
   private readonly options: AttemptOptions
   private readonly parts: Parts
-  /** base URL → what is under way there. */
+  /** Base URL → the queue of calls for that node. */
   private readonly queues = new Map<string, NodeQueue>()
-  /** The same for unavailable keys, which would otherwise delay the batches of all others. */
+  /**
+   * Separate queues for unavailable keys, which would otherwise delay the batches of all others.
+   */
   private readonly stalledQueues = new Map<string, NodeQueue>()
-  /** Shards whose last response said that they are unavailable. */
+  /** Shards whose last response reported them as unavailable. */
   private readonly stalledShards = new Set<number>()
 
   constructor(options: AttemptOptions, parts: Parts) {
@@ -53,31 +56,31 @@ export class Attempts {
   }
 
   /**
-   * Throws on a key that cannot be. A first attempt that is served makes no promise: of thousands of calls under way,
-   * these were most of what the collector of garbage had to keep.
+   * Throws on an invalid key. A successful first attempt allocates no promise: with thousands of
+   * calls in flight, promises were most of the garbage collector's work.
    */
   begin(operation: Operation, options: CallOptions, listener: Listener, index = 0): void {
     const { timeoutMs = this.options.timeoutMs, signal } = options
-    const isPatient = timeoutMs === undefined
+    const hasDefaultTimeout = timeoutMs === undefined
     const call = new Call(operation, {
       timeoutMs: timeoutMs ?? REQUEST_TIMEOUT_MS,
       signal,
-      isPatient,
+      hasDefaultTimeout,
     })
     const target = call.hasTime() ? this.parts.router.target(call.key) : null
-    if (target === null) return this.goOn(call, null, listener, index)
+    if (target === null) return this.keepTrying(call, null, listener, index)
     const queue = this.queueFor(call, target)
-    queue.ask(call, answer => {
+    queue.submit(call, answer => {
       const step = this.stepAfter(call, target, queue, answer)
       if (step instanceof Promise || step.type !== 'done')
-        return this.goOn(call, step, listener, index)
+        return this.keepTrying(call, step, listener, index)
       call.close()
       this.release(call)
       listener.onResult(index, step.value)
     })
   }
 
-  private goOn(call: Call, first: Step | null, listener: Listener, index: number): void {
+  private keepTrying(call: Call, first: Step | null, listener: Listener, index: number): void {
     untilDone(call, () => this.attempt(call), first)
       .finally(() => this.release(call))
       .then(
@@ -94,7 +97,7 @@ export class Attempts {
     const target = this.parts.router.target(call.key)
     if (target === null) return this.afterRefresh(call, null, null)
     const queue = this.queueFor(call, target)
-    const answer = await new Promise<NodeAnswer>(resolve => queue.ask(call, resolve))
+    const answer = await new Promise<NodeAnswer>(resolve => queue.submit(call, resolve))
     return this.stepAfter(call, target, queue, answer)
   }
 
@@ -112,10 +115,10 @@ export class Attempts {
     if (answer.type === 'failed') {
       const error = failure(answer, isWrite, target.base)
       if (answer.reason === 'aborted') return { type: 'failed', error }
-      call.silences += 1
+      call.timeouts += 1
       router.suspect(target)
-      // A group that has left and was stopped says nothing more, not even where its shards went. The next
-      // attempt does not wait for this: most often one replica of a group is down, no more.
+      // A group that has left and was stopped sends no redirect, so refresh the configuration. The
+      // next attempt does not wait for that: usually just one replica is down.
       void router.refresh()
       return { type: 'again', error }
     }
@@ -124,33 +127,33 @@ export class Attempts {
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (status === 429) return { type: 'again', error, waitMs: 1_000 }
     if (STALLING.has(problem.code)) this.onStalled(call, target, status)
-    const lesson = router.learn(target, problem)
-    if (lesson === 'config') return this.afterRefresh(call, target, error)
-    return { type: 'again', error, isFree: lesson === 'elsewhere' }
+    const hint = router.learn(target, problem)
+    if (hint === 'config') return this.afterRefresh(call, target, error)
+    return { type: 'again', error, isImmediate: hint === 'elsewhere' }
   }
 
   private onStalled(call: Call, { shard }: Target, status: number): void {
     call.isStalled = true
     this.stalledShards.add(shard)
     if (status !== 504) return
-    call.silences += 1
+    call.timeouts += 1
     void this.parts.router.refresh()
   }
 
-  /** The next attempt goes at once where a new configuration names another node than the one that refused. */
+  /** Refreshes the configuration. Retries without a pause if the key now maps to another node. */
   private async afterRefresh(
     call: Call,
     refused: Target | null,
     refusal: ShardglassError | null,
   ): Promise<Attempt<Result>> {
     const { router } = this.parts
-    const trouble = await call.during(router.refresh())
+    const refreshError = await call.during(router.refresh())
     const target = router.target(call.key)
-    if (target === null && trouble !== null && trouble.code !== 'timeout') {
-      return { type: 'failed', error: trouble }
+    if (target === null && refreshError !== null && refreshError.code !== 'timeout') {
+      return { type: 'failed', error: refreshError }
     }
-    const error = refusal ?? trouble ?? router.whyNoTarget()
-    return { type: 'again', error, isFree: target?.base !== refused?.base }
+    const error = refusal ?? refreshError ?? router.whyNoTarget()
+    return { type: 'again', error, isImmediate: target?.base !== refused?.base }
   }
 
   private queueFor(call: Call, { base, gid, shard }: Target): NodeQueue {
@@ -166,14 +169,14 @@ export class Attempts {
       ...router.headersFor(base),
       ...(traceParent !== undefined && { traceparent: traceParent }),
     })
-    const patience = { patienceMs: router.patienceMs, patienceMsMax: attemptTimeoutMs }
+    const silence = { silenceMsFirst: router.silenceMsFirst, silenceMsMax: attemptTimeoutMs }
     const queue = new NodeQueue({
       base,
       connections,
       numbering,
       headers,
       isForStalled,
-      ...patience,
+      ...silence,
     })
     queues.set(base, queue)
     return queue

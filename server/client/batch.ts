@@ -1,33 +1,39 @@
-// Which of the calls that wait for a node leave with its next request.
+// Selects which of the calls queued for a node go into its next request.
 
 import { BATCH_REQUEST_BYTES_MAX, BATCH_REQUEST_OPS_MAX } from '../base/limits.ts'
 import type { Call, Carrier } from './call.ts'
 import { isBatchable, type Operation } from './operation.ts'
 
-/** More are spread over the requests that may go now, each with at least so many. */
+/** Calls are spread over the free request slots only if each request gets at least this many. */
 export const OPS_SPREAD = 64
-/** A batch that took longer is followed by smaller ones, down to that: what is under way at a busy node
- * must not take longer than it is waited for. … */
+/**
+ * The batch size halves after a batch slower than this, down to OPS_SPREAD: the requests in flight
+ * at a busy node must finish before they time out.
+ */
 const BATCH_SLOW_MS = 200
-/** … One that took less is followed by larger ones. */
+/** The batch size doubles after a full batch quicker than this. */
 const BATCH_QUICK_MS = 100
-/** Before it is known how quick a node is. */
-export const OPS_AT_FIRST = 512
-/** Leaves room for texts of which a character takes up to three bytes, and for other requests. */
+/** The batch size until the node's speed is known. */
+export const OPS_INITIAL = 512
+/**
+ * Sizes count characters, which take up to three bytes each. Also leaves room for other requests.
+ */
 const BATCH_BYTES = BATCH_REQUEST_BYTES_MAX / 8
-/** Passed over for one request: thousands of calls on one key must not be looked at for each of them. */
-const PASSED_MAX = 2 * BATCH_REQUEST_OPS_MAX
+/**
+ * Calls skipped per batch: thousands of calls on one key must not be rescanned for each request.
+ */
+const SKIPPED_MAX = 2 * BATCH_REQUEST_OPS_MAX
 
-/** What leaves in one request. Keys are distinct: a node runs those on one key one after the other. */
+/** The calls of one request. Keys are distinct, since a node runs calls on one key serially. */
 export class Batch implements Carrier {
   readonly writes: Call[] = []
   readonly reads: Call[] = []
-  /** About as much as the operations take in a request. */
+  /** Approximate encoded size of the operations. */
   bytes = 0
-  /** The node may have all of it, and act on it. */
+  /** The node may have received the whole request, and may execute it. */
   isSent = false
   isWithdrawn = false
-  /** Ends its HTTP exchange. */
+  /** Cancels the HTTP exchange. */
   cancel: (() => void) | null = null
   private readonly opsMax: number
   private readonly keys = new Set<string>()
@@ -41,8 +47,8 @@ export class Batch implements Carrier {
   }
 
   /**
-   * The other calls go back into the queue, but each only once: a stream of short deadlines must not
-   * keep them from ever getting through a slow connect.
+   * The other calls go back into the queue, but each only once: otherwise a stream of short
+   * deadlines could keep them from ever getting through a slow connect.
    */
   withdraw(): boolean {
     if (this.isWithdrawn) return true
@@ -53,7 +59,7 @@ export class Batch implements Carrier {
     return true
   }
 
-  /** False when it has to go another time. The first one always fits. */
+  /** False if the call must wait for another batch. The first call always fits. */
   add(call: Call): boolean {
     if (call.request !== null) return false
     const size = sizeOf(call.operation)
@@ -68,7 +74,7 @@ export class Batch implements Carrier {
   }
 }
 
-/** How many operations may leave as one, after one of so many took so long. */
+/** The size limit for the next batch, after a batch of `ops` operations took `tookMs`. */
 export function nextOpsMax(opsMax: number, ops: number, tookMs: number): number {
   if (tookMs > BATCH_SLOW_MS) return Math.max(OPS_SPREAD, Math.ceil(opsMax / 2))
   const isFull = ops >= opsMax
@@ -76,8 +82,8 @@ export function nextOpsMax(opsMax: number, ops: number, tookMs: number): number 
 }
 
 /**
- * The oldest call alone, or with others that can go with it; writes before reads. `free`: requests
- * that may leave now. `live`: those that wait, none of them over.
+ * Builds a batch from the oldest call and the calls that can share its request.
+ * `live`: the queued calls that have not ended. `free`: how many requests may be sent now.
  */
 export function nextBatch(live: readonly Call[], free: number, opsMax: number): Batch {
   const requests = Math.max(1, Math.min(free, Math.floor(live.length / OPS_SPREAD)))
@@ -88,19 +94,19 @@ export function nextBatch(live: readonly Call[], free: number, opsMax: number): 
     batch.add(first)
     return batch
   }
-  const isRepeat = first.numbers !== null
-  // A batch's numbers follow each other: the first that has no room ends the run.
-  if (isRepeat) for (const call of runOf(first, live)) if (!batch.add(call)) break
-  let passed = 0
+  const isRetry = first.numbers !== null
+  // A batch's request numbers must be consecutive, so stop at the first write that does not fit.
+  if (isRetry) for (const call of runOf(first, live)) if (!batch.add(call)) break
+  let skipped = 0
   for (const call of live) {
-    if (batch.isFull || passed > PASSED_MAX) break
-    const isFree = call.isRead || (!isRepeat && call.numbers === null)
-    if (!isFree || !mayShare(call) || !batch.add(call)) passed += 1
+    if (batch.isFull || skipped > SKIPPED_MAX) break
+    const mayJoin = call.isRead || (!isRetry && call.numbers === null)
+    if (!mayJoin || !mayShare(call) || !batch.add(call)) skipped += 1
   }
   return batch
 }
 
-/** From this write on, those that wait too and whose numbers, given out together, follow its own. */
+/** `first` and the queued writes that were numbered with it and follow it without a gap. */
 function runOf(first: Call, live: readonly Call[]): readonly Call[] {
   const together = new Map<number, Call>()
   for (const call of live) {
@@ -114,8 +120,8 @@ function runOf(first: Call, live: readonly Call[]): readonly Call[] {
   }
 }
 
-function mayShare({ isAlone, operation }: Call): boolean {
-  return !isAlone && isBatchable(operation)
+function mayShare({ isUnbatched, operation }: Call): boolean {
+  return !isUnbatched && isBatchable(operation)
 }
 
 function sizeOf(operation: Operation): number {

@@ -1,5 +1,5 @@
-// Makes operations of what a caller gave, or refuses it (arguments.ts). Their values are the caller's no
-// more: a buffer that is filled anew right after the call must not change what is written.
+// Builds operations from a caller's arguments, or throws an ArgumentError. Values are copied: a
+// buffer that the caller reuses right after the call must not change what is written.
 
 import { types } from 'node:util'
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from '../base/limits.ts'
@@ -27,7 +27,7 @@ export const isTtl = (value: unknown): string | null =>
   typeof value === 'number' && value > 0 && value <= TTL_MS_MAX
     ? null
     : 'a positive number of milliseconds, up to ten years'
-/** Looked at by itself, below. */
+/** For `condition`, which `conditionOf` validates. */
 const anything = (): null => null
 
 const READ_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ['consistency', isConsistency]])
@@ -48,15 +48,15 @@ const OPTIONS: Readonly<Record<OperationName, OptionChecks>> = {
   add: ADD_OPTIONS,
 }
 
-/** What a call is about, beside its options. */
-type Given = {
+/** A call's positional arguments, not yet validated. */
+type RawArguments = {
   readonly op: OperationName
   readonly key: unknown
   readonly value?: unknown
   readonly ttlMs?: unknown
   readonly amount?: unknown
 }
-type Terms = {
+type OperationOptions = {
   readonly consistency?: 'linearizable' | 'stale'
   readonly condition?: WriteCondition | undefined
   readonly ttlMs?: number | undefined
@@ -64,10 +64,10 @@ type Terms = {
 }
 
 export function operationOf<Op extends Operation['op']>(
-  given: Given & { readonly op: Op },
-  options: Terms,
+  given: RawArguments & { readonly op: Op },
+  options: OperationOptions,
 ): Extract<Operation, { readonly op: Op }>
-export function operationOf(given: Given, options: Terms): Operation {
+export function operationOf(given: RawArguments, options: OperationOptions): Operation {
   const { op, key, value, ttlMs, amount = 1 } = given
   checkOptions(options, OPTIONS[op])
   if (typeof key !== 'string') throw new ArgumentError(`a key must be a string, not ${kindOf(key)}`)
@@ -83,26 +83,29 @@ export function operationOf(given: Given, options: Terms): Operation {
       checkArgument('amount', amount, isWhole)
       return { op, key, amount: Number(amount), condition, ...expiryOf(options) }
     case 'put':
-      return { op, key, value: ownValue(value), condition, ...expiryOf(options) }
+      return { op, key, value: copyValue(value), condition, ...expiryOf(options) }
     case 'puthash':
-      return { op, key, value: ownValue(value), condition }
+      return { op, key, value: copyValue(value), condition }
   }
 }
 
-function expiryOf({ ttlMs, keepTtl }: Terms): Pick<Terms, 'ttlMs' | 'keepTtl'> | null {
+function expiryOf({
+  ttlMs,
+  keepTtl,
+}: OperationOptions): Pick<OperationOptions, 'ttlMs' | 'keepTtl'> | null {
   if (keepTtl !== true) return ttlMs === undefined ? null : { ttlMs: Math.ceil(ttlMs) }
   if (ttlMs !== undefined) throw new ArgumentError('ttlMs and keepTtl exclude each other')
   return { keepTtl }
 }
 
-/** `expected`: a version; null or 0 where there is to be no such key. */
-export function casOf(given: Given, expected: number | null, options: object): Operation {
+/** `expected`: the required version; null or 0 if the key must be absent. */
+export function casOf(given: RawArguments, expected: number | null, options: object): Operation {
   checkOptions(options, CAS_OPTIONS)
   const condition: WriteCondition = expected === null ? { ifAbsent: true } : { ifVersion: expected }
   return operationOf(given, { ...options, condition })
 }
 
-/** What of an operation is no option. */
+/** The member of each operation that is an argument rather than an option, besides the key. */
 const ARGUMENTS: Readonly<Record<OperationName, string | null>> = {
   get: null,
   put: 'value',
@@ -112,7 +115,7 @@ const ARGUMENTS: Readonly<Record<OperationName, string | null>> = {
   add: 'amount',
 }
 
-/** One operation of a batch, which has its options beside its key. Times and signals are the batch's. */
+/** In a batch, options are members of the operation. Timeout and signal belong to the batch. */
 export function operationOfBatch(given: Operation): Operation {
   if (!isObject(given))
     throw new ArgumentError(`an operation must be an object, not ${kindOf(given)}`)
@@ -121,7 +124,7 @@ export function operationOfBatch(given: Operation): Operation {
     throw new ArgumentError(`an operation's op must be ${quotedChoices(OPERATION_NAMES)}`)
   }
   const fields: Readonly<Record<string, unknown>> = given
-  let options: Terms = NO_OPTIONS
+  let options: OperationOptions = NO_OPTIONS
   for (const name of Object.keys(fields)) {
     if (name === 'op' || name === 'key' || name === ARGUMENTS[op]) continue
     if (CALL_OPTIONS.has(name)) throw new ArgumentError(`${name} is an option of the batch`)
@@ -130,7 +133,7 @@ export function operationOfBatch(given: Operation): Operation {
   return operationOf(given, options)
 }
 
-function ownValue(value: unknown): Uint8Array | string {
+function copyValue(value: unknown): Uint8Array | string {
   if (typeof value === 'string') return checkedText(value)
   const bytes = bytesOf(value)
   if (bytes === null) {
@@ -140,14 +143,14 @@ function ownValue(value: unknown): Uint8Array | string {
   return Buffer.from(bytes)
 }
 
-/** Half a character has no UTF-8: another value would be written in its place. */
+/** A lone surrogate has no UTF-8 encoding: a different value would be written. */
 function checkedText(value: string): string {
-  if (!value.isWellFormed()) throw refusal('bad-request', 'the value is not valid Unicode', null)
+  if (!value.isWellFormed()) throw rejection('bad-request', 'the value is not valid Unicode', null)
   if (value.length > VALUE_BYTES_MAX / 3) checkLength(Buffer.byteLength(value))
   return value
 }
 
-/** Of whichever realm: test runners have their own Uint8Array. */
+/** Accepts views from any realm: test runners have their own Uint8Array. */
 function bytesOf(value: unknown): Uint8Array | null {
   if (value instanceof Uint8Array) return value
   if (ArrayBuffer.isView(value)) {
@@ -156,17 +159,17 @@ function bytesOf(value: unknown): Uint8Array | null {
   return types.isArrayBuffer(value) ? new Uint8Array(value) : null
 }
 
-/** As every node would say, after all of it was sent. */
+/** Gives the error that any node would return, without first sending the value. */
 function checkLength(bytes: number): void {
   if (bytes <= VALUE_BYTES_MAX) return
-  throw refusal(
+  throw rejection(
     'too-large',
     `a value is limited to ${VALUE_BYTES_MAX} bytes; this one has ${bytes}`,
     413,
   )
 }
 
-function refusal(code: string, detail: string, status: number | null): ShardglassError {
+function rejection(code: string, detail: string, status: number | null): ShardglassError {
   return new ShardglassError({ code, detail, outcome: 'not_applied', status })
 }
 
@@ -178,7 +181,7 @@ function conditionOf(given: unknown): WriteCondition | undefined {
   if (names.length === 1 && name === 'ifAbsent' && value === true) return { ifAbsent: true }
   if (names.length === 1 && name === 'ifPresent' && value === true) return { ifPresent: true }
   if (names.length === 1 && name === 'ifVersion' && isCount(value) === null) {
-    // The version of a key that is not there, wherever versions are told.
+    // Responses report an absent key as version 0, so that version is accepted here too.
     return value === 0 ? { ifAbsent: true } : { ifVersion: Number(value) }
   }
   throw new ArgumentError(

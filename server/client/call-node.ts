@@ -11,7 +11,10 @@ export type NodeCall = {
   readonly connections?: Connections
 }
 
-/** Callers poll, and a TLS handshake costs a node far more than the request. Idle ones keep no process alive. */
+/**
+ * Callers poll, and a TLS handshake costs a node far more than the request. Idle connections do not
+ * keep the process alive.
+ */
 const keptTls = new Connections({ perNode: 64 })
 
 /** Never rejects. */

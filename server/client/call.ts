@@ -1,4 +1,5 @@
-// One call on a key, over all its attempts and wherever it waits.
+// The state of one single-key call across its attempts: request number, deadline, and the queue or
+// request that currently holds it.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Answer } from './connections.ts'
@@ -6,19 +7,21 @@ import type { Numbers } from './numbering.ts'
 import { type KvAnswer, keyBytes, type Operation } from './operation.ts'
 import { CallTime } from './retry.ts'
 
-/** What an attempt at one node ends with. */
+/** The outcome of one attempt at one node. */
 export type NodeAnswer =
   | Exclude<KvAnswer, { type: 'alone' }>
   | Extract<Answer, { readonly type: 'failed' }>
 
-/** A bound on what piles up where more is asked for than a cluster can do. */
-const HELD_MS_MAX = 60_000
+/** The most that queueing may extend a deadline. Bounds the backlog of an overloaded cluster. */
+const CREDIT_MS_MAX = 60_000
 
-export type CallTerms = {
+export type CallSettings = {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
-  /** The caller has named no deadline: time in which others were served before it does not count. */
-  readonly isPatient: boolean
+  /**
+   * The caller set no timeout, so time spent queued while the node served others is not counted.
+   */
+  readonly hasDefaultTimeout: boolean
 }
 
 /** The HTTP request that carries a call, often together with others. */
@@ -30,33 +33,33 @@ export type Carrier = {
 export class Call extends CallTime {
   readonly operation: Operation
   readonly key: ByteString
-  /** Of a write, drawn when it leaves first: each attempt has the same. */
+  /** A write's request number, assigned when it is first sent and reused by every retry. */
   numbers: Numbers | null = null
   number = 0
-  /** Never again in a batch. */
-  isAlone = false
-  /** Attempts that timed out, here or at the node. */
-  silences = 0
-  /** A node has reported its key as unavailable. */
+  /** The call must be sent by itself from now on. */
+  isUnbatched = false
+  /** Attempts that got no response, or that timed out at the node. */
+  timeouts = 0
+  /** A node has reported the key as unavailable. */
   isStalled = false
   /** A batch response confirmed the write but omitted its value, so it is retried to fetch that. */
   isApplied = false
-  /** It has lost a request because another call withdrew it. */
+  /** The call was requeued because another call withdrew their shared request. */
   wasDisplaced = false
-  /** The request that it left with; null while it waits for one. */
+  /** The request that carries the call; null while the call is queued. */
   request: Carrier | null = null
-  /** Takes what its attempt ends with. */
+  /** Receives the outcome of the current attempt. */
   private onAnswer: ((answer: NodeAnswer) => void) | null = null
-  private readonly isPatient: boolean
+  private readonly hasDefaultTimeout: boolean
   private queue: { readonly servedAt: number } | null = null
   private queuedAt = 0
-  private heldMs = 0
+  private creditMs = 0
 
-  constructor(operation: Operation, terms: CallTerms) {
-    // First: a bad key must leave no deadline behind.
+  constructor(operation: Operation, settings: CallSettings) {
+    // Before `super`, so that an invalid key leaves no deadline registered.
     const key = keyBytes(operation.key)
-    super(terms.timeoutMs, terms.signal)
-    this.isPatient = terms.isPatient
+    super(settings.timeoutMs, settings.signal)
+    this.hasDefaultTimeout = settings.hasDefaultTimeout
     this.operation = operation
     this.key = key
   }
@@ -66,24 +69,24 @@ export class Call extends CallTime {
   }
 
   override endsAt(): number {
-    return super.endsAt() + this.held()
+    return super.endsAt() + this.credit()
   }
 
-  /** From here on it waits for its turn at a node; it may have waited at another, and been sent away. */
+  /** The call joins a node's queue, keeping the credit that it earned in earlier queues. */
   enter(queue: { readonly servedAt: number }): void {
-    this.heldMs = this.held()
+    this.creditMs = this.credit()
     this.queue = queue
     this.queuedAt = performance.now()
     this.request = null
   }
 
   leave(request: Carrier): void {
-    this.heldMs = this.held()
+    this.creditMs = this.credit()
     this.queue = null
     this.request = request
   }
 
-  /** An attempt begins. `onAnswer` is called once, at the latest when the call's time is over. */
+  /** Starts an attempt. `onAnswer` is called once, at the latest when the call's time is over. */
   expect(onAnswer: (answer: NodeAnswer) => void): void {
     this.onAnswer = onAnswer
   }
@@ -99,7 +102,7 @@ export class Call extends CallTime {
     if (this.onAnswer) this.answer(this.unanswered())
   }
 
-  /** Its time was over before there was an answer. */
+  /** The outcome of an attempt that timed out or was aborted before its response. */
   private unanswered(): NodeAnswer {
     const reason = this.end ?? 'timeout'
     const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no response in time')
@@ -108,9 +111,10 @@ export class Call extends CallTime {
     return { type: 'failed', isDefinite, reason, cause }
   }
 
-  private held(): number {
-    const { heldMs, queue, queuedAt } = this
-    if (queue === null || !this.isPatient) return heldMs
-    return Math.min(HELD_MS_MAX, heldMs + Math.max(0, queue.servedAt - queuedAt))
+  /** By how many ms queueing has extended the deadline. */
+  private credit(): number {
+    const { creditMs, queue, queuedAt } = this
+    if (queue === null || !this.hasDefaultTimeout) return creditMs
+    return Math.min(CREDIT_MS_MAX, creditMs + Math.max(0, queue.servedAt - queuedAt))
   }
 }

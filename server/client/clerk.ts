@@ -1,6 +1,6 @@
-// The client library: operations on keys of the whole cluster. It finds the owning group by itself,
-// keeps one request number over all attempts of a call, so a repeated write happens once, and tells
-// on failure whether the call may still take effect.
+// The client library's entry point. A Clerk routes each operation to the group that owns its key.
+// All attempts of a write share one request number, so the write happens at most once. An error
+// states whether the call may still take effect.
 
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import {
@@ -17,7 +17,7 @@ import {
   type AtomicOptions,
   type AtomicResult,
   type Check,
-  changeAll,
+  commitAtomic,
   type Transaction,
   transact,
 } from './atomic.ts'
@@ -43,7 +43,7 @@ import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
-import { type Entry, entryOf, versionOf, wasThere, writtenOf } from './unwrap-result.ts'
+import { type Entry, entryOf, keyExisted, versionOf, writtenOf } from './unwrap-result.ts'
 import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
 
 export { nodesOf, placesOf } from '../shardmaster/config.ts'
@@ -71,27 +71,32 @@ export type { Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
 export type ClerkOptions = AccessOptions & {
-  /** Base URLs of the shardmasters, all or some. */
+  /** Base URLs of some or all shardmasters. Requests then go directly to each key's group. */
   readonly shardmasters?: readonly string[]
-  /** Without shardmasters: base URLs of any nodes, which pass requests on by themselves. */
+  /** Base URLs of any nodes. Without `shardmasters`, these nodes forward all requests. */
   readonly endpoints?: readonly string[]
-  /** Default for calls without one of their own, in ms. */
+  /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
-  /** One attempt at one node, in ms. */
+  /** How long one node may stay silent before the attempt is given up, in ms. Default 2,000. */
   readonly attemptTimeoutMs?: number
-  /** How often it asks where everything is while no call tells it, in ms. */
+  /** How often the configuration is refreshed in the background, in ms. Default 60,000. */
   readonly refreshMs?: number
-  /** W3C traceparent: all that this Clerk asks for belongs to that trace. */
+  /** A W3C traceparent. All requests of this Clerk become part of that trace. */
   readonly traceParent?: string
 }
 
 export type WriteOptions = CallOptions & { readonly condition?: WriteCondition }
-/** `ttlMs` sets the key's TTL, `keepTtl` keeps its current expiry. A put with neither removes the expiry. */
+/**
+ * `ttlMs` sets the key's TTL, `keepTtl` keeps its current expiry. A put with neither removes the
+ * expiry.
+ */
 export type PutOptions = WriteOptions & { readonly ttlMs?: number; readonly keepTtl?: boolean }
 /** `ttlMs` applies only if the counter has no expiry yet, so later adds do not extend it. */
 export type AddOptions = WriteOptions & { readonly ttlMs?: number }
+/** Reads are linearizable by default. A `stale` read may return an older value. */
 export type ReadOptions = CallOptions & { readonly consistency?: 'linearizable' | 'stale' }
 
+/** The outcome of one operation of `Clerk.batch`. */
 export type BatchResult = Result | { readonly type: 'failed'; readonly error: ShardglassError }
 
 const REFRESH_MS = 60_000
@@ -101,12 +106,19 @@ const CLERK_OPTIONS = new Map([
   ['refreshMs', isPositiveMs],
 ])
 
+/**
+ * A client for the keys of a cluster. Create one, share it between concurrent callers, and `close`
+ * it when done.
+ *
+ * Calls retry until their timeout. They reject with an `ArgumentError` for invalid arguments, or
+ * with a `ShardglassError` whose `outcome` states whether a write may have been applied.
+ */
 export class Clerk {
   private readonly options: Omit<ClerkOptions, 'shardmasters' | 'endpoints' | 'refreshMs'> & {
     readonly token: string
   }
   private readonly connections: Connections
-  /** Lists and atomic changes share no requests, and may wait for seconds: calls on one key do not wait behind them. */
+  /** For lists, watches and transactions, which may take seconds and must not block other calls. */
   private readonly unbatched: Connections
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null
@@ -114,7 +126,7 @@ export class Clerk {
   private readonly endRefresh: () => void
   private readonly attempts: Attempts
 
-  /** Throws an ArgumentError on options that cannot be. */
+  /** Throws an `ArgumentError` on invalid options. */
   constructor(options: ClerkOptions) {
     checkOptions(options, CLERK_OPTIONS)
     const { shardmasters, endpoints = [], refreshMs = REFRESH_MS, ...common } = options
@@ -132,15 +144,18 @@ export class Clerk {
     this.router = new Router(this.shardmasters, [...endpoints])
     const { router, connections, numbering } = this
     this.attempts = new Attempts(this.options, { router, connections, numbering })
-    this.endRefresh = this.router.keepUp(refreshMs)
+    this.endRefresh = this.router.startRefreshing(refreshMs)
   }
 
-  /** Null when the key is absent. */
+  /** Reads a key's value and version. Resolves to null if the key is absent. */
   get(key: string, options: ReadOptions = NO_OPTIONS): Promise<Entry | null> {
     return this.run(() => operationOf({ op: 'get', key }, options), options, entryOf)
   }
 
-  /** A condition that does not hold is a ShardglassError `condition-failed`. */
+  /**
+   * Writes a value, and resolves to the key's new version. Rejects with `condition-failed` if
+   * `options.condition` does not hold.
+   */
   put(
     key: string,
     value: Uint8Array | string,
@@ -149,17 +164,23 @@ export class Clerk {
     return this.run(() => operationOf({ op: 'put', key, value }, options), options, writtenOf)
   }
 
-  /** Whether there was something to delete. */
+  /** Deletes a key. Resolves to whether the key existed. */
   delete(key: string, options: WriteOptions = NO_OPTIONS): Promise<boolean> {
-    return this.run(() => operationOf({ op: 'delete', key }, options), options, wasThere)
+    return this.run(() => operationOf({ op: 'delete', key }, options), options, keyExisted)
   }
 
-  /** Lets the key live for so long from now; its value and version stay. Whether there is such a key. */
+  /**
+   * Sets a key to expire `ttlMs` from now, keeping its value and version. Resolves to whether the
+   * key exists.
+   */
   touch(key: string, ttlMs: number, options: WriteOptions = NO_OPTIONS): Promise<boolean> {
-    return this.run(() => operationOf({ op: 'touch', key, ttlMs }, options), options, wasThere)
+    return this.run(() => operationOf({ op: 'touch', key, ttlMs }, options), options, keyExisted)
   }
 
-  /** Adds to a whole number, 0 where the key is absent, and gives the new one. */
+  /**
+   * Atomically adds `amount` to an integer counter, and resolves to the new value. An absent key
+   * counts as 0.
+   */
   add(
     key: string,
     amount = 1,
@@ -176,8 +197,8 @@ export class Clerk {
   }
 
   /**
-   * All operations happen at once, if each key of `checks` has its version (0: it is absent); or none does. Keys may be
-   * in any groups.
+   * Applies all `operations` atomically if every key in `checks` has the given version (0: absent),
+   * and otherwise applies none. The keys may belong to any groups.
    */
   atomic(
     checks: readonly Check[],
@@ -185,12 +206,13 @@ export class Clerk {
     options: AtomicOptions = NO_OPTIONS,
   ): Promise<AtomicResult> {
     const { numbering, router } = this
-    return changeAll(checks, operations, options, { ...this.sources(), numbering, router })
+    return commitAtomic(checks, operations, options, { ...this.sources(), numbering, router })
   }
 
   /**
-   * Runs `work`, which reads and writes through what it is given, and makes its writes happen at once: again from the
-   * beginning where somebody else has changed what it read.
+   * Runs `work` as a serializable transaction, and resolves to its result. Writes are buffered and
+   * committed atomically. If another client changes a key that was read, `work` runs again, so it
+   * should have no other side effects.
    */
   transact<T>(
     work: (transaction: Transaction) => Promise<T>,
@@ -200,14 +222,18 @@ export class Clerk {
   }
 
   /**
-   * Waits for the lock of this name, a key, in order of arrival. Holds it until `release`, or until it could not be
-   * renewed within its TTL. Also elects a leader: see docs/develop/locks.md.
+   * Acquires the lock stored in the key `name`; waiters are served in order of arrival. The lock is
+   * held until `release`, or until it cannot be renewed within its TTL. For leader election, see
+   * docs/develop/locks.md.
    */
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
     return takeLock(lockStore(name, this, this.router, this.sources()), name, options)
   }
 
-  /** Sets decimal FNV-1a 32 of previous + value, and gives the previous value ('' if absent). */
+  /**
+   * Replaces the value with the decimal FNV-1a 32 hash of the previous value followed by `value`.
+   * Resolves to the previous value, which is empty if the key was absent.
+   */
   putHash(
     key: string,
     value: Uint8Array | string,
@@ -223,7 +249,10 @@ export class Clerk {
     )
   }
 
-  /** Writes only over version `expected` (null or 0: only if absent). Says which version is there. */
+  /**
+   * Compare-and-swap: writes only if the key is at version `expected` (null or 0: absent).
+   * `version` is the new version if the value was written, otherwise the key's current one.
+   */
   cas(
     key: string,
     value: Uint8Array | string,
@@ -241,8 +270,9 @@ export class Clerk {
   }
 
   /**
-   * All at once, in no order among themselves. Each has its own outcome, a wrong operation too: only
-   * wrong options, and what is no array, are thrown.
+   * Runs operations concurrently, in no particular order and not atomically. `results[i]` is the
+   * outcome of `operations[i]`, even if that operation is invalid. Rejects only if the options are
+   * invalid or `operations` is not an array.
    */
   async batch(
     operations: readonly Operation[],
@@ -277,21 +307,23 @@ export class Clerk {
   }
 
   /**
-   * Keys of the whole cluster in the order of their bytes, fetched as they are read. One that is there all the time
-   * comes exactly once, also while shards move.
+   * Iterates over keys in byte order, fetching pages on demand. The listing is not a snapshot, but
+   * a key that exists throughout appears exactly once, even while shards move. `timeoutMs` applies
+   * to each page.
    */
   list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListedKey> {
     return listKeys(options, this.sources())
   }
 
-  /** How many keys `list` would give. */
+  /** Counts the keys that `list` would return. */
   count(options: CountOptions = NO_OPTIONS): Promise<number> {
     return countKeys(options, this.sources())
   }
 
   /**
-   * The keys that are there, and then each of their changes: those of one key in order, none missing and none twice,
-   * whatever moves or breaks. Without end, but for the signal and `close`.
+   * Yields the existing keys, then every change. Each key's changes arrive in order and exactly
+   * once, across failovers and shard moves. Runs until the signal is aborted or the Clerk is
+   * closed.
    */
   watch(options: KeyWatchOptions = NO_OPTIONS): AsyncGenerator<KeyEvent> {
     return watchKeys(options, this.sources())
@@ -306,13 +338,13 @@ export class Clerk {
     return { connections, headers, timeoutMs, nodes: call => router.nodes(call), refresh }
   }
 
-  /** The newest configuration seen so far; null for a clerk without shardmasters. */
+  /** The newest configuration seen so far; null for a Clerk without `shardmasters`. */
   async config(options: CallOptions = NO_OPTIONS): Promise<ConfigView | null> {
     checkOptions(options, CALL_OPTIONS)
     return this.router.latest(options)
   }
 
-  /** Calls under way fail. */
+  /** Closes all connections. Calls in flight fail. */
   async close(): Promise<void> {
     this.endRefresh()
     const { connections, unbatched, shardmasters } = this
@@ -320,25 +352,25 @@ export class Clerk {
   }
 
   /**
-   * `give` makes of the result what the caller gets; `make` is called here, so that what it throws is
-   * this call's alone.
+   * Runs one operation and converts its result with `unwrap`. `build` is called in here, so that an
+   * invalid argument rejects the promise instead of throwing synchronously.
    */
   private async run<T>(
-    make: () => Operation,
+    build: () => Operation,
     options: CallOptions,
-    give: (result: Result) => T,
+    unwrap: (result: Result) => T,
   ): Promise<T> {
     const result = new Promise<Result>((resolve, reject) => {
-      this.attempts.begin(make(), options, {
+      this.attempts.begin(build(), options, {
         onResult: (_, value) => resolve(value),
         onError: (_, error) => reject(error),
       })
     })
-    return give(await result)
+    return unwrap(await result)
   }
 }
 
-/** In a batch every failure has the same form. Null: it is a fault of ours. */
+/** Converts an error to a batch result. Null for an unexpected error, which is a bug. */
 function failedBy(cause: unknown): BatchResult | null {
   if (cause instanceof ShardglassError) return { type: 'failed', error: cause }
   if (!(cause instanceof ArgumentError)) return null

@@ -1,38 +1,45 @@
-// A client's token and CAs, which may be replaced while it runs, and where it may send the token.
+// A client's token and CAs, which may rotate while it runs, and which addresses may receive the
+// token without TLS.
 
-import { ArgumentError, type Ca, isCa, isToken, trusting } from './arguments.ts'
+import { ArgumentError, type Ca, isCa, isToken, tlsSettingsOf } from './arguments.ts'
 import { ANY_PLAIN, plainRuleFor } from './connect.ts'
 import type { ConnectionsOptions } from './connections.ts'
 
 export type AccessOptions = {
-  /** A function is called for each request, so that a rotated token is picked up. */
+  /** The bearer token. A function is called for each request, so a rotated token is picked up. */
   readonly token: string | (() => string)
-  /** The CAs to trust for https:// URLs, in place of the runtime's. A function is called for each new connection. */
+  /**
+   * The CAs to trust for https:// URLs, in place of the runtime's. A function is called for each
+   * new connection.
+   */
   readonly ca?: Ca | (() => Ca)
-  /** Use http:// addresses from the cluster's configuration without TLS, even if only https:// URLs were given. */
+  /**
+   * Connect without TLS to http:// addresses from the cluster's configuration, even if only
+   * https:// URLs were given.
+   */
   readonly allowHttp?: boolean
 }
 
 export type ClientAccess = {
-  /** As of now. */
+  /** The token when the client was created. `settings.token` supplies later ones. */
   readonly token: string
   readonly settings: Omit<ConnectionsOptions, 'perNode'>
 }
 
-/** `urls`: all that the client was given. */
+/** `urls`: all URLs that the client was configured with. */
 export function accessOf(options: AccessOptions, urls: readonly string[]): ClientAccess {
   const { token, ca, allowHttp } = options
   if (token === undefined) throw new ArgumentError('no token was given')
   const mayBePlain = allowHttp === true ? ANY_PLAIN : plainRuleFor(urls)
   const currentCa = typeof ca === 'function' ? lastValid(ca, isCa) : null
-  const fixedTls = typeof ca === 'function' ? null : trusting(ca)
-  const tls = currentCa === null ? fixedTls : () => trusting(currentCa()) ?? {}
+  const fixedTls = typeof ca === 'function' ? null : tlsSettingsOf(ca)
+  const tls = currentCa === null ? fixedTls : () => tlsSettingsOf(currentCa()) ?? {}
   if (typeof token === 'string') return { token: token.trim(), settings: { tls, mayBePlain } }
   const currentToken = lastValid(token, isToken)
   return { token: currentToken().trim(), settings: { tls, mayBePlain, token: currentToken } }
 }
 
-/** A file is missing or empty for a moment while it is replaced, which must not fail a call. */
+/** Keeps the last valid value: a file is briefly missing or empty while it is replaced. */
 function lastValid<Value>(read: () => Value, check: typeof isToken): () => Value {
   let value = read()
   return () => {

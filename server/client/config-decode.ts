@@ -1,4 +1,4 @@
-// Configurations and plans as the shardmasters' JSON carries them, checked before they are used.
+// Decodes and validates the configurations and plans in the shardmasters' JSON responses.
 
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
@@ -16,17 +16,17 @@ import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Plan } from '../shardmaster/operation.ts'
 import { pinnedBalance } from '../shardmaster/pinned-balance.ts'
 
-/** The parts of a configuration that a client relies on; the rest is shown to people as it came. */
+/** A numbered assignment of shards to groups. `cause` is the change that led to it, for display. */
 export type ConfigView = Placement & {
   readonly cause: Readonly<Record<string, unknown>>
   /** Wall time of the decision in ms since 1970, 0 where unknown. */
   readonly at: number
 }
 
-/** A plan as it came, with the parts that are used checked. */
+/** What a change would do. `base` is the number of the configuration that it was planned on. */
 export type PlanView = Pick<Plan, 'base' | 'warnings'> & Readonly<Record<string, unknown>>
 
-/** Null when it is not a configuration. */
+/** Null if the value is not a configuration. */
 export function decodeConfig(value: unknown): ConfigView | null {
   if (!isRecord(value)) return null
   const found = decodeOrNull(placement, { ...value })
@@ -36,17 +36,17 @@ export function decodeConfig(value: unknown): ConfigView | null {
   return { ...found, cause: isRecord(cause) ? cause : {}, at: typeof at === 'number' ? at : 0 }
 }
 
-/** gid → base URLs, as `/v1/members` says them; null when it is none of that. */
+/** Gid → base URLs, from a response of `/v1/members`; null if the response is malformed. */
 export function decodeMembers(value: unknown): Config['groups'] | null {
   return isRecord(value) ? decodeOrNull(addresses, value.groups) : null
 }
 
-/** Null when it is not a list of unfinished moves. */
+/** Null if the value is not a list of unfinished moves. */
 export function decodeHandoffs(value: unknown): readonly PendingHandoff[] | null {
   return isRecord(value) ? decodeOrNull(pendingHandoffs, value.handoffs) : null
 }
 
-/** Null when it is not a plan. */
+/** Null if the value is not a plan. */
 export function decodePlan(value: unknown): PlanView | null {
   if (!isRecord(value)) return null
   const { base, warnings } = value
@@ -59,7 +59,9 @@ export function movesOfChange({ change }: PlanView): readonly ShardMove[] {
   return (isRecord(change) ? decodeOrNull(shardMoves, change.moves) : null) ?? []
 }
 
-/** As `?pin=true` returns it. It is computed here because older shardmasters reject that parameter. */
+/**
+ * The plan that `?pin=true` would return. Computed here: older shardmasters reject the parameter.
+ */
 export function withPins(plan: PlanView): PlanView {
   const heavy = decodeOrNull(shardMoves, plan.heavy ?? []) ?? []
   return { ...plan, ...pinnedBalance(movesOfChange(plan), { heavy, warnings: plan.warnings }) }

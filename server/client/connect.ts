@@ -1,5 +1,5 @@
-// How every connection to a node or the archive is made: HTTP or HTTPS by the URL, name resolution
-// and TLS settings. It uses only Node's own client, which Bun and Deno have too.
+// Creates the agents for all connections to a node or the archive: HTTP or HTTPS by the URL, name
+// resolution and TLS settings. Uses only `node:http(s)`, which Bun and Deno also provide.
 
 import { X509Certificate } from 'node:crypto'
 import { Agent, type AgentOptions, request as httpRequest } from 'node:http'
@@ -35,8 +35,8 @@ export type PlainRule = (address: Address) => boolean
 export const ANY_PLAIN: PlainRule = () => true
 
 /**
- * From when TCP is connected. A handshake costs the server milliseconds of CPU, so callers that give
- * up early and try again keep an overloaded server busy with handshakes that nobody waits for.
+ * Counted from the TCP connect, and generous: a handshake costs the server milliseconds of CPU, so
+ * callers that give up early and retry keep an overloaded server busy with abandoned handshakes.
  */
 export const HANDSHAKE_TIMEOUT_MS = 8_000
 
@@ -58,8 +58,8 @@ export function isPlainAllowed(address: Address): boolean {
 }
 
 /**
- * A caller that was given only https:// URLs of a cluster must not send its token in clear text to an
- * address that it learns later. `others`: URLs that it was given for something else, such as the archive.
+ * A caller that was given only https:// URLs of a cluster must not send its token in clear text to
+ * an address that it learns later. `others`: URLs of other services, such as the archive.
  */
 export function plainRuleFor(
   cluster: readonly string[],

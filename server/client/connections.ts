@@ -1,29 +1,32 @@
-// HTTP exchanges over kept connections, by Node's own client, which Bun and Deno have too. A failure
-// says whether the request can have had an effect: what fails before it is on a connected socket (a
-// refused or slow connect, a full queue) certainly had none.
+// HTTP exchanges over keep-alive connections, pooled per node. A failure states whether the request
+// can have had an effect: a request that fails before it reaches a connected socket (a refused or
+// slow connect, a full pool) certainly had none.
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import { type ClientTls, createAgent, type PlainRule, requestFor } from './connect.ts'
-import { Running } from './exchange.ts'
+import { RunningExchange } from './exchange.ts'
 import { needsLookup } from './host-lookup.ts'
 import { ShardglassError } from './problem.ts'
 import { explainTls, TlsError } from './tls-error.ts'
 
 const KEEP_ALIVE_MS = 30_000
-/** What the slowest line carries that is waited for, in bytes per ms. Buffers on the way (the kernel's, a
- * tunnel's) take a body at once, so that its progress cannot be seen from here. */
+/**
+ * The slowest link that timeouts allow for, in bytes per ms. Buffers in the kernel or a tunnel
+ * accept a whole body at once, so the progress of an upload cannot be observed.
+ */
 export const BYTES_PER_MS_MIN = 64
-/** A problem is much shorter; a proxy's page need not be read to its end. */
+/** A problem document is much shorter, and a proxy's error page need not be read to its end. */
 const REFUSAL_CHARS_MAX = 64 * 1024
 
 export type Exchange = {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
-  /** Path and query, already percent-encoded; sent as it is. */
+  /** Path and query, already percent-encoded; sent unchanged. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: Uint8Array | string
 }
 
+/** The outcome of an exchange: an HTTP response of any status, or a failure to get one. */
 export type Answer =
   | {
       readonly type: 'answer'
@@ -33,37 +36,37 @@ export type Answer =
     }
   | {
       readonly type: 'failed'
-      /** It certainly never left this process. */
+      /** The request certainly had no effect. */
       readonly isDefinite: boolean
       readonly reason: 'timeout' | 'aborted' | 'unreachable'
       readonly cause: Error
-      /** It cannot be sent at all: no other attempt would do better. */
+      /** The request cannot be sent at all, so a retry is pointless. */
       readonly isFinal?: boolean
     }
 
-/** The answer in the place of a stream. */
+/** An error response to a request for a stream. */
 export type StreamRefusal = { readonly status: number; readonly body: string }
 
 export type ExchangeLimits = {
-  /** For all of it. */
+  /** For the whole exchange. */
   readonly timeoutMs: number
-  /** For how long nothing may move; without it only `timeoutMs` counts. */
+  /** Fail after this long without progress. If omitted, only `timeoutMs` applies. */
   readonly silenceMs?: number
-  /** A large body is sent only when the node says that it is there. */
-  readonly isAsking?: boolean
-  /** A longer answer is a failure. */
+  /** Send a large body only after the node's `100 Continue`. */
+  readonly usesContinue?: boolean
+  /** A longer response body fails the exchange. */
   readonly answerBytesMax?: number
   readonly signal?: AbortSignal | undefined
   /** Receives a function that ends the exchange like an abort, without the cost of a signal. */
   readonly onStart?: (cancel: () => void) => void
-  /** From here on the node may have all of the request, and act on it. */
+  /** Called once the node may receive the whole request, and may execute it. */
   readonly onSent?: () => void
 }
 
 export type ConnectionsOptions = {
-  /** Exchanges under way at once; streams do not count. */
+  /** The most concurrent exchanges per node; streams do not count. */
   readonly perNode: number
-  /** For `https:` URLs: whom to trust, and this side's own certificate. */
+  /** For `https:` URLs: the CAs to trust, and this side's certificate. */
   readonly tls?: ClientTls | null
   /** Default: every http:// URL is reached without TLS. */
   readonly mayBePlain?: PlainRule
@@ -73,18 +76,18 @@ export type ConnectionsOptions = {
 
 let processToken: (() => string) | null = null
 
-/** For a process that has a single token: as the option `token` of all its connections. */
+/** For a process with a single token: the default for the option `token` of all connections. */
 export function setProcessToken(current: (() => string) | null): void {
   processToken = current
 }
 
-/** Connections by base URL. */
+/** One connection pool per base URL. */
 export class Connections {
   isClosed = false
-  private readonly lines = new Map<string, Line>()
-  private readonly streamLines = new Map<string, Line>()
-  /** An array: the entries of a long-lived Set outlive their removal, with all their calls. */
-  private readonly running: Running[] = []
+  private readonly pools = new Map<string, ConnectionPool>()
+  private readonly streamPools = new Map<string, ConnectionPool>()
+  /** An array: a long-lived Set retains removed entries, and with them all their calls. */
+  private readonly running: RunningExchange[] = []
   private readonly options: ConnectionsOptions
 
   constructor(options: ConnectionsOptions) {
@@ -94,29 +97,32 @@ export class Connections {
   /** Never rejects; resolves once, at `timeoutMs` at the latest. */
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     return new Promise(resolve => {
-      const running = new Running(limits, answer => {
-        const place = this.running.indexOf(running)
-        if (place >= 0) this.running.splice(place, 1)
+      const running = new RunningExchange(limits, answer => {
+        const index = this.running.indexOf(running)
+        if (index >= 0) this.running.splice(index, 1)
         resolve(answer)
       })
       if (this.isClosed) return running.fail('aborted', closed())
       this.running.push(running)
       try {
-        running.start(this.line(base), request)
+        running.start(this.pool(base), request)
       } catch (cause) {
-        running.refuse(cause)
+        running.failUnsendable(cause)
       }
     })
   }
 
-  /** The texts of an answer as they come, or why there are none. Rejects when it breaks; has no timeout of its own. */
+  /**
+   * Resolves to the chunks of the response as they arrive, or to the error response. Rejects if the
+   * connection fails. Has no timeout.
+   */
   async stream(
     base: string,
     request: Exchange,
     signal: AbortSignal,
   ): Promise<AsyncIterable<string> | StreamRefusal> {
     if (this.isClosed) throw closed()
-    const sent = this.streamLine(base).request(request)
+    const sent = this.streamPool(base).request(request)
     const abort = (): void => void sent.destroy()
     signal.addEventListener('abort', abort, { once: true })
     sent.on('close', () => signal.removeEventListener('abort', abort))
@@ -140,29 +146,33 @@ export class Connections {
   async close(): Promise<void> {
     this.isClosed = true
     for (const running of this.running.splice(0)) running.fail('aborted', closed())
-    for (const lines of [this.lines, this.streamLines]) {
-      for (const line of lines.values()) line.close()
-      lines.clear()
+    for (const pools of [this.pools, this.streamPools]) {
+      for (const pool of pools.values()) pool.close()
+      pools.clear()
     }
   }
 
-  private line(base: string): Line {
-    return this.lineIn(this.lines, base, this.options.perNode)
+  private pool(base: string): ConnectionPool {
+    return this.poolIn(this.pools, base, this.options.perNode)
   }
 
-  /** A stream keeps its connection for ever: a few of them would leave none for the next one, nor for requests. */
-  private streamLine(base: string): Line {
-    return this.lineIn(this.streamLines, base, Number.POSITIVE_INFINITY)
+  /** Streams hold their connections indefinitely, so they get a separate, unlimited pool. */
+  private streamPool(base: string): ConnectionPool {
+    return this.poolIn(this.streamPools, base, Number.POSITIVE_INFINITY)
   }
 
-  private lineIn(lines: Map<string, Line>, base: string, connectionsMax: number): Line {
-    const line = lines.get(base) ?? new Line(base, connectionsMax, this.options)
-    lines.set(base, line)
-    return line
+  private poolIn(
+    pools: Map<string, ConnectionPool>,
+    base: string,
+    connectionsMax: number,
+  ): ConnectionPool {
+    const pool = pools.get(base) ?? new ConnectionPool(base, connectionsMax, this.options)
+    pools.set(base, pool)
+    return pool
   }
 }
 
-/** The error behind an exchange without an answer. */
+/** The error for an exchange that got no response. */
 export function failure(
   answer: Extract<Answer, { type: 'failed' }>,
   isWrite: boolean,
@@ -180,14 +190,14 @@ function closed(): Error {
 }
 
 /**
- * The kept connections to one node, and what moves on them. A slow line is no dead node: its silence
- * counts only while nothing is on the way, neither bodies of requests nor the rest of an answer.
+ * The keep-alive connections to one node, and the traffic on them. A slow link must not look like a
+ * dead node, so silence counts only while no request or response body is in transit.
  */
-export class Line {
+export class ConnectionPool {
   readonly needsLookup: boolean
-  /** When a part of an answer came that was not its last, ms of `performance.now()`. */
-  movedAt = Number.NEGATIVE_INFINITY
-  /** Bytes of bodies that were sent and whose answers have not begun. */
+  /** When a response last made progress without ending, ms of `performance.now()`. */
+  progressAt = Number.NEGATIVE_INFINITY
+  /** Bytes of request bodies that were sent and whose responses have not begun. */
   sendingBytes = 0
   private readonly agent: Agent
   private readonly send: (options: RequestOptions) => ClientRequest
@@ -195,13 +205,13 @@ export class Line {
   private readonly pathPrefix: string
   private readonly token: ConnectionsOptions['token']
 
-  /** `base`: an http or https URL; it may have a path (a proxy in front). Throws on what is no URL. */
+  /** `base`: an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
   constructor(base: string, connectionsMax: number, options: ConnectionsOptions) {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
     this.needsLookup = needsLookup(url)
-    const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
-    this.agent = createAgent(url, pool, options.tls ?? null, options.mayBePlain)
+    const agentOptions = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
+    this.agent = createAgent(url, agentOptions, options.tls ?? null, options.mayBePlain)
     this.token = options.token
     this.send = requestFor(url)
     this.pathPrefix = pathname.replace(/\/+$/, '')
@@ -209,7 +219,7 @@ export class Line {
     this.target = { agent: this.agent, protocol, host, ...(port !== '' && { port }) }
   }
 
-  /** Its body is still to come. Throws on what cannot be sent: a header with a line end. */
+  /** Starts a request; the caller writes the body. Throws on an invalid header. */
   request({ method, path, headers }: Omit<Exchange, 'body'>): ClientRequest {
     const { send, target, pathPrefix } = this
     const token = headers.authorization === undefined ? undefined : (this.token ?? processToken)?.()
@@ -217,9 +227,9 @@ export class Line {
     return send({ ...target, method, path: pathPrefix + path, headers: current })
   }
 
-  /** When silence since `sinceMs` has lasted too long, ms of `performance.now()`. */
-  patienceEnd(sinceMs: number, silenceMs: number): number {
-    return Math.max(sinceMs, this.movedAt) + silenceMs + this.sendingBytes / BYTES_PER_MS_MIN
+  /** When an exchange that is silent since `sinceMs` times out, ms of `performance.now()`. */
+  silenceDeadline(sinceMs: number, silenceMs: number): number {
+    return Math.max(sinceMs, this.progressAt) + silenceMs + this.sendingBytes / BYTES_PER_MS_MIN
   }
 
   close(): void {

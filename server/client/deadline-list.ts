@@ -1,11 +1,11 @@
-// Deadlines of calls or requests under way on one timer: one for each of a hundred thousand calls a second
-// would cost more than the calls. A list in the order of deadlines; nearly all have the same patience, so a
-// new one belongs at the end, and is found there.
+// Many deadlines on one timer: at 100,000 calls a second, a timer per call would cost more than the
+// calls. The list is doubly linked and sorted by deadline. Nearly all items have the same timeout,
+// so insertion searches from the end.
 
-/** Timers take what is longer for 1 ms. */
+/** `setTimeout` treats a longer delay as 1 ms. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** What waits; the list keeps its place in here. */
+/** An item with a deadline. `before`, `after` and `isTimed` belong to the list. */
 export interface Timed {
   /** ms of `performance.now()`. */
   readonly deadlineAt: number
@@ -36,7 +36,7 @@ export class DeadlineList {
     this.arm()
   }
 
-  /** Does nothing to what is not in the list. */
+  /** Does nothing if the item is not in the list. */
   remove(item: Timed): void {
     if (!item.isTimed) return
     const { before, after } = item
@@ -51,14 +51,16 @@ export class DeadlineList {
     if (this.first === null) this.timer?.unref()
   }
 
-  /** Nothing is called any more. */
+  /** Drops all items without calling them. */
   close(): void {
     this.first = null
     this.last = null
     this.disarm()
   }
 
-  /** A timer that comes too early only looks again: the first one is mostly gone by then. */
+  /**
+   * Never postpones the timer: the first item usually ends early, and an early timer just rearms.
+   */
   private arm(): void {
     const at = this.first?.deadlineAt ?? Number.POSITIVE_INFINITY
     if (at >= this.timerAt) return

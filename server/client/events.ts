@@ -1,7 +1,7 @@
-// Server-sent events out of the chunks of a response.
+// Parses server-sent events from the chunks of a response.
 
 export type ServerEvent = {
-  /** Null: it has none. */
+  /** Null if the event has no id. */
   readonly id: string | null
   readonly name: string
   readonly data: string
@@ -11,7 +11,7 @@ export async function* eventsIn(chunks: AsyncIterable<string>): AsyncGenerator<S
   let begun: string[] = []
   for await (const chunk of chunks) {
     begun.push(chunk)
-    // An event of megabytes is put together once, not for each of its chunks.
+    // Join the chunks of a large event once, not once per chunk.
     if (!chunk.includes('\n')) continue
     const text = begun.join('')
     let start = 0

@@ -1,67 +1,73 @@
-// One HTTP exchange from its beginning to its one answer or failure.
+// One HTTP exchange in flight. It ends exactly once, with a response or a failure.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { HANDSHAKE_TIMEOUT_MS } from './connect.ts'
-import type { Answer, Exchange, ExchangeLimits, Line } from './connections.ts'
+import type { Answer, ConnectionPool, Exchange, ExchangeLimits } from './connections.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { readProblem } from './problem.ts'
 import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
 
-/** A dead node is noticed by its deadline, not by TCP: peers may vanish without a word. */
+/** A dead host may send no TCP reset, so only a timeout detects it. */
 const CONNECT_TIMEOUT_MS = 1_000
-/** A larger body waits until the node says that it is there and wants it (100 Continue): to a silent one
- * it would be sent for as long as a slow line might take. */
-const ASKED_BYTES_MIN = 64 * 1024
+/**
+ * From this size on, a body waits for `100 Continue`. Otherwise a dead node would be granted all
+ * the time that the upload could take on a slow link.
+ */
+const CONTINUE_BYTES_MIN = 64 * 1024
 
 type Failure = Extract<Answer, { type: 'failed' }>
 
-export class Running {
+export class RunningExchange {
   private readonly limits: ExchangeLimits
   private readonly resolve: (answer: Answer) => void
   private readonly deadlineAt: number
   private readonly onAbort: (() => void) | null
-  private line: Line | null = null
+  private pool: ConnectionPool | null = null
   private request: ClientRequest | null = null
   private timer: NodeJS.Timeout | null = null
-  /** The node may have all of it, and act on it. */
+  /** The node may have received the whole request, and may execute it. */
   private isSent = false
   private isDone = false
-  private movedAt = performance.now()
-  /** Of its own, on the way as far as is known. */
+  private progressAt = performance.now()
+  /** This exchange's share of the pool's `sendingBytes`. */
   private sendingBytes = 0
 
   constructor(limits: ExchangeLimits, resolve: (answer: Answer) => void) {
     this.limits = limits
     this.resolve = resolve
-    this.deadlineAt = this.movedAt + limits.timeoutMs
+    this.deadlineAt = this.progressAt + limits.timeoutMs
     const { signal } = limits
     this.onAbort =
       signal === undefined ? null : () => this.fail('aborted', new Error('aborted by the caller'))
     if (signal && this.onAbort) addAbortListener(signal, this.onAbort)
   }
 
-  /** Throws on what cannot be sent. */
-  start(line: Line, exchange: Exchange): void {
+  /** Throws if the request is invalid. */
+  start(pool: ConnectionPool, exchange: Exchange): void {
     if (this.limits.signal?.aborted === true) return this.onAbort?.()
     this.limits.onStart?.(() => this.fail('aborted', new Error('the request was withdrawn')))
     const { body = '', headers } = exchange
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length
-    const isAsked = this.limits.isAsking === true && length >= ASKED_BYTES_MIN
-    const asking = { ...headers, 'content-length': String(length), expect: '100-continue' }
-    const request = line.request(isAsked ? { ...exchange, headers: asking } : exchange)
-    this.line = line
+    const awaitsContinue = this.limits.usesContinue === true && length >= CONTINUE_BYTES_MIN
+    const continueHeaders = { ...headers, 'content-length': String(length), expect: '100-continue' }
+    const request = pool.request(
+      awaitsContinue ? { ...exchange, headers: continueHeaders } : exchange,
+    )
+    this.pool = pool
     this.request = request
-    request.on('response', response => this.onResponse(response, line))
+    request.on('response', response => this.onResponse(response, pool))
     request.on('error', error => this.fail('unreachable', explainTls(error)))
     request.on('socket', socket => {
-      this.onSocket(socket, line, () => (isAsked ? this.moved() : this.sent(line, length)))
+      this.onSocket(socket, pool, () =>
+        awaitsContinue ? this.markProgress() : this.markSent(pool, length),
+      )
     })
     this.arm()
-    if (!isAsked) return void request.end(body)
+    if (!awaitsContinue) return void request.end(body)
     request.on('continue', () => {
-      this.sent(line, length)
+      this.markSent(pool, length)
       request.end(body)
     })
   }
@@ -72,8 +78,8 @@ export class Running {
     this.request?.destroy()
   }
 
-  /** What was thrown while it was built: it can never be sent. */
-  refuse(thrown: unknown): void {
+  /** Fails the exchange for good, with the error that was thrown while building the request. */
+  failUnsendable(thrown: unknown): void {
     const cause = thrown instanceof Error ? thrown : new Error(String(thrown))
     this.finish({ type: 'failed', isDefinite: true, reason: 'aborted', cause, isFinal: true })
     this.request?.destroy()
@@ -83,19 +89,19 @@ export class Running {
     this.isDone = true
     if (this.timer !== null) clearTimeout(this.timer)
     if (this.limits.signal && this.onAbort) removeAbortListener(this.limits.signal, this.onAbort)
-    this.arrived()
+    this.markDelivered()
     this.resolve(answer)
   }
 
-  private onSocket(socket: Socket, line: Line, onReady: () => void): void {
+  private onSocket(socket: Socket, pool: ConnectionPool, onReady: () => void): void {
     if (!socket.connecting) return onReady()
     const late = (): void => this.fail('unreachable', new Error('the connection attempt timed out'))
     let timer: NodeJS.Timeout | undefined
     const start = (): void => {
       if (!socket.destroyed) timer = setTimeout(late, CONNECT_TIMEOUT_MS)
     }
-    // A lookup has its own deadline.
-    if (line.needsLookup) socket.once('lookup', start)
+    // The DNS lookup has its own timeout.
+    if (pool.needsLookup) socket.once('lookup', start)
     else start()
     const stop = (): void => clearTimeout(timer)
     const isTls = 'encrypted' in socket
@@ -111,8 +117,8 @@ export class Running {
     })
   }
 
-  private onResponse(response: IncomingMessage, line: Line): void {
-    this.arrived()
+  private onResponse(response: IncomingMessage, pool: ConnectionPool): void {
+    this.markDelivered()
     const chunks: Buffer[] = []
     const { answerBytesMax = Number.POSITIVE_INFINITY } = this.limits
     let length = 0
@@ -122,42 +128,42 @@ export class Running {
       length += chunk.length
       left -= chunk.length
       if (length > answerBytesMax) this.fail('unreachable', new Error('the response is too large'))
-      if (left > 0) line.movedAt = performance.now()
+      if (left > 0) pool.progressAt = performance.now()
     })
     response.on('end', () => {
       if (this.isDone) return
       const { statusCode: status = 0, headers } = response
       const body = joined(chunks)
-      // The address is wrong, not the request: callers look for another, as for a node that is down.
+      // The address is at fault, not the request: callers try another, as for a node that is down.
       if (status === 421 && readProblem(status, body).code === 'tls-required') {
         this.isSent = false
         return this.fail('unreachable', new TlsError(TLS_REQUIRED))
       }
       this.finish({ type: 'answer', status, headers, body })
-      // Refused before its body was sent: the node still expects that on this connection.
+      // Rejected before the body was sent. The node still expects the body on this connection.
       if (this.request?.writableEnded === false) this.request.destroy()
     })
     response.on('error', error => this.fail('unreachable', error))
   }
 
-  private moved(): void {
-    this.movedAt = performance.now()
+  private markProgress(): void {
+    this.progressAt = performance.now()
   }
 
-  private sent(line: Line, bytes: number): void {
+  private markSent(pool: ConnectionPool, bytes: number): void {
     if (this.isDone) return
     this.isSent = true
     this.limits.onSent?.()
     this.sendingBytes = bytes
-    line.sendingBytes += bytes
-    this.moved()
+    pool.sendingBytes += bytes
+    this.markProgress()
   }
 
-  /** An answer, or nothing more to wait for. */
-  private arrived(): void {
-    if (this.line !== null) this.line.sendingBytes -= this.sendingBytes
+  /** The response has begun or the exchange is over, so the body is no longer in transit. */
+  private markDelivered(): void {
+    if (this.pool !== null) this.pool.sendingBytes -= this.sendingBytes
     this.sendingBytes = 0
-    this.moved()
+    this.markProgress()
   }
 
   private arm(): void {
@@ -168,7 +174,7 @@ export class Running {
 
   private onTimer(): void {
     if (this.endsAt() > performance.now()) return this.arm()
-    // What came while this process was busy is read before: its own pause is not the node's silence.
+    // Read the sockets once more first: a pause of this process is not the node's silence.
     setImmediate(() => {
       if (this.isDone) return
       if (this.endsAt() > performance.now()) this.arm()
@@ -178,8 +184,8 @@ export class Running {
 
   private endsAt(): number {
     const { silenceMs } = this.limits
-    if (silenceMs === undefined || this.line === null) return this.deadlineAt
-    return Math.min(this.deadlineAt, this.line.patienceEnd(this.movedAt, silenceMs))
+    if (silenceMs === undefined || this.pool === null) return this.deadlineAt
+    return Math.min(this.deadlineAt, this.pool.silenceDeadline(this.progressAt, silenceMs))
   }
 }
 

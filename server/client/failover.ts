@@ -1,5 +1,6 @@
-// Which node serves a watch, and when it is given up. Nodes ping every second, so a frozen one is left within seconds.
-// Silence counts only while the watch is waiting for data: a slow consumer is not a dead node.
+// Chooses the node that serves a watch, and decides when to leave it. Nodes ping every second, so a
+// frozen node is left within seconds. Silence counts only while the watch is waiting for data: a
+// slow consumer must not look like a dead node.
 
 import { setImmediate } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,24 +10,26 @@ import { errorOf, readProblem, ShardglassError } from './problem.ts'
 import { backoffMs } from './retry.ts'
 import { TlsError } from './tls-error.ts'
 
-/** For the response to begin. It doubles when several nodes in a row miss it: the network is slow then. */
+/**
+ * Timeout for the response to begin. Doubles when several nodes in a row miss it: a slow network.
+ */
 const OPEN_MS_MIN = 500
 const OPEN_MS_MAX = 10_000
 const MISSES_PER_DOUBLING = 4
-/** Two pings are missing. */
+/** Two missed pings. */
 const PING_SILENCE_MS = 2_500
 /** Nodes of earlier releases do not ping, and send something every 15 s. */
 const SILENCE_MS = 40_000
 const FAILURE_KEPT_MS = 600_000
-/** Attempts that fail for so long are a stall; anything shorter is an ordinary failover. */
+/** Failing for this long is reported as a stall; anything shorter is an ordinary failover. */
 const STALL_MS = 2_000
-/** Watches are many: their return must not be a storm. */
+/** Spreads out the reconnects of many watches. */
 const BACKOFF_MS_MAX = 400
 
-/** For each client, base URL → when a watch last failed there. A new watch need not find the frozen node again. */
+/** Per client: base URL → when a watch last failed there. Lets new watches avoid a frozen node. */
 const failures = new WeakMap<Connections, Map<string, number>>()
 
-/** Statuses that another node would answer too. */
+/** Statuses that any other node would return too. */
 const FINAL = new Set([400, 401, 403, 413, 414, 431])
 
 /** After any other error, the next node continues the watch. */
@@ -49,7 +52,9 @@ export class Failover {
   /** Responses in a row that did not begin in time. */
   private misses = 0
   private openMs = OPEN_MS_MIN
-  /** The latest attempt has received pings. A stream of configurations can be healthy without any event. */
+  /**
+   * The latest attempt has received pings. A healthy stream of configurations may have no events.
+   */
   private isAlive = false
   private bases: readonly string[] = []
   private readonly tlsFailures = new Set<string>()
@@ -72,8 +77,8 @@ export class Failover {
   }
 
   /**
-   * Throws if TLS has failed at every node, or at every shardmaster (`base` null), before the first event. A watch
-   * that has run keeps retrying: certificates may be in the middle of a renewal.
+   * Throws if TLS has failed at every node, or at every shardmaster (`base` null), before the first
+   * event. A watch that has run keeps retrying: certificates may be in the middle of a renewal.
    */
   throwIfUntrusted(error: unknown, base: string | null): void {
     if (this.eventCount > 0) return
@@ -85,7 +90,9 @@ export class Failover {
     throw new ShardglassError({ code: 'tls', detail, outcome: 'not_applied', cause: error })
   }
 
-  /** The node whose last failure is longest ago, else the first: watches cost least where they share a node. */
+  /**
+   * The node whose last failure is oldest, else the first: watches that share a node cost least.
+   */
   choose(bases: readonly string[]): string | null {
     const { failedAt } = this
     this.bases = bases
@@ -102,7 +109,7 @@ export class Failover {
     return chosen
   }
 
-  /** Throws a refusal as a ShardglassError, or why the stream broke. */
+  /** Throws a ShardglassError for an error response, or the error that broke the stream. */
   async *events(base: string, request: Exchange): AsyncGenerator<ServerEvent> {
     const { eventCount } = this
     this.isAlive = false
@@ -118,7 +125,7 @@ export class Failover {
     }
   }
 
-  /** Notes that the attempt at this node has ended, and pauses before the next. */
+  /** Records that the attempt at this node has ended, and pauses before the next. */
   async backOff(base: string | null): Promise<void> {
     if (this.isOver) return
     if (base !== null) this.failedAt.set(base, performance.now())
@@ -172,7 +179,7 @@ export class Failover {
   }
 }
 
-/** Null after `ms`. Sockets are read once more first, in case this process was the one that stood still. */
+/** Null after `ms`. Sockets are read once more first, in case this process itself was paused. */
 function within<T>(ms: number, work: Promise<T>): Promise<T | null> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => setImmediate(() => resolve(null)), ms)

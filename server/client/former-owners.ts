@@ -1,11 +1,12 @@
-// Groups that still serve shards which the newest configuration gives to others: a shard is served where it was until
-// it is copied, which may take minutes. Its next owner would pass each request on, for a second round of a log. So a
-// busy client stays with a group until that refuses. A wrong guess costs one attempt, and nothing else.
+// Tracks groups that still serve shards which the newest configuration assigns to others. The
+// source serves a shard until it is copied, which may take minutes, and the destination would
+// forward each request at extra cost. So a busy client stays with the source until it is
+// redirected. A wrong guess costs only one attempt.
 
 import { placesOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
-/** A group that has served nothing for so long may have given all away, and be gone. */
+/** A group that has served nothing for this long may have handed off all shards and stopped. */
 const FRESH_MS = 2_000
 
 /** `servers`: base URLs by replica id. */
@@ -18,9 +19,9 @@ export function ownerIn(config: ConfigView, shard: number): Owner {
 
 export class FormerOwners {
   private readonly byShard = new Map<number, Owner>()
-  /** Shard → the group that has refused it since the last configuration. */
+  /** Shard → the group that has rejected a request for it since the last configuration. */
   private readonly refusals = new Map<number, number>()
-  /** gid → when it served a request last, ms. */
+  /** Gid → when the group last served a request, ms of `performance.now()`. */
   private readonly servedAt = new Map<number, number>()
 
   onConfig(before: ConfigView, next: ConfigView): void {
@@ -33,7 +34,7 @@ export class FormerOwners {
     this.refusals.clear()
   }
 
-  /** The shardmasters say that it still holds these shards. */
+  /** The shardmasters report that `source` still holds these shards. */
   onFound(source: Owner, shards: readonly number[], atMs: number): void {
     for (const shard of shards) this.byShard.set(shard, source)
     this.servedAt.set(source.gid, atMs)
@@ -43,7 +44,7 @@ export class FormerOwners {
     this.servedAt.set(gid, atMs)
   }
 
-  /** One of its replicas has failed: the next owners know best where the others are. */
+  /** A replica of the group has failed. Use the new owners, which can find the other replicas. */
   onFailed(gid: number): void {
     this.servedAt.delete(gid)
   }
@@ -53,7 +54,7 @@ export class FormerOwners {
     if (this.byShard.get(shard)?.gid === gid) this.byShard.delete(shard)
   }
 
-  /** Null: the configuration's owner is to be asked. */
+  /** Null if requests should go to the owner in the configuration. */
   of(shard: number): Owner | null {
     const former = this.byShard.get(shard)
     if (former === undefined) return null

@@ -1,11 +1,12 @@
 // Resolves host names for outgoing connections, so that a slow or failing name server does not cut
-// off a healthy node. Every connection asks again, because addresses change, but falls back on the
-// last result. Concurrent connections share one lookup: each blocks a thread and cannot be cancelled.
+// off a healthy node. Every connection resolves again, because addresses change, but falls back on
+// the last result. Concurrent connections share one lookup: each blocks a thread and cannot be
+// cancelled.
 
 import dns, { type LookupAddress } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 
-/** Comes before the connect timeout. Resolvers try the next name server after 5 s. */
+/** Separate from the connect timeout. Resolvers try the next name server after 5 s. */
 const LOOKUP_TIMEOUT_MS = 15_000
 /** A lookup that takes longer goes on in the background, and the last known address is used. */
 const LOOKUP_FRESH_MS = 100
@@ -28,7 +29,7 @@ export function needsLookup({ hostname }: URL): boolean {
 /** The `lookup` option of a socket or agent. Calls back within LOOKUP_TIMEOUT_MS. */
 export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) => {
   const lookup = running.get(host) ?? startLookup(host, hints)
-  // In a later turn, as Node's own lookup: a request attaches its listeners to the socket first.
+  // Deferred like Node's own lookup: a request must first attach its listeners to the socket.
   void lookup.then(result =>
     setImmediate(() => {
       if (result instanceof Error) callback(result, [])

@@ -1,5 +1,5 @@
-// Keys of the whole cluster in the order of their bytes, page by page. Any node that has a group puts a page
-// together from all groups.
+// Lists and counts the keys of the whole cluster in byte order, page by page. Any node of a group
+// can assemble a page from all groups.
 
 import { isRecord } from '../base/json.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
@@ -9,38 +9,38 @@ import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from
 import type { NodesOptions } from './router.ts'
 
 export type ListOptions = CallOptions & {
-  /** Only keys that begin so. */
+  /** Only keys with this prefix. */
   readonly prefix?: string
-  /** Only keys from this one on, … */
+  /** Inclusive lower bound. */
   readonly from?: string
-  /** … and before this one. */
+  /** Exclusive upper bound. */
   readonly to?: string
-  /** Only keys behind this one. */
+  /** Exclusive lower bound. Pass the last key received to resume a listing. */
   readonly after?: string
   /** Only keys of this shard. */
   readonly shard?: number
-  /** No more keys than so many. */
+  /** The maximum number of keys. */
   readonly limit?: number
-  /** With their values; default false. */
+  /** Whether to fetch the values too. Default false. */
   readonly values?: boolean
-  /** Leave out shards whose data was lost in a disaster. Otherwise they fail the call with `shard-lost`. */
+  /** Skip shards whose data was lost in a disaster. Otherwise the call fails with `shard-lost`. */
   readonly skipLost?: boolean
 }
 
 export type CountOptions = Omit<ListOptions, 'limit'>
 
-/** `value`: null where values were not asked for. */
+/** `value` is null unless the option `values` was set. */
 export type ListedKey = {
   readonly key: string
   readonly version: number
   readonly value: Buffer | null
-  /** In so long it is deleted; null: it stays. */
+  /** Remaining TTL; null if the key does not expire. */
   readonly ttlMs: number | null
 }
 
 type Page = { readonly keys: readonly ListedKey[]; readonly next: string | null }
 
-/** Whom to ask, and how. */
+/** The nodes, connections and headers that lists and watches use. */
 export type ListSources = {
   readonly connections: Connections
   readonly headers: Readonly<Record<string, string>>
@@ -49,16 +49,18 @@ export type ListSources = {
   readonly silenceMs?: number
   /** `nodes` names only the next node to try, so its failure says nothing about the others. */
   readonly isPartial?: true
-  /** Base URLs, the newest that are known. */
+  /** The base URLs of the nodes, as currently known. */
   nodes(options: NodesOptions): Promise<readonly string[]>
-  /** One of them has failed: its group may have left. */
+  /** Called after a node has failed, since its group may have left. */
   refresh(): void
 }
 
 const PAGE_KEYS = 1_000
-/** A node that is paused or cut off must leave time for another; each next one has so much more. */
-const PATIENCE_MS = 2_000
-const PATIENCE_MS_MAX = 30_000
+/**
+ * The node's deadline grows by this with each attempt: a frozen node must leave time for others.
+ */
+const NODE_TIMEOUT_STEP_MS = 2_000
+const NODE_TIMEOUT_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
@@ -74,7 +76,7 @@ const COUNT_OPTIONS = new Map([
 ])
 const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
 
-/** `timeoutMs` of the options is for each page. */
+/** `options.timeoutMs` applies to each page. */
 export async function* listKeys(
   options: ListOptions,
   sources: ListSources,
@@ -86,7 +88,7 @@ export async function* listKeys(
   while (left > 0) {
     const limit = Math.min(left, PAGE_KEYS)
     const path = pagePath({ prefix, from, to, after, shard, limit, values, skipLost })
-    const page = await fetched(
+    const page = await fetchPage(
       { path, shard: options.shard },
       sources,
       new CallTime(timeoutMs, signal),
@@ -104,7 +106,7 @@ export async function* listKeys(
 
 type Counted = { readonly count: number; readonly next: string | null }
 
-/** Without having them sent. `timeoutMs` is for a part of them. */
+/** Counts without transferring the keys. `options.timeoutMs` applies to each request. */
 export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
   checkOptions(options, COUNT_OPTIONS)
   const { prefix = '', from = '', to = '', shard = '', skipLost = false } = options
@@ -113,7 +115,7 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
   let { after = '' } = options
   for (;;) {
     const path = pagePath({ prefix, from, to, after, shard, count: true, skipLost })
-    const part = await fetched(
+    const part = await fetchPage(
       { path, shard: options.shard },
       sources,
       new CallTime(timeoutMs, signal),
@@ -125,10 +127,10 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
   }
 }
 
-/** Where a page is; '' names nothing. */
+/** The path and query of a page. Parameters that are '' are omitted. */
 export function pagePath({
   skipLost = false,
-  ...asked
+  ...parameters
 }: {
   readonly prefix: string
   readonly from?: string
@@ -141,19 +143,22 @@ export function pagePath({
   readonly skipLost?: boolean
 }): string {
   // Nodes of earlier releases refuse the parameter.
-  return `/v1/keys?${queryOf({ ...asked, ...(skipLost && { skipLost }) })}`
+  return `/v1/keys?${queryOf({ ...parameters, ...(skipLost && { skipLost }) })}`
 }
 
-/** Not by URLSearchParams: nodes refuse its + for a space. */
-export function queryOf(asked: Readonly<Record<string, string | number | boolean>>): string {
-  const given = Object.entries(asked).filter(([, value]) => value !== '')
+/** Avoids URLSearchParams: it encodes a space as +, which nodes reject. */
+export function queryOf(parameters: Readonly<Record<string, string | number | boolean>>): string {
+  const given = Object.entries(parameters).filter(([, value]) => value !== '')
   return given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
 }
 
-/** Where calls begin: after the node that failed last. Each goes on by itself, so that it skips no node. */
+/**
+ * The index of the node where calls start: after the last that failed. Each call then advances its
+ * own copy, so that it skips no node.
+ */
 let firstTurn = 0
 
-function fetched<T>(
+function fetchPage<T>(
   { path, shard }: { readonly path: string; readonly shard: number | undefined },
   sources: ListSources,
   time: CallTime,
@@ -161,7 +166,7 @@ function fetched<T>(
 ): Promise<T> {
   const { connections, headers } = sources
   let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
-  let patienceMs = 0
+  let nodeTimeoutMs = 0
   let turn = firstTurn
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const nodes = await sources.nodes({ ...time.remaining(), shard })
@@ -171,13 +176,13 @@ function fetched<T>(
       sources.refresh()
       return { type: 'again', error: NO_GROUP }
     }
-    patienceMs = Math.min(timeoutMs, patienceMs + PATIENCE_MS, PATIENCE_MS_MAX)
-    const silenceMs = Math.min(silenceMsMax, patienceMs + PATIENCE_MS / 4)
+    nodeTimeoutMs = Math.min(timeoutMs, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS, NODE_TIMEOUT_MS_MAX)
+    const silenceMs = Math.min(silenceMsMax, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS / 4)
     silenceMsMax *= 2
     const limits = { timeoutMs, silenceMs, signal: time.signal }
-    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(patienceMs)) }
+    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(nodeTimeoutMs)) }
     const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
-    const step = judge(answer, base, decode)
+    const step = interpret(answer, base, decode)
     if (step.type !== 'again') return step
     turn += 1
     firstTurn = turn
@@ -186,7 +191,11 @@ function fetched<T>(
   })
 }
 
-function judge<T>(answer: Answer, base: string, decode: (body: Buffer) => T | null): Attempt<T> {
+function interpret<T>(
+  answer: Answer,
+  base: string,
+  decode: (body: Buffer) => T | null,
+): Attempt<T> {
   if (answer.type === 'failed') {
     const error = failure(answer, false, base)
     return { type: answer.reason === 'aborted' ? 'failed' : 'again', error }
@@ -194,7 +203,7 @@ function judge<T>(answer: Answer, base: string, decode: (body: Buffer) => T | nu
   const { status, body } = answer
   if (status !== 200) {
     const error = errorOf(readProblem(status, body), status, false)
-    // A node of the first release knows no lists; another may.
+    // A node of the first release has no such route, but another node may.
     return { type: RETRIED.has(status) || status === 404 ? 'again' : 'failed', error }
   }
   const value = decode(body)
@@ -202,7 +211,7 @@ function judge<T>(answer: Answer, base: string, decode: (body: Buffer) => T | nu
   return { type: 'failed', error: notUnderstood(base, status, false) }
 }
 
-/** What leads on to the next one; null: it is nothing of the kind. */
+/** Parses a page or a count, and its cursor `next`; null if the body is malformed. */
 function decodePart(body: Buffer) {
   let part: unknown
   try {
@@ -221,7 +230,7 @@ function decodeCount(body: Buffer): Counted | null {
   return { count: Number(part?.count), next }
 }
 
-/** Null: it is no page. */
+/** Null if the body is not a page. */
 export function decodePage(body: Buffer): Page | null {
   const { part, next } = decodePart(body) ?? {}
   if (next === undefined || !Array.isArray(part?.keys)) return null
@@ -234,7 +243,7 @@ export function decodePage(body: Buffer): Page | null {
   return { keys, next }
 }
 
-/** Null: it is none. */
+/** Null if the entry is malformed. */
 export function decodeKey(one: unknown): ListedKey | null {
   if (!isRecord(one) || typeof one.key !== 'string' || isCount(one.version) !== null) return null
   const ttlMs = typeof one.ttl === 'number' ? one.ttl * 1000 : null

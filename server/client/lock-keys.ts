@@ -1,6 +1,7 @@
-// Names the keys of a lock's queue. Each starts with the lock's name, so a prefix token that may take the lock may
-// also wait for it. Each has the same FNV-1a hash as that name, so it is in the lock's shard whatever the shard count:
-// the queue needs no other group, moves with the lock, and is ordered by the shard's versions.
+// Names the keys of a lock's queue. Each key starts with the lock's name, so a prefix token that
+// may take the lock may also wait for it. Each key has the same FNV-1a hash as that name, so it is
+// in the lock's shard whatever the shard count: the queue needs no other group, moves with the
+// lock, and is ordered by the shard's versions.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { fnv1a } from '../base/bytes.ts'
@@ -15,10 +16,15 @@ const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + sec
 /** The inverse of the FNV prime modulo 2³². */
 const PRIME_INVERSE = 0x359c449b
 
-/** The backward half of the last search: it is the slower one, and a busy lock needs the same one again. */
+/**
+ * Caches the backward half of the last search, which is slower and which a busy lock needs again.
+ */
 let latest: { readonly target: number; readonly endings: ReadonlyMap<number, string> } | null = null
 
-/** The prefix of all queue entries of a lock. A very long name is shortened and followed by its digest and hash. */
+/**
+ * The prefix of all queue entries of a lock. A very long name is shortened and followed by its
+ * digest and hash.
+ */
 export function queuePrefix(name: string): string {
   const { read } = new TextEncoder().encodeInto(name, new Uint8Array(NAME_BYTES_MAX))
   if (read === name.length) return name + QUEUE_INFIX
@@ -32,8 +38,9 @@ export function isEntryKey(name: string, key: string): boolean {
 }
 
 /**
- * A random id plus five characters that steer the hash, found by meeting in the middle: two are hashed forwards, two
- * backwards, and the one between them makes up the difference. That takes some 20,000 table lookups.
+ * A random id plus five characters that steer the hash, found by meeting in the middle: two are
+ * hashed forwards, two backwards, and the one between them makes up the difference. That takes some
+ * 20,000 table lookups.
  */
 export function newEntryKey(name: string): string {
   const target = fnv1a(keyBytes(name))

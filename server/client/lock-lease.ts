@@ -1,5 +1,6 @@
-// A held lock, and the renewal and deletion that it shares with the entries of its queue. The TTL is counted from
-// when a renewal was sent, so the lease always ends here before the key expires in the cluster.
+// A held lock, and the renewal and deletion that it shares with the entries of its queue. The TTL
+// is counted from when a renewal was sent, so the lease always ends here before the key expires in
+// the cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TIMER_MS_MAX } from './deadline-list.ts'
@@ -9,14 +10,23 @@ import type { CallOptions } from './retry.ts'
 
 export type LeasedKey = { readonly key: string; readonly version: number; readonly ttlMs: number }
 
-/** A renewal is due after this fraction of the remaining time, so failed ones are retried ever sooner. */
+/**
+ * A renewal is due after this fraction of the remaining time, so failed ones are retried ever
+ * sooner.
+ */
 const RENEW_AFTER = 1 / 3
 /** How long releasing a lost lock may take: its key is about to expire anyway. */
 const LOST_RELEASE_MS = 1_000
-/** A lock held for less is deleted together with its entry, so the next waiter takes it without another watch. */
+/**
+ * If the lock is held for less than this, its queue entry is deleted together with it, so the next
+ * waiter takes the lock without another watch.
+ */
 const ENTRY_KEPT_MS = 250
 
-/** Returns a function that gives the ms since now. The wall clock covers a suspend, which the monotonic one misses. */
+/**
+ * Returns a function that gives the elapsed ms. The wall clock covers a system suspend, which the
+ * monotonic clock misses.
+ */
 export function stopwatch(): () => number {
   const [monotonic, wall] = [performance.now(), Date.now()]
   return () => Math.max(performance.now() - monotonic, Date.now() - wall)

@@ -1,5 +1,6 @@
-// What a lock needs from the cluster. Its lists and watches go to the replica that serves the lock's key, as its
-// writes do, so they never wait for a node of another group or for one that is already known to be silent.
+// The cluster operations that a lock needs. Lists and watches go to the replica that serves the
+// lock's key, like the writes, so they never wait for a node of another group or for one that is
+// known to be unresponsive.
 
 import { shardOf } from '../shardmaster/config.ts'
 import type { Clerk } from './clerk.ts'
@@ -33,7 +34,7 @@ export function lockStore(
   const routed: ListSources = {
     ...sources,
     // As for a write: `timeoutMs: 0` has one second to get past a frozen replica.
-    silenceMs: router.patienceMs,
+    silenceMs: router.silenceMsFirst,
     isPartial: true,
     async nodes(options) {
       await router.latest(options)
@@ -48,7 +49,7 @@ export function lockStore(
   async function findShard(signal: AbortSignal): Promise<number> {
     const config = await router.latest({ signal })
     if (config !== null) return shardOf(keyBytes(name), config.partitioner, config.shards.length)
-    const silenceMs = router.patienceMs * 2 ** lookups++
+    const silenceMs = router.silenceMsFirst * 2 ** lookups++
     return lookUpShard(name, { ...routed, silenceMs }, signal).catch(error => {
       throw unlessOthersRemain(error)
     })
@@ -70,7 +71,9 @@ export function lockStore(
   }
 }
 
-/** A Clerk with `endpoints` has no configuration, but the response to a read names the key's shard. */
+/**
+ * A Clerk with `endpoints` has no configuration, but the response to a read names the key's shard.
+ */
 async function lookUpShard(
   key: string,
   sources: ListSources,

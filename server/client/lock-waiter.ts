@@ -1,7 +1,9 @@
-// One caller's way through a lock's queue. It writes an entry, watches only the entry before its own, and competes
-// for the lock's key once it is first. Entries have a short TTL, so those of dead waiters all expire together.
-// A holder deletes its entry, which tells the next waiter that it is first. A waiter that gives up marks its entry
-// beforehand, so that the next one reads the queue again instead.
+// One caller's wait in a lock's queue. The waiter writes an entry, watches only the entry before
+// its own, and competes for the lock's key once it is first. Entries have a short TTL, so the
+// entries of dead waiters all expire together.
+//
+// A holder deletes its entry, which tells the next waiter that it is first. A waiter that gives up
+// marks its entry as cancelled before deleting it, so that the next waiter reads the queue again.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TIMER_MS_MAX } from './deadline-list.ts'
@@ -35,7 +37,10 @@ export type LockRequest = {
 /** `ended` is aborted when the entry has expired or is being removed. */
 type Entry = LeasedKey & { readonly ended: AbortController }
 
-/** An entry has the lock's TTL within these bounds: it survives a failover, and a dead waiter delays others briefly. */
+/**
+ * An entry has the lock's TTL within these bounds: it survives a failover, and a dead waiter delays
+ * others briefly.
+ */
 const ENTRY_TTL_MS_MIN = 2_000
 const ENTRY_TTL_MS_MAX = 10_000
 const BACKOFF_MS_MAX = 400
@@ -43,7 +48,7 @@ const BACKOFF_MS_MAX = 400
 const CANCELLED = '(cancelled)'
 
 export class LockWaiter {
-  /** Whether it is known to be waiting for other clients, as opposed to the cluster. */
+  /** Whether the waiter is known to be waiting for other clients, as opposed to the cluster. */
   isContended = false
   /** Why the last request failed, if it did. */
   lastError: ShardglassError | null = null
@@ -61,7 +66,9 @@ export class LockWaiter {
     this.persistently = { timeoutMs: TIMER_MS_MAX, signal: request.writing }
   }
 
-  /** Takes a free lock that nobody waits for, without touching the queue. Otherwise joins the queue. */
+  /**
+   * Takes a free lock that nobody waits for, without touching the queue. Otherwise joins the queue.
+   */
   async arrive(): Promise<HeldLock | null> {
     const { wanted, waiting } = this.request
     const last = await this.retry(wanted, () => this.entryBefore(Number.POSITIVE_INFINITY, wanted))
@@ -154,7 +161,7 @@ export class LockWaiter {
     void this.keepRenewing(this.entry)
   }
 
-  /** Unlike a lock, an entry is not given up by the clock: a waiter keeps its place through an outage. */
+  /** Unlike a lock, an entry has no local deadline: a waiter keeps its place through an outage. */
   private async keepRenewing(entry: Entry): Promise<void> {
     const { signal } = entry.ended
     for (;;) {
@@ -184,7 +191,7 @@ export class LockWaiter {
       const { version } = await this.store.clerk.put(key, CANCELLED, { ttlMs, timeoutMs: ttlMs })
       await this.remove({ key, version, ttlMs }, ttlMs)
     } catch {
-      // The entry expires. It stays in `written`, so the caller is told.
+      // The entry expires. It stays in `written`, so the call's outcome is `unknown`.
     }
   }
 
@@ -207,7 +214,9 @@ export class LockWaiter {
     this.written.delete(leased.key)
   }
 
-  /** Repeats a read for as long as the cluster is unavailable. Undefined: the signal was aborted. */
+  /**
+   * Repeats a read for as long as the cluster is unavailable. Undefined: the signal was aborted.
+   */
   private async retry<T>(signal: AbortSignal, read: () => Promise<T>): Promise<T | undefined> {
     for (let tries = 0; !signal.aborted; tries++) {
       try {

@@ -1,6 +1,7 @@
-// A lock is a key with a TTL: whoever creates the key holds the lock and keeps renewing it. That alone gives mutual
-// exclusion, also against clients that know nothing of the queue (lock-waiter.ts), which only decides who tries next.
-// This file has the caller's side: options, deadline and outcome.
+// A lock is a key with a TTL: the client that creates the key holds the lock and keeps renewing it.
+// That alone gives mutual exclusion, even against clients that ignore the queue (lock-waiter.ts),
+// which only decides who tries next. This file has the caller's side: options, deadline and
+// outcome.
 
 import { randomUUID } from 'node:crypto'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
@@ -13,7 +14,10 @@ import { keyBytes } from './operation.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 
-/** `timeoutMs`: how long to wait for the lock. 0 tries once; the default is no limit, also during an outage. */
+/**
+ * `timeoutMs`: how long to wait for the lock. 0 tries once; the default is no limit, also during an
+ * outage.
+ */
 export type LockOptions = CallOptions & {
   /** The lock is free again this long after its holder's last renewal; default 10 s. */
   readonly ttlMs?: number
@@ -21,6 +25,7 @@ export type LockOptions = CallOptions & {
   readonly value?: string
 }
 
+/** A held lock. It is renewed in the background until it is released or lost. */
 export type Lock = {
   /** The fencing token: higher than that of every earlier holder. */
   readonly version: number
@@ -30,12 +35,16 @@ export type Lock = {
   readonly isHeld: boolean
   /** How long the lock lasts if no further renewal succeeds; 0 once it is released or lost. */
   readonly remainingMs: number
+  /** Stops the renewals and deletes the lock's key. Safe to call more than once. */
   release(): Promise<void>
 }
 
 const OPTIONS = new Map([...CALL_OPTIONS, ['ttlMs', isTtl], ['value', isText]])
 const TTL_MS = 10_000
-/** After its deadline or an abort, a call has this long to finish its request and delete what it wrote. */
+/**
+ * After its deadline or an abort, a call has this long to finish its request and delete what it
+ * wrote.
+ */
 const GRACE_MS = 1_000
 /** If that is not enough, the call fails with `unknown` and the cleanup goes on for this long. */
 const CLEANUP_MS = 10_000
@@ -67,7 +76,10 @@ export async function takeLock(
   }
 }
 
-/** Concurrent requests overtake each other, so the callers of one Clerk join a queue one after another. */
+/**
+ * Concurrent requests overtake each other, so the callers of one Clerk join a queue one after
+ * another.
+ */
 function inCallOrder<T>(clerk: object, name: string, arrive: () => Promise<T>): Promise<T> {
   const latest = arrivals.get(clerk) ?? new Map<string, Promise<unknown>>()
   const arrival = latest.get(name)?.then(arrive, arrive) ?? arrive()

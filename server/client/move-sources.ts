@@ -1,19 +1,20 @@
-// Finds the groups that still serve shards whose owner does not respond, such as a group that joined
-// with wrong addresses. A new client cannot know them, so it asks the shardmasters.
+// Finds the groups that still serve shards whose new owner does not respond, such as a group that
+// joined with wrong addresses. A new client has not seen these sources in any configuration, so it
+// queries the shardmasters.
 
 import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { FormerOwners, Owner } from './former-owners.ts'
 import { ShardglassError } from './problem.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
-/** Between two lookups. All clients of a group that is simply down make them, in vain. */
+/** Between two lookups. When a group is simply down, all its clients make them in vain. */
 const PAUSE_MS = 500
 const TIMEOUT_MS = 2_000
 
 export class MoveSources {
   private readonly shardmasters: ShardmasterClient | null
   private readonly formerOwners: FormerOwners
-  /** gid → failed attempts since it last served a request. */
+  /** Gid → failed attempts since the group last served a request. */
   private readonly failures = new Map<number, number>()
   private handoffs: readonly PendingHandoff[] = []
   private nextAt = 0
@@ -33,7 +34,7 @@ export class MoveSources {
     if (count >= servers.length) void this.find()
   }
 
-  /** What was found belongs to an older configuration. */
+  /** Forgets the sources, which belong to an older configuration. */
   onConfig(): void {
     this.handoffs = []
   }

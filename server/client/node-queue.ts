@@ -1,9 +1,9 @@
-// Operations for one node. What concurrent callers ask for leaves together as one batch: at once
-// while few requests are under way, else with the next one that may go. So a lone caller never waits,
-// and many callers cost few HTTP requests. Each operation keeps its own number, deadline, signal and
-// outcome; writes of a batch that failed as a whole are repeated as a batch.
+// Queues the calls for one node and coalesces them into batches. Calls are sent at once while few
+// requests are in flight, and otherwise wait for the next free request. So a lone caller never
+// waits, and many callers cost few HTTP requests. Each call keeps its own request number, deadline,
+// signal and outcome. If a whole batch fails, its writes are retried as a batch.
 
-import { type Batch, nextBatch, nextOpsMax, OPS_AT_FIRST, OPS_SPREAD } from './batch.ts'
+import { type Batch, nextBatch, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
 import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
@@ -11,43 +11,49 @@ import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './opera
 
 /** Enough to hide a round trip; more would only make the batches smaller. */
 const REQUESTS_MAX = 4
-/** Requests for unavailable keys mostly wait, and a key that has recovered should not queue behind them. */
+/**
+ * Requests for unavailable keys mostly wait, and a key that has recovered should not queue behind
+ * them.
+ */
 const STALLED_REQUESTS_MAX = 12
 /** Connections to one node that both of its queues need together. */
 export const NODE_CONNECTIONS = REQUESTS_MAX + STALLED_REQUESTS_MAX
-/** The node's deadline for a first attempt: below the silence after which the client tries another node. */
+/**
+ * The node's deadline for a first attempt: below the silence after which the client tries another
+ * node.
+ */
 const NODE_TIMEOUT_MS = 400
 /** A shorter deadline would cut off healthy operations. */
 const NODE_TIMEOUT_MS_MIN = 50
 /** The longest deadline that a node accepts. */
 const NODE_TIMEOUT_MS_MAX = 60_000
 /**
- * Refusals of a whole batch for which one of its operations may be to blame; 415 is that of a node of
- * an earlier release, which knows no compact batches.
+ * Rejections of a whole batch that a single operation may have caused. 415 comes from a node of an
+ * earlier release, which has no compact batches.
  */
-const ONE_TO_BLAME = new Set([400, 403, 413, 415])
-/** After so many silences a large body is sent unasked: a proxy on the way may not know the question. */
-const ASKED_SILENCES_MAX = 3
+const SPLIT_STATUSES = new Set([400, 403, 413, 415])
+/** After this many timeouts, stop waiting for `100 Continue`: a proxy may not support it. */
+const CONTINUE_TIMEOUTS_MAX = 3
 
 export type NodeQueueOptions = {
   readonly base: string
   readonly connections: Connections
   readonly numbering: Numbering
   readonly headers: () => Readonly<Record<string, string>>
-  /** For how long the node may be silent once it was asked: at first, … */
-  readonly patienceMs: number
-  /** … and at most. */
-  readonly patienceMsMax: number
+  /** How long the node may be silent in a call's first attempt. Doubles with each timeout. */
+  readonly silenceMsFirst: number
+  /** The limit of that doubling. */
+  readonly silenceMsMax: number
   /** This queue takes the keys that were last found unavailable. */
   readonly isForStalled?: boolean
 }
 
 export class NodeQueue {
-  /** When the node last answered anybody with something other than a 5xx, ms of `performance.now()`. */
+  /** When the node last responded with something other than a 5xx, ms of `performance.now()`. */
   servedAt = 0
   private readonly options: NodeQueueOptions
   private waiting: Call[] = []
-  private underWay = 0
+  private inFlight = 0
   private readonly requestsMax: number
   private opsMax: number
   private isScheduled = false
@@ -55,11 +61,11 @@ export class NodeQueue {
   constructor(options: NodeQueueOptions) {
     this.options = options
     this.requestsMax = options.isForStalled ? STALLED_REQUESTS_MAX : REQUESTS_MAX
-    this.opsMax = options.isForStalled ? OPS_SPREAD : OPS_AT_FIRST
+    this.opsMax = options.isForStalled ? OPS_SPREAD : OPS_INITIAL
   }
 
   /** The call's time must not be over. */
-  ask(call: Call, onAnswer: (answer: NodeAnswer) => void): void {
+  submit(call: Call, onAnswer: (answer: NodeAnswer) => void): void {
     call.expect(onAnswer)
     this.add(call)
   }
@@ -70,20 +76,22 @@ export class NodeQueue {
     this.schedule()
   }
 
-  /** Once all that goes on now is done: who has just been answered often asks for more, and what is asked
-   * for together leaves together. */
+  /**
+   * Defers sending to the end of the event-loop turn. Callers that just got a response often make
+   * another call, and calls of the same turn should share a batch.
+   */
   private schedule(): void {
     if (this.isScheduled) return
     this.isScheduled = true
     setImmediate(() => {
       this.isScheduled = false
-      while (this.underWay < this.requestsMax && this.waiting.length > 0) this.dispatch()
+      while (this.inFlight < this.requestsMax && this.waiting.length > 0) this.dispatch()
     })
   }
 
   private dispatch(): void {
     const live = this.waiting.filter(({ end }) => end === null)
-    const batch = nextBatch(live, this.requestsMax - this.underWay, this.opsMax)
+    const batch = nextBatch(live, this.requestsMax - this.inFlight, this.opsMax)
     this.waiting = live.filter(({ request }) => request === null)
     if (live.length > 0) void this.send(batch)
   }
@@ -91,19 +99,19 @@ export class NodeQueue {
   /** Never rejects. */
   private async send(batch: Batch): Promise<void> {
     const calls = batch.writes.concat(batch.reads)
-    this.underWay += 1
+    this.inFlight += 1
     try {
       const answer = await this.exchange(batch, calls)
       if (batch.isWithdrawn) this.requeue(calls)
       else this.deliver(calls, answer)
     } catch (thrown) {
-      // Arguments were checked before, so this is a fault of ours: it must not leave calls open.
+      // Arguments were validated earlier, so this is a bug. It must not leave calls pending.
       const cause = new Error('the request could not be made', { cause: thrown })
       const isDefinite = !batch.isSent
       for (const call of calls)
         call.answer({ type: 'failed', reason: 'aborted', isDefinite, cause })
     }
-    this.underWay -= 1
+    this.inFlight -= 1
     this.schedule()
   }
 
@@ -120,15 +128,15 @@ export class NodeQueue {
     const status = answer.type === 'answer' ? answer.status : null
     if (status !== null && !answers.every(isUnavailable)) this.servedAt = performance.now()
     for (const [index, call] of calls.entries()) {
-      const own = answers[index]
-      if (status === 200 && own?.type === 'alone' && !call.isRead) call.isApplied = true
-      this.give(call, own)
+      const callAnswer = answers[index]
+      if (status === 200 && callAnswer?.type === 'alone' && !call.isRead) call.isApplied = true
+      this.deliverTo(call, callAnswer)
     }
   }
 
-  private give(call: Call, answer: NodeAnswer | Alone = { type: 'notUnderstood' }): void {
+  private deliverTo(call: Call, answer: NodeAnswer | Alone = { type: 'notUnderstood' }): void {
     if (answer.type !== 'alone') return call.answer(answer)
-    call.isAlone = true
+    call.isUnbatched = true
     this.add(call)
   }
 
@@ -159,7 +167,7 @@ export class NodeQueue {
     const now = performance.now()
     const silentMs = now - Math.max(startedAt, this.servedAt)
     if (!isSingle) this.opsMax = nextOpsMax(this.opsMax, calls.length, now - startedAt)
-    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs)) this.sendAway()
+    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs)) this.failQueued()
     return answer
   }
 
@@ -171,49 +179,52 @@ export class NodeQueue {
     }
   }
 
-  /** As long as the most patient of them; who gives up sooner does so by himself. */
+  /**
+   * The exchange lasts until the latest deadline. Calls with earlier ones time out by themselves.
+   */
   private limitsOf(calls: readonly Call[]) {
-    const { patienceMs, patienceMsMax } = this.options
+    const { silenceMsFirst, silenceMsMax } = this.options
     let endsAt = 0
-    let silences = 0
+    let timeouts = 0
     for (const call of calls) {
       endsAt = Math.max(endsAt, call.endsAt())
-      silences = Math.max(silences, call.silences)
+      timeouts = Math.max(timeouts, call.timeouts)
     }
     return {
       timeoutMs: Math.max(1, endsAt - performance.now()),
-      // Doubling: where all are slow, to ask again and again would make them slower.
-      silenceMs: Math.min(patienceMsMax, patienceMs * 2 ** silences),
-      isAsking: silences < ASKED_SILENCES_MAX,
+      // Doubling: if all nodes are slow, quick retries would make them slower.
+      silenceMs: Math.min(silenceMsMax, silenceMsFirst * 2 ** timeouts),
+      usesContinue: timeouts < CONTINUE_TIMEOUTS_MAX,
     }
   }
 
   /**
-   * A node responds to a batch when its last operation has ended. So it must give up on unavailable keys
-   * while the client is still listening, or the results of all other keys are lost with them.
+   * A node responds to a batch when its last operation has ended. So it must give up on unavailable
+   * keys while the client is still listening, or the results of all other keys are lost with them.
    */
   private nodeTimeoutMs(calls: readonly Call[], bytes: number): number {
-    let silences = 0
+    let timeouts = 0
     let endsAt = Number.POSITIVE_INFINITY
     for (const call of calls) {
-      silences = Math.max(silences, call.silences)
+      timeouts = Math.max(timeouts, call.timeouts)
       if (calls.length > 1) endsAt = Math.min(endsAt, call.endsAt())
     }
-    // Or, at a slow node, a stream of short deadlines would end every attempt of a longer call.
+    // Otherwise, at a slow node, a stream of short deadlines would end every attempt of a longer
+    // call.
     for (const call of calls) if (call.isStalled) endsAt = Math.max(endsAt, call.endsAt())
-    const { patienceMs, patienceMsMax } = this.options
-    // It delays no other call, and there is no other node to try.
-    const mayWait = calls.length === 1 && this.underWay === 1 && !Number.isFinite(patienceMs)
-    const firstMs = mayWait ? patienceMsMax : NODE_TIMEOUT_MS
-    const attemptMs = Math.min(2 ** silences * firstMs, 0.9 * patienceMsMax)
+    const { silenceMsFirst, silenceMsMax } = this.options
+    // The call delays no other, and there is no other node to try.
+    const mayWait = calls.length === 1 && this.inFlight === 1 && !Number.isFinite(silenceMsFirst)
+    const firstMs = mayWait ? silenceMsMax : NODE_TIMEOUT_MS
+    const attemptMs = Math.min(2 ** timeouts * firstMs, 0.9 * silenceMsMax)
     // Most of the shortest deadline: the rest is for the response, and to follow a redirect.
     const shareMs = Math.max(NODE_TIMEOUT_MS_MIN, 0.7 * (endsAt - performance.now()))
     const bodyMs = bytes / BYTES_PER_MS_MIN
     return Math.ceil(Math.min(attemptMs + bodyMs, shareMs, NODE_TIMEOUT_MS_MAX))
   }
 
-  /** Those who wait for a node that is silent need not find that out one batch after the other. */
-  private sendAway(): void {
+  /** Fails all queued calls, so that they need not discover the dead node batch by batch. */
+  private failQueued(): void {
     const { waiting } = this
     this.waiting = []
     const cause = new Error('the node is not responding to other requests')
@@ -229,17 +240,20 @@ function isUnavailable(answer: NodeAnswer | Alone): boolean {
   return answer.type === 'refused' && answer.status >= 500
 }
 
-/** What an answer says to each of the calls that it is for. */
+/** Splits the outcome of a request into one outcome per call. */
 function answersTo(calls: readonly Call[], answer: Answer): readonly (NodeAnswer | Alone)[] {
   if (answer.type === 'failed') return calls.map(() => answer)
   const isBatch = calls.length > 1
   if (isBatch && answer.status === 200) return batchAnswers(answer.body, calls.length)
-  // Refused as a whole: the same for each, unless it may be one operation's fault.
-  if (isBatch && ONE_TO_BLAME.has(answer.status)) return calls.map(() => ({ type: 'alone' }))
+  // A rejection of the whole batch applies to every call, unless one of them may have caused it.
+  if (isBatch && SPLIT_STATUSES.has(answer.status)) return calls.map(() => ({ type: 'alone' }))
   return calls.map(({ operation }) => singleAnswer(operation, answer))
 }
 
-/** Not reached, or silent to all for long, and not only for longer than one caller could wait. */
+/**
+ * The node is unreachable, or was silent to all requests for `silenceMs`. A caller's short deadline
+ * does not count.
+ */
 function isDead(
   { reason, isDefinite }: Extract<Answer, { type: 'failed' }>,
   silentMs: number,

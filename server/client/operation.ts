@@ -1,4 +1,4 @@
-// Operations on keys as HTTP requests, alone or many in one, and their answers as results.
+// Encodes operations on keys as HTTP requests, singly or in a batch, and decodes the responses.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import { KEY_BYTES_MAX } from '../base/limits.ts'
@@ -13,15 +13,16 @@ import {
 import type { Exchange } from './connections.ts'
 import { type Problem, problemOf, readProblem, ShardglassError } from './problem.ts'
 
-/** Half a character: has no UTF-8. */
+/** Half of a surrogate pair, which has no UTF-8 encoding. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** What must hold for a write to happen; versions are those that reads and writes return. */
+/** What must hold for a write to be applied. Versions are those that reads and writes return. */
 export type WriteCondition =
   | { readonly ifVersion: number }
   | { readonly ifAbsent: true }
   | { readonly ifPresent: true }
 
+/** One operation of `Clerk.batch`. */
 export type Operation =
   | { readonly op: 'get'; readonly key: string; readonly consistency?: 'linearizable' | 'stale' }
   | {
@@ -29,7 +30,7 @@ export type Operation =
       readonly key: string
       readonly value: Uint8Array | string
       readonly condition?: WriteCondition | undefined
-      /** The key is deleted after so long; without, it stays. */
+      /** The key expires after this long. If omitted, the key does not expire. */
       readonly ttlMs?: number | undefined
       /** Keeps the key's current expiry. Excludes `ttlMs`. */
       readonly keepTtl?: boolean | undefined
@@ -40,14 +41,14 @@ export type Operation =
       readonly value: Uint8Array | string
       readonly condition?: WriteCondition | undefined
     }
-  /** The key is deleted so long from now. */
+  /** Sets the key to expire `ttlMs` from now. */
   | {
       readonly op: 'touch'
       readonly key: string
       readonly ttlMs: number
       readonly condition?: WriteCondition | undefined
     }
-  /** A whole number grows by that; default 1. */
+  /** Adds `amount` (default 1) to an integer counter. */
   | {
       readonly op: 'add'
       readonly key: string
@@ -59,7 +60,7 @@ export type Operation =
   | { readonly op: 'delete'; readonly key: string; readonly condition?: WriteCondition | undefined }
 
 export type Result =
-  /** A read's value, the previous value that puthash answers (empty if there was none), or the sum of add. */
+  /** The value of a get, the previous value of a puthash (empty if none), or the sum of an add. */
   | {
       readonly type: 'value'
       readonly value: Buffer
@@ -69,15 +70,17 @@ export type Result =
     }
   | { readonly type: 'written'; readonly version: number }
   | { readonly type: 'noSuchKey' }
-  /** `version`: the key's, 0 when it is absent, null when the server did not say. */
+  /**
+   * `version`: the key's current version, 0 if it is absent, null if the server did not report it.
+   */
   | { readonly type: 'conditionFailed'; readonly version: number | null }
 
-/** What came back for one operation. */
+/** The decoded response to one operation. */
 export type KvAnswer =
   | Result
   | { readonly type: 'refused'; readonly status: number; readonly problem: Problem }
   | { readonly type: 'notUnderstood' }
-  /** It did not fit into the answer of its batch: to be asked for again by itself. */
+  /** The operation must be resent by itself: its value did not fit into the batch response. */
   | { readonly type: 'alone' }
 
 export function isResult(answer: { readonly type: string }): answer is Result {
@@ -86,7 +89,7 @@ export function isResult(answer: { readonly type: string }): answer is Result {
 
 const RESULT_TYPES = new Set(['written', 'value', 'noSuchKey', 'conditionFailed'])
 
-/** Headers and paths need the key as the characters of its UTF-8 bytes. Throws on a bad key. */
+/** The key's UTF-8 bytes, one per character, as hashing needs them. Throws on an invalid key. */
 export function keyBytes(key: string): ByteString {
   if (isShortAscii(key)) return key
   const bytes = Buffer.from(key, 'utf8')
@@ -96,7 +99,7 @@ export function keyBytes(key: string): ByteString {
   throw new ShardglassError({ code: 'bad-request', detail, outcome: 'not_applied' })
 }
 
-/** Nearly all keys: their characters are their bytes already. */
+/** The fast path for nearly all keys: ASCII characters are their own UTF-8 bytes. */
 function isShortAscii(key: string): boolean {
   if (key.length === 0 || key.length > KEY_BYTES_MAX) return false
   for (let index = 0; index < key.length; index++) if (key.charCodeAt(index) > 0x7f) return false
@@ -110,17 +113,17 @@ export function singleRequest(operation: Operation): Exchange {
   const { method, operand } = OPERATIONS[op]
   if (operand === 'none') return { method, path, headers }
   const typed = { ...headers, 'content-type': 'application/octet-stream' }
-  const body = given(operation) ?? ''
+  const body = operandOf(operation) ?? ''
   return { method, path, headers: typed, body }
 }
 
-/** What is put, or added. */
-function given(operation: Operation): Uint8Array | string | null {
+/** The value of a put or puthash, or the amount of an add. */
+function operandOf(operation: Operation): Uint8Array | string | null {
   if (operation.op === 'add') return String(operation.amount ?? 1)
   return 'value' in operation ? operation.value : null
 }
 
-/** Whether it can stand in a batch, whose operations know no other condition than a version. */
+/** Whether the operation can go into a batch, which supports only conditions on the version. */
 export function isBatchable(operation: Operation): boolean {
   const { op } = operation
   if (op === 'get') return operation.consistency !== 'stale'
@@ -131,15 +134,15 @@ export function isBatchable(operation: Operation): boolean {
   return Number.isSafeInteger(condition.ifVersion) && condition.ifVersion > 0
 }
 
-/** An operation beside its key's bytes. */
+/** An operation with its key's bytes. */
 export type Keyed = { readonly operation: Operation; readonly key: ByteString }
 
-/** `bytes`: about as much as the operations take. */
-export function batchRequest(asked: readonly Keyed[], bytes: number): Exchange {
-  const writer = new ByteWriter(bytes).uint(asked.length)
-  for (const { operation, key } of asked) {
+/** `bytes`: the approximate encoded size of the operations. */
+export function batchRequest(operations: readonly Keyed[], bytes: number): Exchange {
+  const writer = new ByteWriter(bytes).uint(operations.length)
+  for (const { operation, key } of operations) {
     const { op } = operation
-    const value = given(operation)
+    const value = operandOf(operation)
     const ttlMs = 'ttlMs' in operation ? (operation.ttlMs ?? 0) : 0
     const condition = op === 'get' ? undefined : operation.condition
     const version = condition === undefined ? null : batchVersion(condition)
@@ -174,7 +177,7 @@ export function singleAnswer(operation: Operation, answer: HttpAnswer): KvAnswer
   return refusalOf(status, readProblem(status, body), parseVersion(headers.etag))
 }
 
-/** One answer for each of `count` operations, or none when the whole is not understood. */
+/** One outcome for each of `count` operations; empty if the body is malformed. */
 export function batchAnswers(body: Buffer, count: number): readonly KvAnswer[] {
   try {
     const results = readBatchResults(new ByteReader(body))
@@ -191,7 +194,7 @@ function answerOf(result: BatchResult<Buffer>): KvAnswer {
       return result
     case 'value': {
       const { type, version, ttlMs } = result
-      // Whoever keeps one value must not keep all of the answer.
+      // Copied, so that keeping one value does not retain the whole response buffer.
       const value = Buffer.from(result.value)
       return ttlMs === undefined ? { type, value, version } : { type, value, version, ttlMs }
     }
@@ -199,7 +202,7 @@ function answerOf(result: BatchResult<Buffer>): KvAnswer {
       return { type: 'alone' }
     case 'problem': {
       const { status, members } = result
-      // The values of the others took all the room that there was.
+      // The other values have used up the response's size limit.
       return status === 413
         ? { type: 'alone' }
         : refusalOf(status, problemOf(status, members), null)
@@ -223,21 +226,21 @@ function resultOf(operation: Operation, version: number, value: Buffer): Result 
   return hasValue ? { type: 'value', value, version } : { type: 'written', version }
 }
 
-/** Dots and slashes go as a query: as path segments they could be rewritten on the way. */
+/** A key with dots or slashes goes into the query: proxies may normalize path segments. */
 function pathOf(operation: Operation): string {
   const { op } = operation
   const route = OPERATIONS[op].path
   const key = encodeURIComponent(operation.key)
   const isPlain = !key.includes('.') && !key.includes('%2F')
-  const asked = isPlain ? [] : [`key=${key}`]
-  if (op === 'get' && operation.consistency === 'stale') asked.push('consistency=stale')
+  const query = isPlain ? [] : [`key=${key}`]
+  if (op === 'get' && operation.consistency === 'stale') query.push('consistency=stale')
   if ('ttlMs' in operation && operation.ttlMs !== undefined) {
     // In seconds: nodes of older releases accept at most nine digits before the point.
-    asked.push(`ttl=${operation.ttlMs / 1000}s`)
+    query.push(`ttl=${operation.ttlMs / 1000}s`)
   }
-  if (op === 'put' && operation.keepTtl === true) asked.push('keepTtl=true')
-  const place = isPlain ? `${route}/${key}` : route
-  return asked.length === 0 ? place : `${place}?${asked.join('&')}`
+  if (op === 'put' && operation.keepTtl === true) query.push('keepTtl=true')
+  const path = isPlain ? `${route}/${key}` : route
+  return query.length === 0 ? path : `${path}?${query.join('&')}`
 }
 
 function conditionHeaders(condition: WriteCondition | undefined): Record<string, string> {

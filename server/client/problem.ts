@@ -1,18 +1,22 @@
-// What went wrong. Whoever catches the client library's one error knows whether the request may still take
-// effect: `not_applied` is certain, `unknown` means it was sent and its answer was lost. The server says it
-// as problem+json; what does not parse is still an answer, whose status decides.
+// The client library's error, and the decoding of the server's problem+json into it. A response
+// whose body does not parse is judged by its status alone.
 
 import { isRecord } from '../base/json.ts'
 
-/** Whether a request that failed had an effect. */
+/**
+ * Whether a failed request had an effect. `not_applied`: certainly none. `unknown`: the request may
+ * have been applied, or may still be.
+ */
 export type Outcome = 'not_applied' | 'unknown'
 
 export type ShardglassErrorFields = {
-  /** A code of the HTTP API (`no-leader`, `forbidden`, …), or `timeout`, `aborted`, `unreachable`. */
+  /**
+   * A code of the HTTP API (`no-leader`, `forbidden`, …), or `timeout`, `aborted`, `unreachable`.
+   */
   readonly code: string
   readonly outcome: Outcome
   readonly detail: string
-  /** HTTP status of the last answer; null where none came. */
+  /** HTTP status of the last response; null if there was none. */
   readonly status?: number | null
   readonly cause?: unknown
 }
@@ -20,9 +24,13 @@ export type ShardglassErrorFields = {
 /** A request that failed for good, after all retries that its deadline allowed. */
 export class ShardglassError extends Error {
   override readonly name = 'ShardglassError'
+  /** The kind of failure, such as `timeout` or `condition-failed`: see docs/develop/errors.md. */
   readonly code: string
+  /** `unknown` if the request may have been applied, or may still be. */
   readonly outcome: Outcome
+  /** The cause in words: the message without the code. */
   readonly detail: string
+  /** HTTP status of the last response; null if there was none. */
   readonly status: number | null
 
   constructor(fields: ShardglassErrorFields) {
@@ -34,7 +42,7 @@ export class ShardglassError extends Error {
     this.status = status
   }
 
-  /** The same failure after an attempt whose effect is not known. */
+  /** The same error with the outcome `unknown`. */
   asUnknown(): ShardglassError {
     if (this.outcome === 'unknown') return this
     const { code, detail, status, cause } = this
@@ -42,20 +50,20 @@ export class ShardglassError extends Error {
   }
 }
 
-/** What a refusal says, as far as it is understood. */
+/** The members of an error response that the client uses. */
 export type Problem = {
   readonly code: string
   readonly detail: string
-  /** Null where the answer does not say: the request cannot have changed anything, or a proxy spoke. */
+  /** Null if the response has none: the request cannot change anything, or a proxy responded. */
   readonly outcome: Outcome | null
-  /** Of a refusal that names the owner of the key. */
+  /** In a redirect: the node's configuration number, and the group that owns the key. */
   readonly config: number | null
   readonly gid: number | null
-  /** Replica id of the leader, position in `servers`. */
+  /** Replica id of the leader, which is its index in `servers`. */
   readonly leader: number | null
-  /** Of a condition that did not hold: the key's version. */
+  /** For a failed condition: the key's current version. */
   readonly version: number | null
-  /** … and the key, where there were several. */
+  /** For a failed condition in a transaction: the key. */
   readonly key: string | null
   /** The server expects this rejection to pass within seconds. */
   readonly isTransient: boolean
@@ -71,7 +79,7 @@ export function readProblem(status: number, body: Buffer | string): Problem {
   return problemOf(status, parse(body.toString()))
 }
 
-/** From a parsed problem, as results of a batch carry it. */
+/** Reads a problem that is already parsed, as in the results of a batch. */
 export function problemOf(status: number, value: unknown): Problem {
   const fields = isRecord(value) ? value : {}
   const { type, title, detail, outcome } = fields
@@ -90,7 +98,10 @@ export function problemOf(status: number, value: unknown): Problem {
   }
 }
 
-/** `isWrite`: an answer that is silent about its outcome may come from a proxy after the fact. */
+/**
+ * A write whose response states no outcome may have been applied: a proxy may have failed after
+ * forwarding it.
+ */
 export function errorOf(problem: Problem, status: number, isWrite: boolean): ShardglassError {
   const isSilentFailure = problem.outcome === null && !isRejection(status)
   const outcome = problem.outcome ?? (isWrite && isSilentFailure ? 'unknown' : 'not_applied')
@@ -98,17 +109,20 @@ export function errorOf(problem: Problem, status: number, isWrite: boolean): Sha
   return new Kind({ code: problem.code, detail: problem.detail, outcome, status })
 }
 
-/** Whether the status alone shows that a request was not run. Proxies send 408 and 499 when they stop waiting. */
+/**
+ * Whether the status alone shows that a request was not run. Proxies send 408 and 499 when they
+ * stop waiting.
+ */
 function isRejection(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408 && status !== 499
 }
 
-/** Nobody could be asked. */
+/** There is no group to send the request to. */
 export function noGroup(detail: string): ShardglassError {
   return new ShardglassError({ code: 'no-group', detail, outcome: 'not_applied' })
 }
 
-/** An answer that does not tell what was done. */
+/** The response could not be decoded, so a write's outcome is unknown. */
 export function notUnderstood(
   base: string,
   status: number | null,
@@ -123,7 +137,7 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {
-    return null // not JSON: the status alone speaks
+    return null // not JSON: the status alone decides
   }
 }
 

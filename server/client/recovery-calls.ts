@@ -7,7 +7,7 @@ import type { CallOptions } from './retry.ts'
 import type { Call } from './token-calls.ts'
 
 /** The shardmasters wait several seconds for the groups. */
-const PATIENT = { attemptMs: 10_000, timeoutMs: 30_000 }
+const LONG_TIMEOUTS = { attemptMs: 10_000, timeoutMs: 30_000 }
 
 export class RecoveryCalls {
   private readonly call: Call
@@ -16,14 +16,14 @@ export class RecoveryCalls {
     this.call = call
   }
 
-  /** Repeat it until `isComplete`. */
+  /** Reports what a rebuild would restore from the groups. Repeat the call until `isComplete`. */
   async planRebuild(options: CallOptions = NO_OPTIONS): Promise<RebuildPlan> {
     checkOptions(options, CALL_OPTIONS)
     const request = { method: 'GET', path: '/v1/rebuild', headers: {} } as const
     return this.call(request, options, value => decodeOrNull(rebuildPlan, value))
   }
 
-  /** `without`: the groups that are absent in the plan. */
+  /** Rebuilds the shardmasters' state from the groups. `without`: the groups absent in the plan. */
   rebuild(
     without: readonly number[],
     reason = '',
@@ -32,7 +32,10 @@ export class RecoveryCalls {
     return this.post('/v1/rebuild', { without, reason }, options)
   }
 
-  /** The group continues with the directories of this formation, whether they are empty or not. */
+  /**
+   * Lets the group continue with the data directories of this formation (a bootstrap of the group),
+   * even if they are empty.
+   */
   acceptData(
     gid: number,
     formation: string,
@@ -46,7 +49,7 @@ export class RecoveryCalls {
     checkOptions(options, CALL_OPTIONS)
     const headers = { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID() }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    const { timeoutMs = PATIENT.timeoutMs } = options
-    return this.call(request, { ...options, ...PATIENT, timeoutMs }, decodeConfig)
+    const { timeoutMs = LONG_TIMEOUTS.timeoutMs } = options
+    return this.call(request, { ...options, ...LONG_TIMEOUTS, timeoutMs }, decodeConfig)
   }
 }

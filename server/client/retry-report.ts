@@ -19,7 +19,7 @@ export class RetryReport {
     this.startedAt = startedAt
   }
 
-  /** An attempt has failed. */
+  /** Records a failed attempt. */
   add({ code, status }: ShardglassError): void {
     const at = performance.now()
     let cause = status === null && code === 'timeout' ? 'unreachable' : code
@@ -32,7 +32,7 @@ export class RetryReport {
 
   headers(): Readonly<Record<string, string>> {
     const [worst] = [...this.msByCause].sort((one, other) => other[1] - one[1])
-    // With dead replicas most attempts get no response, but one from a survivor tells why.
+    // With dead replicas most attempts get no response, but a survivor's response names the cause.
     const isLeaderless = worst?.[0] === 'unreachable' && this.msByCause.has('no-leader')
     const cause = isLeaderless ? 'no-leader' : worst?.[0]
     const text = `${Math.round(performance.now() - this.startedAt)}; ${cause}`
@@ -40,7 +40,7 @@ export class RetryReport {
   }
 }
 
-/** Null if it is invalid: like a traceparent, it never fails a request. */
+/** Null if the header is invalid: like a traceparent, it never fails a request. */
 export function parseRetried(header: string): Retried | null {
   const [, ms, cause] = /^(\d{1,10}); ?([a-z-]{1,32})$/.exec(header) ?? []
   return cause === undefined ? null : { waitedMs: Math.min(Number(ms), WAITED_MS_MAX), cause }

@@ -1,5 +1,5 @@
-// One call, many attempts. Its time bounds them all; once an attempt may have had an effect, no later
-// refusal can promise that there was none, so the final failure says `unknown`.
+// The retry loop of a call, and the deadline that bounds all its attempts. Once an attempt may have
+// had an effect, no later rejection can rule that out, so the final error says `unknown`.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
@@ -8,25 +8,26 @@ import { ShardglassError } from './problem.ts'
 import { RetryReport } from './retry-report.ts'
 
 const BACKOFF_MS_MIN = 10
-/** An election is over within a second: whoever paused much longer would wait long after it. */
+/** An election takes under a second, so a longer pause would only delay the recovery. */
 const BACKOFF_MS_MAX = 150
-/** Less than this is no attempt: it would only turn "certainly not" into "unknown". */
+/** No attempt starts with less time left: it would only turn `not_applied` into `unknown`. */
 const ATTEMPT_MS_MIN = 3
-/** A limit on free retries in a row: two nodes may name each other. */
-const FREE_MAX = 3
+/** The most retries in a row without a pause: two nodes may redirect to each other. */
+const IMMEDIATE_RETRIES_MAX = 3
 
 export type CallOptions = {
-  /** All attempts together; default REQUEST_TIMEOUT_MS. */
+  /** The time limit for all attempts together, in ms. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number
+  /** Ends the call with the code `aborted`. A write that was already sent may still be applied. */
   readonly signal?: AbortSignal
 }
 
-/** Of all calls of this process. */
+/** Shared by all calls of this process. */
 const deadlines = new DeadlineList()
 
-/** What a call may take, over all that it waits for: until its deadline, or until it is aborted. */
+/** The lifetime of a call, which ends at its deadline or when its signal is aborted. */
 export class CallTime implements Timed {
-  /** Why it is over; null while it is not. */
+  /** Why the call's time is over; null until then. */
   end: 'timeout' | 'aborted' | null = null
   before: Timed | null = null
   after: Timed | null = null
@@ -50,7 +51,7 @@ export class CallTime implements Timed {
     deadlines.add(this)
   }
 
-  /** ms of `performance.now()`. Some calls are given more time meanwhile. */
+  /** ms of `performance.now()`. `Call` extends this deadline while it is queued. */
   endsAt(): number {
     return this.dueAt
   }
@@ -65,12 +66,12 @@ export class CallTime implements Timed {
     return { timeoutMs: this.leftMs(), ...(signal && { signal }) }
   }
 
-  /** Enough for an attempt. */
+  /** Whether enough time is left for an attempt. */
   hasTime(): boolean {
     return this.end === null && this.leftMs() >= ATTEMPT_MS_MIN
   }
 
-  /** What comes of `work`, which goes on for others; null when this time is over before. */
+  /** The result of `work`, or null if the call's time ends first. `work` is not cancelled. */
   during<T>(work: Promise<T>): Promise<T | null> {
     return new Promise((resolve, reject) => {
       this.onEnd = () => resolve(null)
@@ -86,7 +87,7 @@ export class CallTime implements Timed {
     deadlines.add(this)
   }
 
-  /** Nothing is left behind that would keep the process or the signal busy. */
+  /** Removes the deadline and the abort listener, so that nothing keeps the process alive. */
   close(): void {
     deadlines.remove(this)
     if (this.signal && this.onAbort) removeAbortListener(this.signal, this.onAbort)
@@ -100,18 +101,18 @@ export class CallTime implements Timed {
 
 export type Attempt<T> =
   | { readonly type: 'done'; readonly value: T }
-  /** Worth another try. `isFree`: it learned where to go, and need not wait before going there. */
+  /** Retry. `isImmediate`: skip the backoff, since a better target is known. */
   | {
       readonly type: 'again'
       readonly error: ShardglassError
-      readonly isFree?: boolean
+      readonly isImmediate?: boolean
       readonly waitMs?: number
     }
   | { readonly type: 'failed'; readonly error: ShardglassError }
 
 /**
- * Repeats `attempt` until it is done, fails for good, or `time` is over. Throws ShardglassError. `first`: one that was
- * made already, which counts however late it is.
+ * Repeats `attempt` until it succeeds, fails for good, or `time` is over. Throws ShardglassError.
+ * `first`: an attempt that was already made, whose outcome counts even after the deadline.
  */
 export async function untilDone<T>(
   time: CallTime,
@@ -119,7 +120,7 @@ export async function untilDone<T>(
   first: Attempt<T> | Promise<Attempt<T>> | null = null,
 ): Promise<T> {
   let mayHaveRun = false
-  let free = 0
+  let immediateRetries = 0
   let tries = 0
   let last: ShardglassError | null = null
   try {
@@ -128,14 +129,14 @@ export async function untilDone<T>(
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
-      last = moreTelling(last, step.error, time)
+      last = moreInformative(last, step.error, time)
       time.retries ??= new RetryReport(time.startedAt)
       time.retries.add(step.error)
-      if (step.isFree === true && free < FREE_MAX) {
-        free += 1
+      if (step.isImmediate === true && immediateRetries < IMMEDIATE_RETRIES_MAX) {
+        immediateRetries += 1
         continue
       }
-      free = 0
+      immediateRetries = 0
       const waitMs = Math.max(step.waitMs ?? 0, backoffMs(tries))
       tries += 1
       // The call's own timer keeps the process alive, for as long as there is a call.
@@ -148,10 +149,10 @@ export async function untilDone<T>(
 }
 
 /**
- * A TLS mistake says more than a later attempt that got no response, and a failed connection more than an attempt
- * that the deadline has cut short.
+ * Picks the error to report. A TLS error explains more than a later attempt without a response, and
+ * a failed connection more than an attempt that the deadline cut short.
  */
-export function moreTelling(
+export function moreInformative(
   earlier: ShardglassError | null,
   later: ShardglassError,
   time: CallTime,
@@ -161,7 +162,7 @@ export function moreTelling(
   return earlier.code === 'tls' || (earlier.code === 'unreachable' && isCutShort) ? earlier : later
 }
 
-/** Doubling, with jitter: those who failed together do not come back together. */
+/** Exponential backoff, with jitter so that calls that failed together do not retry together. */
 export function backoffMs(tries: number, msMax = BACKOFF_MS_MAX): number {
   const ceiling = Math.min(msMax, BACKOFF_MS_MIN * 2 ** Math.min(tries, 10))
   return ceiling / 2 + (Math.random() * ceiling) / 2

@@ -1,6 +1,6 @@
-// Which node to ask for a key: the newest configuration that was seen, and per group the replica
-// that answered last as its leader. Refusals teach it; the shardmasters are asked at most once per
-// REFRESH_MS however many calls were sent the wrong way.
+// Chooses the node for a key, from the newest known configuration and each group's presumed leader.
+// Redirects and failures update both. The shardmasters are queried at most once per REFRESH_MS,
+// however many calls were misrouted.
 
 import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,29 +14,32 @@ import { noGroup, type Problem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
-/** Group 0 stands for any node at all. */
+/** Where to send a request. Without shardmasters, `gid` is 0 and `servers` are the endpoints. */
 export type Target = Owner & { readonly shard: number; readonly base: string }
 
 export type NodesOptions = CallOptions & { readonly shard?: number | undefined }
 
-/** What a refusal teaches about the next attempt. */
-export type Lesson =
-  /** Another replica is said to serve: ask it at once. */
+/** What a rejection implies for the next attempt. */
+export type RetryHint =
+  /** Another node serves the key: retry there at once. */
   | 'elsewhere'
-  /** A newer configuration is to be fetched first. */
+  /** Fetch a newer configuration first. */
   | 'config'
-  /** The one who refused has still to catch up, or knows no better. */
+  /** Back off: the node is behind, or knows no better target. */
   | 'wait'
 
-/** A move of shards turns away all clients at once: no storm on the shardmasters. */
+/** A shard move redirects all clients at once, which must not flood the shardmasters. */
 const REFRESH_MS = 100
-/** Calls wait for it: where shardmasters are silent, they go on with what is known. */
+/** Calls wait for a refresh. After this long they continue with the known configuration. */
 const REFRESH_TIMEOUT_MS = 2_000
-/** All that are known may have been replaced: after so long, nodes are asked meanwhile where they are now. */
+/**
+ * All known shardmasters may have been replaced. After this long, other nodes are asked for their
+ * addresses.
+ */
 const FIND_AFTER_MS = 200
 
-/** Another replica of the group would say the same, or knows less. */
-const NOT_ITS_FAULT = new Set([
+/** Rejections for which trying another replica of the group does not help. */
+const GROUP_WIDE_CODES = new Set([
   'shard-moving',
   'overloaded',
   'key-locked',
@@ -45,36 +48,39 @@ const NOT_ITS_FAULT = new Set([
   'too-many-requests',
 ])
 
-/** A leader that was cut off does not know it for a while, nor does a node that passes requests on to
- * it: by this time another may lead. */
-const NODE_PATIENCE_MS = 500
+/**
+ * A partitioned leader does not notice for a while, nor does a node that forwards to it. After this
+ * much silence another replica may lead.
+ */
+const NODE_SILENCE_MS = 500
 
 /**
- * A group that waits for one move adopts no further configuration, perhaps for minutes, and its shards are served
- * where they were. A node that showed so finds them for this long.
+ * A group that waits for a handoff adopts no further configuration, perhaps for minutes, and its
+ * shards are served by their former owners. A node that lags so is allowed to forward requests for
+ * this long.
  */
 const LAG_MS = 2_000
 const DIRECT = { 'shardglass-direct': '1' }
 
-/** Nodes that pass requests on themselves, as the replicas of one group that has all shards. */
+/** Presents the endpoints, which forward requests, as one group that owns the only shard. */
 function anyOf(endpoints: readonly string[]): ConfigView {
   return { num: 0, shards: [0], groups: { 0: endpoints }, partitioner: 'hash', cause: {}, at: 0 }
 }
 
 export class Router {
-  /** For how long one node is waited for at first, ms: no end where there is no other. */
-  readonly patienceMs: number
-  /** Null for those who know none: any of some nodes is asked. */
+  /** How long a node may be silent in a first attempt. Infinite if there is no other node. */
+  readonly silenceMsFirst: number
+  /** Null if the client has only endpoints. */
   private readonly shardmasters: ShardmasterClient | null
   private config: ConfigView | null
-  /** gid → position of the replica to ask. */
+  /** Gid → index of the replica that gets the next request. */
   private readonly leaders = new Map<number, number>()
   /**
-   * gid → whose turn it was, of all. Not simply the next after the one that failed: of two that are
-   * cut off from the rest one may name the other for ever.
+   * Gid → round-robin position over the replicas. Trying the successor of the failed replica is not
+   * enough: two partitioned replicas may redirect to each other for ever.
    */
   private readonly turns = new Map<number, number>()
-  /** Base URL → until when it is left to that node to pass requests on, ms. */
+  /** Base URL → until when that node may forward requests, ms of `performance.now()`. */
   private readonly lagging = new Map<string, number>()
   private readonly formerOwners = new FormerOwners()
   private readonly sources: MoveSources
@@ -86,24 +92,24 @@ export class Router {
     this.sources = new MoveSources(shardmasters, this.formerOwners)
     this.config = shardmasters === null ? anyOf(endpoints) : null
     const isOnly = shardmasters === null && endpoints.length === 1
-    this.patienceMs = isOnly ? Number.POSITIVE_INFINITY : NODE_PATIENCE_MS
+    this.silenceMsFirst = isOnly ? Number.POSITIVE_INFINITY : NODE_SILENCE_MS
   }
 
-  /** For a request to this node: it is to refuse what it does not serve, unless it knows better who does. */
+  /** Tells a node to redirect instead of forwarding, unless it is an endpoint or lags behind. */
   headersFor(base: string): Readonly<Record<string, string>> {
     const lagsUntil = this.lagging.get(base)
     if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
     return this.shardmasters === null || this.lagging.has(base) ? {} : DIRECT
   }
 
-  /** The newest configuration seen; asks for one if there is none. Throws ShardglassError. */
+  /** The newest known configuration, fetched if there is none yet. Throws ShardglassError. */
   async latest(options: CallOptions): Promise<ConfigView | null> {
     if (this.shardmasters === null) return null
-    if (this.config === null) this.note(await this.shardmasters.query(-1, options))
+    if (this.config === null) this.adopt(await this.shardmasters.query(-1, options))
     return this.config
   }
 
-  /** All nodes that have a group, as far as is known; with a shard, only those of its group. */
+  /** The known nodes of all groups; with a shard, only the nodes that may serve it. */
   async nodes({ shard, ...options }: NodesOptions): Promise<readonly string[]> {
     await this.latest(options)
     const { config } = this
@@ -112,7 +118,7 @@ export class Router {
     return [...new Set([...(own.length > 0 ? own : nodesOf(config)), ...this.sources.nodes(shard)])]
   }
 
-  /** One of the `nodes` has failed: its group may have left, or never have come. */
+  /** One of the `nodes` has failed: its group may have left, or may never have started. */
   onNodeFailed(): void {
     void this.refresh()
     void this.sources.find()
@@ -141,14 +147,14 @@ export class Router {
     return this.formerOwners.of(shard) ?? ownerIn(config, shard)
   }
 
-  /** `atMs`: of `performance.now()`. */
+  /** `atMs`: ms of `performance.now()`. */
   onServed({ gid }: Target, atMs: number): void {
     this.formerOwners.onServed(gid, atMs)
     this.sources.onServed(gid)
   }
 
-  /** Who serves the lowest of these keys' shards: an atomic change is decided there. */
-  home(keys: readonly ByteString[]): Target | null {
+  /** The target for a transaction: the owner of the lowest shard among the keys. */
+  coordinator(keys: readonly ByteString[]): Target | null {
     const { config } = this
     if (config === null) return null
     const shardIn = (key: ByteString) => shardOf(key, config.partitioner, config.shards.length)
@@ -156,14 +162,16 @@ export class Router {
     return first === undefined ? null : this.target(first)
   }
 
-  /** Position of the replica to ask: nobody that was removed. */
+  /** Index of the replica to try. Skips removed replicas, whose address is ''. */
   private turnOf({ gid, servers }: Owner): number {
     let position = (this.leaders.get(gid) ?? 0) % Math.max(1, servers.length)
     while (servers[position] === '') position = (position + 1) % servers.length
     return position
   }
 
-  /** Asks the shardmasters, unless they are being asked. Gives what went wrong; it never rejects. */
+  /**
+   * Fetches the configuration, or joins a running fetch. Resolves to the error, if there is one.
+   */
   refresh(): Promise<ShardglassError | null> {
     this.refreshing ??= this.fetch().finally(() => {
       this.refreshing = null
@@ -171,7 +179,7 @@ export class Router {
     return this.refreshing
   }
 
-  /** This replica did not serve: the next one is asked next, unless somebody moved on already. */
+  /** The target has failed. Moves on to the next replica, unless another call already has. */
   suspect(target: Target): void {
     this.formerOwners.onFailed(target.gid)
     this.sources.onFailed(target)
@@ -179,7 +187,7 @@ export class Router {
     const position = this.turnOf(target)
     if (servers[position] !== target.base) return
     let turn = (this.turns.get(target.gid) ?? position) + 1
-    // A leader was named out of turn, so the next turn may be its own.
+    // A redirect may have named the target out of turn, so the next turn may be the target again.
     const last = turn + servers.length
     while (turn < last && ['', target.base].includes(servers[turn % servers.length] ?? ''))
       turn += 1
@@ -187,40 +195,43 @@ export class Router {
     this.leaders.set(target.gid, turn % servers.length)
   }
 
-  learn(target: Target, problem: Problem): Lesson {
+  /** Updates the routing state from a node's rejection. */
+  learn(target: Target, problem: Problem): RetryHint {
     if (this.shardmasters === null) {
       this.suspect(target)
       return 'wait'
     }
     const known = this.config?.num ?? -1
     const isOtherGroup = problem.gid !== null && problem.gid !== target.gid
-    if (isOtherGroup && this.goesOnTo(target) === problem.gid) return 'elsewhere'
+    if (isOtherGroup && this.nextOwner(target) === problem.gid) return 'elsewhere'
     if (isOtherGroup && (problem.config ?? known) < known) {
       this.lagging.set(target.base, performance.now() + LAG_MS)
       return 'wait'
     }
     if (isOtherGroup) return 'config'
-    // Also with a newer configuration: who names the leader may be stopping, and cannot be asked again.
+    // Record the leader even if the configuration is newer: the redirecting node may be stopping,
+    // and cannot be asked again.
     if (problem.leader !== null) this.leaders.set(target.gid, problem.leader)
     if ((problem.config ?? -1) > known) return 'config'
     if (problem.leader !== null) return 'elsewhere'
-    // It runs, but has not formed its group or cannot reach the shardmasters.
+    // The node runs, but has not formed its group or cannot reach the shardmasters.
     if (problem.code === 'no-group') this.sources.onFailed(target)
-    if (!NOT_ITS_FAULT.has(problem.code)) this.suspect(target)
+    if (!GROUP_WIDE_CODES.has(problem.code)) this.suspect(target)
     return 'wait'
   }
 
-  /** The group has given the shard away: which one is asked from now on. */
-  private goesOnTo({ gid, shard }: Target): number | null {
+  /** Records that the target's group no longer has the shard, and returns the gid to try next. */
+  private nextOwner({ gid, shard }: Target): number | null {
     this.formerOwners.onRefused(gid, shard)
     return this.config === null ? null : this.ownerOf(this.config, shard).gid
   }
 
   /**
-   * Asks now and then while nobody calls, too: machines may be replaced one by one, until none is left that it
-   * knows. Whoever forgets to end it, and the router, leaves nothing behind.
+   * Refreshes periodically even while idle: machines may be replaced one by one until no known
+   * address is left. Returns the function that stops the timer. The timer holds the router weakly,
+   * so a Clerk that is never closed can still be collected.
    */
-  keepUp(everyMs: number): () => void {
+  startRefreshing(everyMs: number): () => void {
     const self = new WeakRef<Router>(this)
     const timer = setInterval(
       () => {
@@ -242,15 +253,15 @@ export class Router {
     const { shardmasters } = this
     const find = () => shardmasters.findBy(this.config === null ? [] : nodesOf(this.config))
     const timer = setTimeout(find, FIND_AFTER_MS).unref()
-    const failure = await this.ask(shardmasters).finally(() => clearTimeout(timer))
+    const failure = await this.queryConfig(shardmasters).finally(() => clearTimeout(timer))
     const isAnswered = failure === null || failure.status !== null
     if (isAnswered || !(await find())) return failure
-    return await this.ask(shardmasters)
+    return await this.queryConfig(shardmasters)
   }
 
-  private async ask(shardmasters: ShardmasterClient): Promise<ShardglassError | null> {
+  private async queryConfig(shardmasters: ShardmasterClient): Promise<ShardglassError | null> {
     try {
-      this.note(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS }))
+      this.adopt(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS }))
       return null
     } catch (error) {
       if (error instanceof ShardglassError) return error
@@ -258,7 +269,7 @@ export class Router {
     }
   }
 
-  private note(config: ConfigView): void {
+  private adopt(config: ConfigView): void {
     if (this.config !== null && config.num <= this.config.num) return
     if (this.config !== null) this.formerOwners.onConfig(this.config, config)
     this.sources.onConfig()

@@ -1,5 +1,5 @@
-// The shardmasters from outside: changes with at-most-once, queries, plans, and the stream of new
-// configurations. Any shardmaster answers for all; a dead one costs one attempt.
+// The client for the shardmasters: at-most-once changes, queries, plans, and the stream of new
+// configurations. Any shardmaster serves any request, so a dead one costs only one attempt.
 
 import { isRecord } from '../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
@@ -36,29 +36,29 @@ import { type Answer, Connections, type Exchange, failure } from './connections.
 import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem, type ShardglassError } from './problem.ts'
 import { RecoveryCalls } from './recovery-calls.ts'
-import { type Attempt, type CallOptions, CallTime, moreTelling, untilDone } from './retry.ts'
-import { Whereabouts } from './shardmaster-discovery.ts'
+import { type Attempt, type CallOptions, CallTime, moreInformative, untilDone } from './retry.ts'
+import { ShardmasterDiscovery } from './shardmaster-discovery.ts'
 import { TokenCalls } from './token-calls.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { type ConfigWatchOptions, watchConfigs } from './watch.ts'
 
 export type ShardmasterClientOptions = AccessOptions & {
-  /** Base URLs of all shardmasters, or of some. */
+  /** Base URLs of some or all shardmasters. */
   readonly shardmasters: readonly string[]
-  /** Default for calls without one of their own, in ms. */
+  /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
-  /** One attempt at one shardmaster, in ms: a silent one must not use up the call's time. */
+  /** Timeout of one attempt at one shardmaster, in ms. Default 2,500. */
   readonly attemptTimeoutMs?: number
-  /** Other nodes, which are asked where the shardmasters are if none of the above responds. */
+  /** Other nodes, which are asked for the shardmasters' addresses if no shardmaster responds. */
   readonly endpoints?: readonly string[]
-  /** W3C traceparent: all that this client asks for belongs to that trace. */
+  /** A W3C traceparent. All requests of this client become part of that trace. */
   readonly traceParent?: string
 }
 
 export type ChangeOptions = CallOptions & {
-  /** Kept in the configuration itself. */
+  /** Why the change is made. Stored in the resulting configuration. */
   readonly reason?: string
-  /** Refused (`condition-failed`) unless this is the latest configuration's number. */
+  /** Fail with `condition-failed` unless this is the number of the latest configuration. */
   readonly ifConfig?: number
 }
 
@@ -68,28 +68,37 @@ const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
 const WATCH_OPTIONS = new Map([['onStalled', isFunction]])
 const BALANCE_PATH = '/v1/config/balance'
 const MEMBERS_PATH = '/v1/members'
-/** The first release does not know them. */
+/** Routes that shardmasters of the first release lack. */
 const NEW_PATHS = [UPGRADE_PATH, BALANCE_PATH, MEMBERS_PATH]
 const FIND_TIMEOUT_MS = 500
 const FIND_NODES_MAX = 9
-/** Worth another try elsewhere or later: no leader, too much to do, an answer too late. */
+/** Statuses worth a retry elsewhere or later: no leader, overload, or a timeout. */
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 
+/**
+ * A client for administering a cluster: reads and changes the configuration, which assigns shards
+ * to groups. Calls retry until their timeout, and each change is applied at most once. A change
+ * resolves once it is decided; shards then move in the background.
+ */
 export class ShardmasterClient {
+  /** Recovery from lost data. Needs the admin role. */
   readonly recovery = new RecoveryCalls((request, options, decode) =>
     this.call(request, options, decode),
   )
+  /** Lists, creates and revokes tokens. Needs the admin role. */
   readonly tokens = new TokenCalls((request, options, decode) =>
     this.call(request, options, decode),
   )
-  /** Why attempts have been failing, also those of calls that still go on; null once a shardmaster responds. */
+  /**
+   * Why attempts are failing, including those of running calls; null once a shardmaster responds.
+   */
   outage: ShardglassError | null = null
   private readonly options: ShardmasterClientOptions
-  /** Of all requests. */
+  /** Sent with every request. */
   private readonly headers: Readonly<Record<string, string>>
   private readonly connections: Connections
   private readonly numbering = new Numbering()
-  private readonly places: Whereabouts
+  private readonly places: ShardmasterDiscovery
 
   constructor(options: ShardmasterClientOptions) {
     checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
@@ -98,12 +107,13 @@ export class ShardmasterClient {
     const { token, settings } = accessOf(options, [...shardmasters, ...endpoints])
     this.options = { ...options, shardmasters: [...shardmasters] }
     this.connections = new Connections({ perNode: 4, ...settings })
-    this.places = new Whereabouts(this.options.shardmasters)
+    this.places = new ShardmasterDiscovery(this.options.shardmasters)
     this.places.nodes = endpoints
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     this.headers = { ...trace, authorization: `Bearer ${token}` }
   }
 
+  /** Adds a group and rebalances. `servers`: the base URLs of its replicas, by replica id. */
   join(
     gid: number,
     servers: readonly string[],
@@ -112,15 +122,20 @@ export class ShardmasterClient {
     return this.change({ op: 'join', gid, servers }, options)
   }
 
+  /** Removes a group, and assigns its shards to the remaining groups. */
   leave(gid: number, options: ChangeOptions = NO_OPTIONS): Promise<ConfigView> {
     return this.change({ op: 'leave', gid }, options)
   }
 
+  /** Assigns one shard to a group. */
   move(shard: number, gid: number, options: ChangeOptions = NO_OPTIONS): Promise<ConfigView> {
     return this.change({ op: 'move', shard, gid }, options)
   }
 
-  /** Several at once. `pin`: later joins and leaves leave them there (false: no more). */
+  /**
+   * Moves several shards in one configuration. `pin: true` keeps later joins and leaves from moving
+   * them again, and `pin: false` unpins them.
+   */
   moves(
     moves: readonly { readonly shard: number; readonly gid: number }[],
     { pin = null, ...options }: ChangeOptions & { readonly pin?: boolean | null } = NO_OPTIONS,
@@ -128,7 +143,7 @@ export class ShardmasterClient {
     return this.change({ op: 'moves', moves, pin }, options)
   }
 
-  /** The group's replicas are at these addresses from now on, in the order of their ids; 0: the shardmasters. */
+  /** Sets the base URLs of a group's replicas, by replica id. Gid 0 means the shardmasters. */
   address(
     gid: number,
     servers: readonly string[],
@@ -138,8 +153,9 @@ export class ShardmasterClient {
   }
 
   /**
-   * Moves that even out requests a second, or bytes. Apply its `change` with `ifConfig: plan.base`. With `pin`, that
-   * change also pins the moved shards and those that need a group of their own.
+   * Plans moves that even out the request rate or the stored bytes. Apply the plan's `change` with
+   * `ifConfig: plan.base`. With `pin`, that change also pins the moved shards and those that need a
+   * group of their own.
    */
   async planBalance(
     by: 'load' | 'bytes' = 'load',
@@ -151,7 +167,7 @@ export class ShardmasterClient {
     return options.pin === true ? withPins(plan) : plan
   }
 
-  /** Resolves to the configuration that holds the change: a new one, or the latest if it did. */
+  /** Applies any change. Resolves to the new configuration, or to the latest if nothing changed. */
   async change(change: Change, options: ChangeOptions = NO_OPTIONS): Promise<ConfigView> {
     const request = changeRequest(change, options)
     const numbers = this.numbering.take(1)
@@ -163,13 +179,17 @@ export class ShardmasterClient {
     }
   }
 
-  /** What the change would do; nothing is changed. Apply it with `ifConfig: plan.base`. */
+  /**
+   * Previews a change without applying it. To apply it as previewed, pass `ifConfig: plan.base`.
+   */
   async plan(change: Change, options: ChangeOptions = NO_OPTIONS): Promise<PlanView> {
     const request = changeRequest(change, options)
     return this.call({ ...request, path: `${request.path}?dryRun=true` }, options, decodePlan)
   }
 
-  /** Configuration `num`; −1 or a number above the latest: the latest, linearizable. */
+  /**
+   * Reads configuration `num`. For −1 or a number above the latest, reads the latest linearizably.
+   */
   async query(num = -1, options: CallOptions = NO_OPTIONS): Promise<ConfigView> {
     checkArgument('a configuration', num, isWhole)
     checkOptions(options, CALL_OPTIONS)
@@ -187,7 +207,7 @@ export class ShardmasterClient {
     return this.call({ method: 'GET', path, headers: {} }, options, decodeHistory)
   }
 
-  /** Shards that are not at their owner yet, as the groups last reported them. */
+  /** The shards that have not reached their owner yet, as the groups last reported them. */
   async handoffs(options: CallOptions = NO_OPTIONS): Promise<readonly PendingHandoff[]> {
     checkOptions(options, CALL_OPTIONS)
     return this.call(
@@ -197,13 +217,13 @@ export class ShardmasterClient {
     )
   }
 
-  /** Which rules the cluster goes by, and what newer ones wait for. */
+  /** The cluster version in effect (`rules`), and which replicas an upgrade is waiting for. */
   async upgrade(options: CallOptions = NO_OPTIONS): Promise<UpgradeState> {
     checkOptions(options, CALL_OPTIONS)
     return this.call({ method: 'GET', path: UPGRADE_PATH, headers: {} }, options, decodeUpgrade)
   }
 
-  /** The newest rules begin now, without waiting for these replicas (`GROUP/REPLICA`). */
+  /** Activates the newest cluster version without waiting for these replicas (`GROUP/REPLICA`). */
   async finishUpgrade(
     without: readonly string[] = [],
     options: CallOptions = NO_OPTIONS,
@@ -215,7 +235,7 @@ export class ShardmasterClient {
     return this.call({ ...request, body: JSON.stringify({ without }) }, options, decodeUpgrade)
   }
 
-  /** Every configuration after `after`, in order without gaps, until an abort or `close`. */
+  /** Yields every configuration after number `after` in order, until an abort or `close`. */
   async *watch(
     after: number,
     signal: AbortSignal,
@@ -238,7 +258,7 @@ export class ShardmasterClient {
     }
   }
 
-  /** Base URLs of all replicas, by gid and replica id; 0: the shardmasters. */
+  /** Base URLs of all replicas, by gid and replica id. Gid 0 means the shardmasters. */
   async members(options: CallOptions = NO_OPTIONS): Promise<ConfigView['groups']> {
     checkOptions(options, CALL_OPTIONS)
     const request = { method: 'GET', path: MEMBERS_PATH, headers: {} } as const
@@ -247,7 +267,7 @@ export class ShardmasterClient {
     return groups
   }
 
-  /** All have moved while nobody asked them: some of these nodes may know where to. */
+  /** Asks these nodes for the shardmasters' addresses. Resolves to whether any address is new. */
   async findBy(nodes: readonly string[]): Promise<boolean> {
     const request = { method: 'GET', path: MEMBERS_PATH, headers: this.headers } as const
     const limits = { timeoutMs: FIND_TIMEOUT_MS }
@@ -257,7 +277,7 @@ export class ShardmasterClient {
         const answer = await this.connections.exchange(node, request, limits)
         const isKnown = answer.type !== 'failed' && answer.status === 200
         const found = isKnown ? decodeMembers(parsed(answer.body)) : null
-        if (found !== null) this.places.goTo(found['0'] ?? [])
+        if (found !== null) this.places.setAddresses(found['0'] ?? [])
       }),
     )
     return this.places.shardmasters.some(url => !before.includes(url))
@@ -265,14 +285,16 @@ export class ShardmasterClient {
 
   /** Adds addresses of shardmasters that the caller has learned of. */
   alsoTry(shardmasters: readonly string[]): void {
-    this.places.goTo([...this.places.shardmasters, ...shardmasters])
+    this.places.setAddresses([...this.places.shardmasters, ...shardmasters])
   }
 
+  /** Passes a received configuration to the address discovery, and returns it. */
   private followed(config: ConfigView): ConfigView {
     this.places.onConfig(config)
     return config
   }
 
+  /** Closes all connections. Calls in flight fail. */
   async close(): Promise<void> {
     await this.connections.close()
   }
@@ -290,17 +312,17 @@ export class ShardmasterClient {
     const tlsFailures = new Set<string>()
     return untilDone(time, async () => {
       const { places } = this
-      const base = places.present
+      const base = places.current
       const limits = { timeoutMs: Math.min(time.leftMs(), attemptMs), signal: options.signal }
       const answer = await this.connections.exchange(base, { ...request, headers }, limits)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
-      const step = judge(answer, { isWrite, isNew, base, decode })
-      if (step.type === 'again') this.outage = moreTelling(this.outage, step.error, time)
+      const step = interpret(answer, { isWrite, isNew, base, decode })
+      if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)
       else if (answer.type === 'answer') this.outage = null
       if (step.type !== 'again') places.onAnswered()
       else if (places.onMissed(performance.now())) void this.findBy(places.nodes)
       if (step.type !== 'again' || step.error.code !== 'tls') return step
-      // Waiting does not help if all fail like this and no other node can name newer addresses.
+      // Fail at once if TLS fails at every shardmaster and no other node can name newer addresses.
       tlsFailures.add(base)
       const isHopeless =
         places.nodes.length === 0 && places.shardmasters.every(url => tlsFailures.has(url))
@@ -309,8 +331,8 @@ export class ShardmasterClient {
   }
 }
 
-/** `isNew`: shardmasters of the first release do not know the request, and others may. */
-function judge<T>(
+/** Decides whether to retry. `isNew`: shardmasters of the first release lack the route. */
+function interpret<T>(
   answer: Answer,
   context: {
     isWrite: boolean
@@ -331,7 +353,7 @@ function judge<T>(
     return { type: 'failed', error: notUnderstood(base, status, isWrite) }
   }
   const error = errorOf(readProblem(status, answer.body), status, isWrite)
-  if (status === 421) return { type: 'again', error, isFree: true }
+  if (status === 421) return { type: 'again', error, isImmediate: true }
   if (status === 404 && isNew) return { type: 'again', error }
   return RETRIED.has(status) ? { type: 'again', error } : { type: 'failed', error }
 }
@@ -353,7 +375,7 @@ function isPin(value: unknown): string | null {
   return value === null || typeof value === 'boolean' ? null : 'true, false or null'
 }
 
-/** Members of each change; ranges are the shardmasters' to judge. */
+/** The members of each kind of change. The shardmasters check the ranges. */
 const CHANGES = {
   join: new Map([
     ['gid', isWhole],
@@ -425,11 +447,11 @@ function parsed(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString('utf8'))
   } catch {
-    return null // judged as not understood
+    return null // the caller reports an invalid response
   }
 }
 
-/** 'join', 'leave' or 'move' */
+/** Formats names as: 'join', 'leave' or 'move'. */
 function listed(names: readonly string[]): string {
   const quoted = names.map(name => `'${name}'`)
   return `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1)}`

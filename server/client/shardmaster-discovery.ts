@@ -1,64 +1,69 @@
-// Where a client looks for the shardmasters: where it was told, where configurations say that they have moved to, and,
-// where all have moved unseen, where the other nodes say.
+// Tracks the shardmasters' addresses. They come from the client's options, from configurations,
+// and, if all shardmasters have moved unnoticed, from other nodes.
 
 import { nodesOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
-/** Longer than an election: others are asked when no shardmaster has helped for so long, and no more often. */
-const LOST_MS = 1_000
+/**
+ * Longer than an election. After this long without a usable shardmaster, other nodes are asked, at
+ * most once per interval.
+ */
+const ASK_NODES_AFTER_MS = 1_000
 
-export class Whereabouts {
-  /** Those that were given, and where they have moved to since. */
+export class ShardmasterDiscovery {
+  /** The last learned addresses, followed by the configured ones. */
   shardmasters: readonly string[]
-  /** Who else was heard of last. */
+  /** The last known addresses of the other nodes. */
   nodes: readonly string[] = []
-  private readonly given: readonly string[]
-  /** The newest configuration that told where they are: older ones name where they were. */
-  private toldBy = -1
-  /** Position of the shardmaster that answered last. */
+  private readonly configured: readonly string[]
+  /** The newest configuration seen. Older configurations name outdated addresses. */
+  private configNum = -1
+  /** Index of the shardmaster that gets the next attempt. */
   private preferred = 0
-  /** Null: the last attempt was answered. */
-  private lostAt: number | null = null
+  /** When to ask the `nodes`, ms of `performance.now()`. Null after a successful attempt. */
+  private askNodesAt: number | null = null
 
-  constructor(given: readonly string[]) {
-    this.given = given
-    this.shardmasters = given
+  constructor(configured: readonly string[]) {
+    this.configured = configured
+    this.shardmasters = configured
   }
 
-  /** Whom to ask. */
-  get present(): string {
+  /** The base URL for the next attempt. */
+  get current(): string {
     return this.shardmasters[this.preferred % this.shardmasters.length] ?? ''
   }
 
   onAnswered(): void {
-    this.lostAt = null
+    this.askNodesAt = null
   }
 
-  /** The next one is asked from now on. Returns whether it is time to ask the `nodes` where they are. */
+  /**
+   * Moves on to the next shardmaster. Returns whether it is time to ask the `nodes` for addresses.
+   */
   onMissed(nowMs: number): boolean {
     this.preferred = (this.preferred + 1) % this.shardmasters.length
-    this.lostAt ??= nowMs + LOST_MS
-    if (nowMs < this.lostAt) return false
-    this.lostAt = nowMs + LOST_MS
+    this.askNodesAt ??= nowMs + ASK_NODES_AFTER_MS
+    if (nowMs < this.askNodesAt) return false
+    this.askNodesAt = nowMs + ASK_NODES_AFTER_MS
     return true
   }
 
   onConfig(config: ConfigView): void {
-    if (config.num <= this.toldBy) return
-    this.toldBy = config.num
+    if (config.num <= this.configNum) return
+    this.configNum = config.num
     this.nodes = nodesOf(config)
-    this.goTo(config.addresses?.['0'] ?? [])
+    this.setAddresses(config.addresses?.['0'] ?? [])
   }
 
   onMembers(groups: ConfigView['groups']): void {
     this.nodes = nodesOf({ groups })
   }
 
-  goTo(places: readonly string[]): void {
-    const urls = places.filter(Boolean)
+  setAddresses(addresses: readonly string[]): void {
+    const urls = addresses.filter(Boolean)
     if (urls.length === 0) return
-    const { present } = this
-    this.shardmasters = [...new Set([...urls, ...this.given])]
-    this.preferred = Math.max(0, this.shardmasters.indexOf(present))
+    const { current } = this
+    this.shardmasters = [...new Set([...urls, ...this.configured])]
+    this.preferred = Math.max(0, this.shardmasters.indexOf(current))
   }
 }

@@ -11,7 +11,7 @@ export type NewToken = {
   readonly name: string
   readonly role: Role
   readonly prefix?: string | undefined
-  /** Without it the token does not expire. */
+  /** If omitted, the token does not expire. */
   readonly ttlMs?: number | undefined
 }
 
@@ -42,6 +42,7 @@ export class TokenCalls {
     this.call = call
   }
 
+  /** Lists the tokens, without their secrets. */
   async list(options: CallOptions = {}): Promise<readonly ListedToken[]> {
     checkOptions(options, CALL_OPTIONS)
     return this.call({ method: 'GET', path: '/v1/tokens', headers: {} }, options, value =>
@@ -49,7 +50,10 @@ export class TokenCalls {
     )
   }
 
-  /** The secret is generated here, and only its hash is sent. */
+  /**
+   * Creates a token and resolves to its secret. The secret is generated here; only its hash is
+   * sent.
+   */
   async create(
     wanted: NewToken,
     options: CallOptions = {},
@@ -59,7 +63,7 @@ export class TokenCalls {
     return { token, ...(await this.post('/v1/tokens', { ...wanted, hash }, options)) }
   }
 
-  /** `force`: even if it is the last admin token. */
+  /** Revokes a token. `force` allows revoking the last admin token. */
   revoke(
     name: string,
     { force = false, ...options }: CallOptions & { readonly force?: boolean } = {},

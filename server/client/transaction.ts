@@ -1,5 +1,6 @@
-// The reads and buffered writes of one attempt of `transact`. Writes are validated and copied by the same code as
-// those of single calls, so an option means the same inside a transaction as outside.
+// The reads and buffered writes of one attempt of `transact`. Writes are validated and copied by
+// the same code as those of single calls, so an option means the same inside a transaction as
+// outside.
 
 import { ArgumentError, CALL_OPTIONS, isObject, NO_OPTIONS } from './arguments.ts'
 import { operationOf } from './build-operation.ts'
@@ -7,7 +8,7 @@ import { keyBytes, type Operation, type WriteCondition } from './operation.ts'
 import type { ShardglassError } from './problem.ts'
 import { conditionError, type Entry } from './unwrap-result.ts'
 
-/** The version that a key must have; 0: it must be absent. */
+/** The version that a key must have; 0 if the key must be absent. */
 export type Check = { readonly key: string; readonly version: number }
 
 type Put = Extract<Operation, { readonly op: 'put' }>
@@ -15,6 +16,7 @@ type Delete = Extract<Operation, { readonly op: 'delete' }>
 type OptionsOf<Write> = Omit<Write, 'op' | 'key' | 'value'>
 type Reader = { get(key: string): Promise<Entry | null> }
 
+/** What the callback of `Clerk.transact` reads and writes through. */
 export class Transaction {
   private readonly clerk: Reader
   private readonly read = new Map<string, Entry | null>()
@@ -26,7 +28,7 @@ export class Transaction {
     this.clerk = clerk
   }
 
-  /** Null when the key is absent. Sees the transaction's own writes. */
+  /** Reads a key; null if it is absent. Sees the transaction's own writes. */
   get(key: string): Promise<Buffer | null>
   async get(key: string, options?: unknown): Promise<Buffer | null> {
     if (isObject(options) && Object.keys(options).length > 0) {
@@ -36,26 +38,32 @@ export class Transaction {
     return found !== null && 'value' in found ? Buffer.from(found.value) : null
   }
 
-  /** A condition that does not hold fails the whole transaction with `condition-failed`. */
+  /**
+   * Buffers a put. A condition that does not hold fails the transaction with `condition-failed`.
+   */
   put(key: string, value: Uint8Array | string, options: OptionsOf<Put> = NO_OPTIONS): void {
     this.buffer(operationOf({ op: 'put', key, value }, options), options)
   }
 
+  /** Buffers a delete. Conditions work as for `put`. */
   delete(key: string, options: OptionsOf<Delete> = NO_OPTIONS): void {
     this.buffer(operationOf({ op: 'delete', key }, options), options)
   }
 
+  /** The versions read so far, which the commit validates. */
   get checks(): readonly Check[] {
     return [...this.read].map(([key, entry]) => ({ key, version: entry?.version ?? 0 }))
   }
 
+  /** The buffered writes, one per key. */
   get operations(): readonly (Put | Delete)[] {
     return [...this.written.values()]
   }
 
   /**
-   * Called by `transact` when the callback has returned; gives the error of the first condition that does not hold.
-   * Keys with conditions are read, so the commit checks their versions like those of any other read.
+   * Called by `transact` when the callback has returned; gives the error of the first condition
+   * that does not hold. Keys with conditions are read, so the commit checks their versions like
+   * those of any other read.
    */
   async close(): Promise<ShardglassError | null> {
     this.isClosed = true

@@ -1,8 +1,9 @@
-// What a call gives of a node's result, or throws.
+// Converts a node's result into what a Clerk method returns or throws.
 
 import type { Result } from './operation.ts'
 import { ShardglassError } from './problem.ts'
 
+/** A key's value, and the version to use in a conditional write. */
 export type Entry = {
   readonly value: Buffer
   readonly version: number
@@ -20,7 +21,7 @@ export function writtenOf(result: Result): { readonly version: number } {
   return { version: versionOf(result) }
 }
 
-export function wasThere(result: Result): boolean {
+export function keyExisted(result: Result): boolean {
   if (result.type === 'noSuchKey') return false
   versionOf(result)
   return true

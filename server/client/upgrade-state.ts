@@ -1,10 +1,12 @@
-// How far the cluster is with newer rules, as the shardmasters' JSON carries it, checked.
+// Decodes the progress of an upgrade to a newer cluster version from the shardmasters' JSON.
 
 import { DecodeError } from '../base/bytes.ts'
 import { flag, list, nullable, object, type Schema, text, uint } from '../base/schema.ts'
 import type { GroupUpgrade, UpgradeView } from '../shardmaster/operation.ts'
 
-/** Replicas are named `GROUP/REPLICA`; group 0 are the shardmasters. */
+/**
+ * `rules` is the cluster version. Replicas are named `GROUP/REPLICA`; group 0 is the shardmasters.
+ */
 export type UpgradeState = Omit<UpgradeView, 'waitsFor' | 'without'> & {
   readonly waitsFor: readonly string[]
   readonly without: readonly string[]
@@ -31,7 +33,7 @@ const state: Schema<UpgradeState> = object<UpgradeState>({
   startsInMs: nullable(uint),
 })
 
-/** Null when it is none. */
+/** Null if the value is malformed. */
 export function decodeUpgrade(value: unknown): UpgradeState | null {
   try {
     return state.decode(value, { bytes: noBytes, isStrict: false, further: 0 })
@@ -45,7 +47,7 @@ function noBytes(): never {
   throw new DecodeError('there are no bytes in it')
 }
 
-/** All groups have come to the newest rules, except those whose replicas were all declared lost. */
+/** Every group is at the newest cluster version, or has had all its replicas declared lost. */
 export function isFinished({ groups, newest, without }: UpgradeState): boolean {
   return groups.every(({ gid, rules, members }) => {
     if (rules !== null) return rules >= newest

@@ -1,5 +1,5 @@
-// The changes of one key, or of all keys with a prefix. Any node serves them; when its stream breaks, the next one
-// resumes from the last cursor.
+// Watches one key, or all keys with a prefix. Any node can serve a watch; when its stream breaks,
+// the next node resumes from the last cursor.
 
 import { isRecord } from '../base/json.ts'
 import { checkOptions, isFunction, isSignal, isText } from './arguments.ts'
@@ -20,15 +20,19 @@ export type KeyWatchOptions = {
   /** False: only changes, never the existing keys. Default true. */
   readonly list?: boolean
   /**
-   * Called once when changes stop arriving because a watched group or every node is unreachable. The watch keeps
-   * retrying, and the next `current` event ends the stall. What this function throws ends the watch.
+   * Called once when changes stop arriving because a watched group or every node is unreachable.
+   * The watch keeps retrying, and the next `current` event ends the stall. What this function
+   * throws ends the watch.
    */
   readonly onStalled?: (detail: string) => void
   readonly signal?: AbortSignal
 }
 
 export type KeyEvent =
-  /** Discard what you know of the keys: the listing follows. docs/develop/watches.md has the reasons. */
+  /**
+   * Discard what you know of the keys: the listing follows. docs/develop/watches.md has the
+   * reasons.
+   */
   | {
       readonly type: 'reset'
       readonly cursor: string
@@ -47,7 +51,7 @@ export type KeyEvent =
       readonly type: 'delete'
       readonly key: string
       readonly version: number
-      /** Its TTL ran out. */
+      /** The key was deleted because its TTL ran out. */
       readonly isExpired: boolean
       readonly cursor: string | null
     }
@@ -75,7 +79,8 @@ export async function* watchKeys(
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
   if (options.key !== undefined) keyBytes(options.key)
-  // A stall is not an event: programs written for earlier releases take every unknown event for a change.
+  // A stall is not an event: programs written for earlier releases take every unknown event for a
+  // change.
   let isStalled = false
   const watch = new KeyWatch(options, sources)
   for await (const batch of watch.batches()) {
@@ -137,7 +142,7 @@ class KeyWatch {
       yield [...keyEventsOf(event)]
       this.after = event.id ?? this.after
       if (event.name === 'current' || event.name === 'keys') stalls = 0
-      // The stall lasts. Perhaps only this node is cut off from the group.
+      // The stall persists. Try another node: perhaps only this one is cut off from the group.
       if (event.name === 'stalled' && ++stalls > 1) return
     }
   }
@@ -154,7 +159,7 @@ class KeyWatch {
     return { method: 'POST', path: `/v1/watch?${queryOf(query)}`, headers: typed, body: after }
   }
 
-  /** Why an attempt failed. Throws where no other attempt would do better. */
+  /** Describes why an attempt failed. Throws if a retry is pointless. */
   private explain(error: unknown, base: string | null): string {
     if (this.sources.isPartial !== true) this.failover.throwIfUntrusted(error, base)
     if (!(error instanceof ShardglassError))

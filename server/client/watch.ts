@@ -1,25 +1,30 @@
-// The shardmasters' stream of configurations (server-sent events), resumed at the next shardmaster
-// whenever it breaks. Numbers go up by one, so a gap or a repeat is seen and mended here.
+// Watches the shardmasters' stream of configurations (server-sent events), and resumes at the next
+// shardmaster when it breaks. Numbers are consecutive, so repeats are dropped and gaps refetched.
 
 import { type ConfigView, decodeConfig } from './config-decode.ts'
 import type { Connections } from './connections.ts'
 import { Failover, throwIfFinal } from './failover.ts'
 
 export type ConfigWatchOptions = {
-  /** Called once per outage in which no shardmaster serves the watch. What it throws ends the watch. */
+  /**
+   * Called once per outage in which no shardmaster serves the watch. What it throws ends the watch.
+   */
   readonly onStalled?: (detail: string) => void
 }
 
 export type WatchOptions = ConfigWatchOptions & {
   readonly connections: Connections
-  /** They may move. */
+  /** A function, because the addresses may change during the watch. */
   readonly shardmasters: () => readonly string[]
   readonly headers: Readonly<Record<string, string>>
   readonly after: number
   readonly signal: AbortSignal
 }
 
-/** Every configuration after `after`, in order; ends when the signal is aborted, or the client closed. */
+/**
+ * Every configuration after `after`, in order; ends when the signal is aborted, or the client
+ * closed.
+ */
 export async function* watchConfigs(options: WatchOptions): AsyncGenerator<ConfigView> {
   const { connections, headers, signal } = options
   const failover = new Failover(connections, signal)
@@ -33,7 +38,7 @@ export async function* watchConfigs(options: WatchOptions): AsyncGenerator<Confi
       for await (const { data } of failover.events(base, { method: 'GET', path, headers })) {
         const config = decodeConfig(JSON.parse(data))
         if (config === null || config.num <= after) continue
-        // A gap that no rebuild explains: ask again from where we are.
+        // Only a rebuild may skip numbers. Otherwise reconnect, from the last number received.
         if (config.num > after + 1 && config.cause.op !== 'rebuild') break
         after = config.num
         yield config

@@ -62,8 +62,8 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-of-shardmasters-ignored',
     file: 'server/client/shardmaster-discovery.ts',
-    find: "this.goTo(config.addresses?.['0'] ?? [])",
-    replace: "this.goTo(config.addresses?.['1'] ?? [])",
+    find: "this.setAddresses(config.addresses?.['0'] ?? [])",
+    replace: "this.setAddresses(config.addresses?.['1'] ?? [])",
     by: asked('shardmasters that have moved'),
   },
   {

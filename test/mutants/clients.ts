@@ -14,8 +14,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'silent-node-waited-for',
     file: 'server/client/router.ts',
-    find: 'const NODE_PATIENCE_MS = 500',
-    replace: 'const NODE_PATIENCE_MS = 5_000',
+    find: 'const NODE_SILENCE_MS = 500',
+    replace: 'const NODE_SILENCE_MS = 5_000',
     by: { file: 'test/server/client/clerk.test.ts', test: 'costs half a second' },
   },
   {
@@ -80,7 +80,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'new-write-joins-a-repeated-batch',
     file: 'server/client/batch.ts',
-    find: '(!isRepeat && call.numbers === null)',
+    find: '(!isRetry && call.numbers === null)',
     replace: 'call.numbers === null',
     by: { file: COALESCING, test: 'each call runs once' },
   },
@@ -220,7 +220,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'silent-leader-asked-all-the-time',
     file: 'server/client/node-queue.ts',
-    find: ' * 2 ** silences',
+    find: ' * 2 ** timeouts',
     replace: '',
     by: { file: 'test/server/client/clerk.test.ts', test: 'itself twice that' },
   },
@@ -262,15 +262,15 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'wait-for-a-silent-node-counts',
     file: 'server/client/call.ts',
-    find: 'this.heldMs = this.held()\n    this.queue = queue',
+    find: 'this.creditMs = this.credit()\n    this.queue = queue',
     replace: 'this.queue = queue',
     by: { file: 'test/server/client/burst.test.ts', test: 'nor when that node falls silent' },
   },
   {
     name: 'client-keeps-every-exchange',
     file: 'server/client/connections.ts',
-    find: 'this.running.splice(place, 1)',
-    replace: 'this.running.splice(place, 0)',
+    find: 'this.running.splice(index, 1)',
+    replace: 'this.running.splice(index, 0)',
     by: { file: 'test/server/client/connections.test.ts', test: 'are let go' },
   },
   {

@@ -127,8 +127,8 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'watches-take-all-connections',
     file: 'server/client/connections.ts',
-    find: 'this.streamLine(base).request',
-    replace: 'this.line(base).request',
+    find: 'this.streamPool(base).request',
+    replace: 'this.pool(base).request',
     by: { file: 'test/server/client/many-keys.test.ts', test: 'watches leave each other' },
   },
   {

@@ -66,13 +66,13 @@ test('a call without a deadline of its own is not late while others are served b
   const answer = kv.answer
   const connections = new Connections({ perNode: 8 })
   const numbering = new Numbering()
-  const patience = { patienceMs: 5_000, patienceMsMax: 5_000 }
+  const silence = { silenceMsFirst: 5_000, silenceMsMax: 5_000 }
   const queue = new NodeQueue({
     base: kv.url,
     connections,
     numbering,
     headers: () => ({}),
-    ...patience,
+    ...silence,
   })
   // Calls on one key go one by one, four at a time; each blocks the process for a while.
   kv.answer = (request, count) => {
@@ -80,22 +80,25 @@ test('a call without a deadline of its own is not late while others are served b
     while (performance.now() < until);
     return answer(request, count)
   }
-  const ask = async (isPatient: boolean): Promise<NodeAnswer> => {
-    const call = new Call({ op: 'put', key: 'same', value: 'v' }, { timeoutMs: 1_000, isPatient })
-    const answer = await new Promise<NodeAnswer>(resolve => queue.ask(call, resolve))
+  const submit = async (hasDefaultTimeout: boolean): Promise<NodeAnswer> => {
+    const call = new Call(
+      { op: 'put', key: 'same', value: 'v' },
+      { timeoutMs: 1_000, hasDefaultTimeout },
+    )
+    const answer = await new Promise<NodeAnswer>(resolve => queue.submit(call, resolve))
     call.close()
     return answer
   }
-  const patient = await Promise.all(Array.from({ length: 60 }, () => ask(true)))
+  const patient = await Promise.all(Array.from({ length: 60 }, () => submit(true)))
   assert.ok(patient.every(({ type }) => type === 'written'))
-  const named = await Promise.all(Array.from({ length: 60 }, () => ask(false)))
+  const named = await Promise.all(Array.from({ length: 60 }, () => submit(false)))
   const late = named.filter(found => found.type === 'failed' && found.reason === 'timeout')
   assert.ok(late.length > 0, 'a deadline that the caller has named holds')
   await Promise.all([connections.close(), kv.close()])
 })
 
 test('nor when that node falls silent, and it goes to another', () => {
-  const call = new Call({ op: 'get', key: 'a' }, { timeoutMs: 1_000, isPatient: true })
+  const call = new Call({ op: 'get', key: 'a' }, { timeoutMs: 1_000, hasDefaultTimeout: true })
   const silent = { servedAt: 0 }
   call.enter(silent)
   silent.servedAt = performance.now() + 20_000

@@ -2,7 +2,7 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { Whereabouts } from '../../../server/client/shardmaster-discovery.ts'
+import { ShardmasterDiscovery } from '../../../server/client/shardmaster-discovery.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('shardmaster client')
@@ -133,7 +133,7 @@ for (const call of ['query', 'members'] as const) {
 }
 
 test('nodes are asked for shardmasters after a second without one, and once a second', () => {
-  const places = new Whereabouts(['http://m'])
+  const places = new ShardmasterDiscovery(['http://m'])
   const asksAt = (times: readonly number[]) => times.filter(ms => places.onMissed(ms))
   assert.equal(asksAt([0, 900, 1_000, 1_900, 2_100]), [1_000, 2_100])
   places.onAnswered()

@@ -53,26 +53,26 @@ test('the reads of a lock leave a frozen replica within the second that a single
 })
 
 function read(key, timeoutMs, state = {}) {
-  return Object.assign(new Call({ op: 'get', key }, { timeoutMs, isPatient: false }), state)
+  return Object.assign(new Call({ op: 'get', key }, { timeoutMs, hasDefaultTimeout: false }), state)
 }
 
 /** The deadline that the node is given for these calls. */
-async function nodeDeadline(calls, patienceMs) {
+async function nodeDeadline(calls, silenceMsFirst) {
   let deadlineMs = null
   const exchange = async (_, { headers }) => {
     deadlineMs = Number(headers['shardglass-timeout-ms'])
     return SILENCE
   }
-  const patience = { patienceMs, patienceMsMax: 2_000 }
-  const queue = new NodeQueue({ connections: { exchange }, headers: () => ({}), ...patience })
+  const silence = { silenceMsFirst, silenceMsMax: 2_000 }
+  const queue = new NodeQueue({ connections: { exchange }, headers: () => ({}), ...silence })
   for (const call of calls) call.close()
-  await Promise.all(calls.map(call => new Promise(resolve => queue.ask(call, resolve))))
+  await Promise.all(calls.map(call => new Promise(resolve => queue.submit(call, resolve))))
   return deadlineMs
 }
 
 test('a call is cut short by the deadline of another in its batch only once', async () => {
   assert.is(await nodeDeadline([read('a', 60), read('b', 60_000)], 500), 50)
-  const retried = read('b', 60_000, { isStalled: true, silences: 1 })
+  const retried = read('b', 60_000, { isStalled: true, timeouts: 1 })
   assert.is(await nodeDeadline([read('a', 60), retried], 500), 801, '800, and 1 for the body')
 })
 
