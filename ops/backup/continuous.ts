@@ -10,7 +10,7 @@ import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
 import { inspectChains, type KnownChain } from './inspection.ts'
 import { clusterText, isStill } from './origin.ts'
-import { pruneFolder, removeAbandonedFiles } from './pruning.ts'
+import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
 
@@ -81,15 +81,25 @@ class Chains {
   }
 
   async run(): Promise<boolean> {
-    const { folder, onPartialDeleted } = this.options
-    if (existsSync(folder))
-      for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
+    if (existsSync(this.options.folder)) await this.inspectFolder()
     this.start()
     // The iterator also yields the chains that start meanwhile.
     for (const ended of this.running.values()) await ended
     await this.pruning
     if (this.failures.length > 0) throw this.failures[0]
     return this.hasFinalCut
+  }
+
+  /** Only warns about a second writer: after a reboot, its pid may belong to an unrelated process. */
+  private async inspectFolder(): Promise<void> {
+    const { folder, onPartialDeleted, onWarning } = this.options
+    for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
+    for (const chain of await chainsIn(folder)) {
+      if (!(await isBeingWritten(chain))) continue
+      onWarning(
+        `another process may be writing ${chain.path}: give each --follow its own folder, or the shortest --keep applies`,
+      )
+    }
   }
 
   stopAllBut(kept: AbortSignal | null): void {

@@ -52,6 +52,8 @@ export type Reading = {
    */
   readonly acceptsSummary?: boolean
   readonly onSummaryOnly?: () => void
+  /** Called for each file that is encrypted. */
+  readonly onEncrypted?: () => void
   readonly onWarning?: (text: string) => void
 }
 
@@ -130,6 +132,7 @@ async function* plainParts(input: Input, reading: Reading): AsyncGenerator<FileP
 }
 
 async function* encryptedParts(input: Input, reading: Reading): AsyncGenerator<FilePart> {
+  reading.onEncrypted?.()
   const ageHeader = await readAgeHeader(input)
   const summary = summaryOf(ageHeader, input)
   const { identities = [] } = reading

@@ -1,7 +1,7 @@
 // What the guards, pruning and the choice of a chain learn from backup files. None of it needs the key of an encrypted
 // file: the header and the cut are readable without it.
 
-import { createReadStream } from 'node:fs'
+import { createReadStream, statSync } from 'node:fs'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
 import type { Chain } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
@@ -82,4 +82,17 @@ export async function firstReadable<T>(
     }
   }
   return null
+}
+
+/** Whether the path is a file with an encrypted backup. Reads only its start. */
+export async function isEncrypted(path: string): Promise<boolean> {
+  if (!statSync(path, { throwIfNoEntry: false })?.isFile() || statSync(path).size === 0)
+    return false
+  let isFound = false
+  const onEncrypted = (): void => {
+    isFound = true
+  }
+  const parts = partsOf(path, { acceptsSummary: true, onEncrypted })
+  await parts.next().finally(() => parts.return(undefined))
+  return isFound
 }

@@ -40,6 +40,7 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   for (const chain of outdated) {
     // An empty chain never displaces one with keys: without an identity, it may be of a cluster that was rebuilt.
     if (!isCovered && (await hasKeys(chain)) !== false) continue
+    if (await isBeingWritten(chain)) continue
     await removeChain(chain)
     onDeleted?.(chain)
     count += 1
@@ -59,6 +60,12 @@ export async function removeAbandonedFiles(folder: string): Promise<readonly str
     }
   }
   return removed
+}
+
+/** Whether another process, such as a second `--follow` with a longer `--keep`, may still be adding to the chain. */
+export async function isBeingWritten(chain: Chain): Promise<boolean> {
+  for (const path of await partialFilesOf(chain)) if (!(await isAbandoned(path))) return true
+  return false
 }
 
 /** Not the file of a second process that writes into the folder, or the two would keep failing each other. */

@@ -16,7 +16,7 @@ export type Kept = { readonly path: string; readonly reason: string }
 
 type Successor = { readonly origin: Origin; readonly puts: number }
 
-/** Gives the backup at `path` a second name, unless the successor may replace it. */
+/** Gives the file at `path` a second name, unless the successor may replace it. */
 export async function keepIfIrreplaceable(
   path: string,
   successor: Successor,
@@ -48,7 +48,7 @@ async function whyIrreplaceable(path: string, { origin, puts }: Successor): Prom
     }
     return puts === 0 && cut?.puts !== 0 ? 'has keys, and the cluster has none now' : null
   } catch (error) {
-    if (error instanceof BackupError && error.code === 'not-a-backup') return null
+    if (error instanceof BackupError && error.code === 'not-a-backup') return 'is not a backup'
     return `cannot be checked (${error instanceof Error ? error.message : error})`
   }
 }

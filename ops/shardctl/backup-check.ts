@@ -19,6 +19,7 @@ export type CheckFlags = { readonly identity?: readonly string[] }
 
 const NOT_DECRYPTED =
   'encrypted: the checksums and the chain are verified, but only --identity FILE shows that your key opens it'
+const NOT_ENCRYPTED = 'not encrypted: --identity was not used, so this does not test your key'
 
 /** A damaged chain does not hide the intact ones. */
 export async function check(output: Output, path: string, flags: CheckFlags): Promise<number> {
@@ -49,14 +50,20 @@ async function checkChain(
   const onSummaryOnly = (): void => {
     recordsVerified = false
   }
-  const files = chain.map(file => ({ ...file, reading: { ...given, onSummaryOnly } }))
+  let isEncrypted = false
+  const onEncrypted = (): void => {
+    isEncrypted = true
+  }
+  const reading = { ...given, onSummaryOnly, onEncrypted }
+  const files = chain.map(file => ({ ...file, reading }))
   try {
     const found = await verify(files, meter(progress, 'verifying')).finally(() => progress.clear())
     const from = isoOf(files[0]?.at ?? found.cut.at)
     const size = `${plural(found.records, 'record')}, ${bytesText(found.bytes)}`
     const cuts = files.length > 1 ? `, ${files.length} cuts since ${from}` : ''
-    const caveat = recordsVerified ? '' : `\n${NOT_DECRYPTED}`
-    const result = { from, ...backupJson(found), recordsVerified }
+    const isKeyUnused = !isEncrypted && (given.identities?.length ?? 0) > 0
+    const caveat = isKeyUnused ? `\n${NOT_ENCRYPTED}` : recordsVerified ? '' : `\n${NOT_DECRYPTED}`
+    const result = { from, ...backupJson(found), recordsVerified, isEncrypted }
     show(output, result, `ok: ${backupText(found)}: ${size}${cuts}${caveat}`)
     return CODE.ok
   } catch (error) {

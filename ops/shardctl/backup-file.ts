@@ -3,10 +3,12 @@
 import { Capture } from '../backup/capture/capture.ts'
 import { ClusterReplaced } from '../backup/capture/port.ts'
 import { BackupWriter } from '../backup/file-writer.ts'
+import { isEncrypted } from '../backup/inspection.ts'
 import { clusterText, isStill } from '../backup/origin.ts'
 import type { Origin } from '../backup/records.ts'
 import { keepIfIrreplaceable } from '../backup/replacement.ts'
 import { Contents } from '../backup/source.ts'
+import { plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
 import { CODE, say, show } from './session.ts'
 
@@ -35,6 +37,9 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
     const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
     if (kept !== null)
       source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
+    const keys = source.recipients?.length ?? 0
+    if (!isPiped && kept === null && keys === 0 && (await isEncrypted(path)))
+      source.onWarning(`the earlier ${path} was encrypted, and this backup is not`)
     const finished = { origin, cut, written: await contents.finish(file, cut), isFull: true }
     job.onFinished()
     const result = {
@@ -44,7 +49,10 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
       ...(kept && { kept: kept.path }),
     }
     if (isPiped) say(session.isJson ? JSON.stringify(result) : textOf(finished))
-    else show(session, result, textOf(finished))
+    else {
+      const encryption = keys === 0 ? 'not encrypted' : `encrypted to ${plural(keys, 'key')}`
+      show(session, result, `${textOf(finished)}\nwrote ${path}, ${encryption}`)
+    }
     return CODE.ok
   } finally {
     await file.abort()

@@ -1,9 +1,10 @@
 // shardctl backup: one backup into a file or a pipe, or continuous backups into a folder.
 
-import { statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { durationOf } from '../../server/base/duration.ts'
 import { Connections } from '../../server/client/connections.ts'
+import { isOutOfRoom } from '../../server/storage/log/files.ts'
 import { httpPort } from '../backup/capture/http-port.ts'
 import { CaptureError } from '../backup/capture/port.ts'
 import { ClusterClock } from '../backup/cluster-clock.ts'
@@ -30,6 +31,9 @@ export type BackupFlags = JobFlags & {
   readonly keep?: string
 }
 
+const SUBCOMMANDS = ['check', 'record', 'jobs', 'retire']
+/** Commands of other backup tools. */
+const GUESSED_COMMANDS = ['list', 'ls', 'status', 'info', 'verify', 'restore', 'prune', 'help']
 const DURATION_MS_MIN = 100
 /** A replica gets this share of `--timeout` before the next one is tried. */
 const SILENCE_SHARE = 0.2
@@ -86,6 +90,10 @@ export async function backup(
   } catch (error) {
     progress.clear()
     if (typeof target !== 'string' || !job.interrupted.aborted) {
+      if (isOutOfRoom(error) && error instanceof Error && target !== '-') {
+        const path = typeof target === 'string' ? target : target.folder
+        error.message = `cannot write ${path} on this machine: ${error.message}`
+      }
       // The client's own error has the code and the exit code.
       throw error instanceof CaptureError ? (error.cause ?? error) : error
     }
@@ -119,11 +127,32 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
   }
   if (file === '-') return file
   refuseRemote(file, 'backup')
+  refuseMistypedCommand(file)
   if (isDirectory(file) || file.endsWith('/')) {
     throw new UsageError(`${file} is a directory: give a file, or use --follow ${file}`)
   }
   if (!isDirectory(dirname(file))) throw new UsageError(`there is no directory ${dirname(file)}`)
   return file
+}
+
+/** `backup chek` would write all keys to a file of that name, and reset a job's deadline. */
+function refuseMistypedCommand(word: string): void {
+  if (existsSync(word)) return
+  const lower = word.toLowerCase()
+  const isTypo = SUBCOMMANDS.some(name => differsByOneLetter(lower, name))
+  if (!isTypo && !GUESSED_COMMANDS.includes(lower)) return
+  throw new UsageError(
+    `backup has no command "${word}", only ${SUBCOMMANDS.join(', ')}: for a file of that name, give ./${word}`,
+  )
+}
+
+/** Whether removing at most one letter from each makes them equal, which also covers a swap. */
+function differsByOneLetter(word: string, name: string): boolean {
+  const variants = (text: string): string[] => [
+    text,
+    ...[...text].map((_, index) => text.slice(0, index) + text.slice(index + 1)),
+  ]
+  return /^[a-z]+$/.test(word) && variants(word).some(one => variants(name).includes(one))
 }
 
 function folderOf(file: string | undefined, flags: BackupFlags): Folder {

@@ -7,6 +7,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { chainsIn } from '../../../ops/backup/folder.ts'
@@ -159,12 +160,26 @@ test('with a group down a backup names it, and --follow continues when it is bac
   assert.is(await follow.kill('SIGINT'), 0)
 })
 
+test('a backup says whether it is encrypted, and so does a check with a key', async () => {
+  const [file, keyFile] = [join(folder, 'file'), join(folder, 'key')]
+  const key = await generateIdentity()
+  writeFileSync(keyFile, key, { mode: 0o600 })
+  const check = async () => String((await backup('check', file, '--identity', keyFile)).out)
+  const encrypted = await backup(file, '--encrypt-to', await identityToRecipient(key))
+  assert.match(String(encrypted.out), `wrote ${file}, encrypted to 1 key`)
+  assert.match(await check(), /^ok: [^\n]*\n$/)
+  const plain = await backup(file)
+  assert.match(plain.err, 'was encrypted, and this backup is not')
+  assert.match(await check(), /^ok: .*\nnot encrypted: --identity was not used/)
+})
+
 test('mistakes in the arguments are named before anything is written', async () => {
   const file = join(folder, 'file')
   for (const [args, message] of [
     [[], /give a file/],
     [[folder], /is a directory/],
     [[join(file, 'below')], /there is no directory/],
+    ...['chek', 'recrod', 'job', 'list'].map(word => [[word], /has no command .* give \.\//]),
     [[file, '--rate', 'fast'], /--rate must be/],
     [[file, '--keep', '1d'], /need --follow/],
     [['--follow', file, '--keep', '30'], /--keep must .* have a unit/],

@@ -130,11 +130,14 @@ for (const [what, earlier, records, next, puts, reason] of [
   })
 }
 
-test('a backup in a newer format is kept under a free name, and a file that is no backup is replaced', async () => {
+test('a file that is no backup, or one in a newer format, is kept under a free name', async () => {
   const path = join(dir, 'file')
   const keep = () => keepIfIrreplaceable(path, { origin: OLD, puts: 1 })
   fs.writeFileSync(path, 'some notes, and no backup')
-  assert.equal(await keep(), null)
+  const notes = await keep()
+  assert.equal(notes.reason, 'is not a backup')
+  assert.equal(fs.readFileSync(notes.path, 'utf8'), 'some notes, and no backup')
+  fs.rmSync(path)
   fs.writeFileSync(path, 'shardglass backup 99\n')
   assert.notEqual((await keep()).path, (await keep()).path)
 })
@@ -166,6 +169,17 @@ for (const [what, earlier, later, records, isDeleted] of [
     assert.deepEqual([deleted, fs.existsSync(path)], [isDeleted ? [path] : [], !isDeleted])
   })
 }
+
+test('pruning keeps an outdated chain as long as another process is writing it', async () => {
+  const path = await chain(OLD, { 1000: keyed('old') })
+  await chain(OLD, { 6000: keyed('new') })
+  const partial = join(path, '00000001.00000000-1.aa.partial')
+  const prune = () => pruneFolder(dir, { origin: OLD, keepFromMs: 9000 })
+  fs.writeFileSync(partial, '')
+  assert.equal(await prune(), 0)
+  fs.utimesSync(partial, 0, 0)
+  assert.equal(await prune(), 1)
+})
 
 test('unfinished files are removed unless their writer may be running', async () => {
   const writer = new ChainWriter(dir, OLD)
