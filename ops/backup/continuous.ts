@@ -73,6 +73,7 @@ class Chains {
   private current: AbortSignal | null = null
   private lastCut: LastCut | null = null
   private hasFinalCut = false
+  private readonly damaged = new Set<string>()
   private pruneAt = 0
   private pruning: Promise<void> | null = null
 
@@ -297,7 +298,18 @@ class Chains {
     this.pruneAt = port.now() + PRUNE_EVERY_MS
     // A chain must be outdated by the cluster's clock and by this machine's: either may be ahead.
     const keepFromMs = Math.min(port.wallMs(), Date.now()) - keepMs
-    this.pruning ??= pruneFolder(folder, { origin, keepFromMs, onDeleted }).then(
+    const { damaged } = this
+    const onDamaged = ({ path }: KnownChain, { message }: Error): void => {
+      damaged.add(path)
+      this.options.onWarning(`${message}; older chains stay until a later one can replace them`)
+    }
+    this.pruning ??= pruneFolder(folder, {
+      origin,
+      keepFromMs,
+      onDeleted,
+      onDamaged,
+      damaged,
+    }).then(
       () => {
         this.pruning = null
       },

@@ -5,10 +5,12 @@ import { readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { type Chain, chainsIn, writerOf } from './folder.ts'
+import { BackupError } from './frames.ts'
 import { hasKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 import { PARTIAL_SUFFIX } from './sink.ts'
+import { filesOf, verify } from './snapshot.ts'
 
 export type Pruning = {
   /** The cluster that is being backed up. Chains of any other stay. */
@@ -16,6 +18,10 @@ export type Pruning = {
   /** Every moment from here on stays restorable, ms since 1970. */
   readonly keepFromMs: number
   readonly onDeleted?: (chain: KnownChain) => void
+  /** The chain that would replace the outdated ones is damaged, so they stay. */
+  readonly onDamaged?: (chain: KnownChain, error: BackupError) => void
+  /** The paths of chains that were reported as damaged before, and need not be read again. */
+  readonly damaged?: ReadonlySet<string>
 }
 
 /** A process on another host, of which nothing else is known, has written to its file within this time. */
@@ -34,7 +40,7 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   const outdated = chains
     .slice(0, chains.indexOf(oldestNeeded))
     .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
-  if (outdated.length === 0) return 0
+  if (outdated.length === 0 || !(await isRestorable(oldestNeeded, pruning))) return 0
   const isCovered = (await hasKeys(oldestNeeded)) === true
   let count = 0
   for (const chain of outdated) {
@@ -46,6 +52,24 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
     count += 1
   }
   return count
+}
+
+/** Verifies the chain's full backup, with which it restores a later moment than any older chain. Needs no key. */
+async function isRestorable(chain: KnownChain, { damaged, onDamaged }: Pruning): Promise<boolean> {
+  if (damaged?.has(chain.path)) return false
+  const reading = { acceptsSummary: true }
+  try {
+    await verify(
+      filesOf(chain)
+        .slice(0, 1)
+        .map(file => ({ ...file, reading })),
+    )
+    return true
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error
+    onDamaged?.(chain, error)
+    return false
+  }
 }
 
 /** To be called before this process writes into the folder. Returns the paths that it removed. */

@@ -1,9 +1,9 @@
 // The guard of `shardctl backup FILE`. After a disaster the nightly job backs up the new, empty cluster, to the name
 // of the one file that can restore the old.
 
-import { existsSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { link, rename } from 'node:fs/promises'
-import { dirname, format, parse } from 'node:path'
+import { dirname, format, join, parse } from 'node:path'
 import { stampOf } from './folder.ts'
 import { BackupError } from './frames.ts'
 import { cutOf, headerOf } from './inspection.ts'
@@ -35,6 +35,14 @@ export async function keepIfIrreplaceable(
   await link(file, kept).catch(() => rename(file, kept))
   await syncDirectory(dirname(file))
   return { path: kept, reason }
+}
+
+/** The earlier files that were kept beside `path`, oldest first. */
+export function keptFilesOf(path: string): readonly string[] {
+  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return []
+  const { dir, name } = parse(realpathSync(path))
+  const names = readdirSync(dir).filter(other => other.startsWith(`${name}.kept-`))
+  return names.sort().map(other => join(dir, other))
 }
 
 async function whyIrreplaceable(path: string, { origin, puts }: Successor): Promise<string | null> {

@@ -28,6 +28,8 @@ export type Snapshot = {
   readonly files: number
   readonly bytes: number
   readonly records: number
+  /** No key was written since the last scan of each shard. Meaningful only if the records could be read. */
+  readonly isEmpty: boolean
   /** As of the cut. */
   readonly tokens: TokenList
   /** Reads those of the folder's newest cut, if that is a later one. */
@@ -195,7 +197,11 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
   const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
   const laterTokens = () => Promise.resolve(NO_TOKENS)
-  return { snapshot: { ...last, ...totals, origin, tokens, laterTokens, writes }, filledAt }
+  const isEmpty = filledShards.size === 0
+  return {
+    snapshot: { ...last, ...totals, origin, isEmpty, tokens, laterTokens, writes },
+    filledAt,
+  }
 }
 
 function originOf({ name }: BackupFile, header: Header, previous: string | null): Origin {

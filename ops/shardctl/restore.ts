@@ -5,6 +5,7 @@ import { isRestoring } from '../../server/shardmaster/restore.ts'
 import { isNamedBy } from '../backup/lineage.ts'
 import { clusterText } from '../backup/origin.ts'
 import { RateLimit } from '../backup/rate-limit.ts'
+import { keptFilesOf } from '../backup/replacement.ts'
 import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../backup/snapshot.ts'
 import { HttpTarget } from '../restore/http-target.ts'
 import { momentOf } from '../restore/moment.ts'
@@ -99,6 +100,7 @@ async function restoreFrom(
       : await openSnapshot(path, { at, fromCluster: flags.fromCluster, onRead, reading })
     progress.clear()
     refuseOtherCluster(snapshot, flags.fromCluster)
+    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : keptFilesOf(path))
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
     if (selection !== null) {
@@ -128,6 +130,12 @@ async function warnIfUnrelated({ session, target, snapshot }: RestoreJob): Promi
   const source = snapshot.origin.identity?.id
   if (source === undefined || source === identity?.id || source === restore?.source) return
   sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
+}
+
+/** After a disaster, the nightly file may already be a backup of the new, empty cluster. */
+function warnOfEmpty(session: Session, kept: readonly string[]): void {
+  const hint = kept.length === 0 ? '' : `; an earlier one was kept as ${kept.join(', ')}`
+  sayWarning(session, `the backup has no keys${hint}`)
 }
 
 function noteGap(at: number, { cut }: Snapshot): void {

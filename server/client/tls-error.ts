@@ -15,7 +15,8 @@ const UNTRUSTED =
 /** Completes "the certificate …" for a verification error; null for any other code. */
 export function certificateFault(code: string): string | null {
   if (UNTRUSTED.test(code)) return 'is not signed by a trusted CA'
-  if (code === 'CERT_HAS_EXPIRED') return 'has expired, or its CA has'
+  if (code === 'CERT_HAS_EXPIRED')
+    return "has expired, or its CA has: renew it, or check this machine's clock"
   if (code === 'CERT_NOT_YET_VALID') return 'is not valid yet: check the clocks'
   if (code === 'INVALID_PURPOSE') return 'has the wrong extended key usage'
   return null

@@ -112,4 +112,18 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     replace: 'true',
     by: { file: CLOCK, test: 'median node' },
   },
+  {
+    name: 'backup-pruned-for-damaged',
+    file: 'ops/backup/pruning.ts',
+    find: ' || !(await isRestorable(oldestNeeded, pruning))',
+    replace: '',
+    by: { file: GUARDS, test: 'while its successor is damaged' },
+  },
+  {
+    name: 'backup-prunes-live-chain',
+    file: 'ops/backup/pruning.ts',
+    find: 'if (await isBeingWritten(chain)) continue',
+    replace: '',
+    by: { file: GUARDS, test: 'another process is writing it' },
+  },
 ]

@@ -9,7 +9,7 @@ import { suite } from 'uvu'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { ChainWriter } from '../../../ops/backup/folder.ts'
 import { pruneFolder, removeAbandonedFiles } from '../../../ops/backup/pruning.ts'
-import { keepIfIrreplaceable } from '../../../ops/backup/replacement.ts'
+import { keepIfIrreplaceable, keptFilesOf } from '../../../ops/backup/replacement.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { Contents } from '../../../ops/backup/source.ts'
 import { planTokens } from '../../../ops/restore/tokens.ts'
@@ -169,6 +169,32 @@ for (const [what, earlier, later, records, isDeleted] of [
     assert.deepEqual([deleted, fs.existsSync(path)], [isDeleted ? [path] : [], !isDeleted])
   })
 }
+
+inBothForms('pruning keeps an outdated chain while its successor is damaged', async () => {
+  const old = await chain(OLD, { 1000: keyed('old') })
+  const successor = await chain(OLD, { 6000: keyed('new') })
+  const file = join(successor, fs.readdirSync(successor)[0])
+  const bytes = fs.readFileSync(file)
+  bytes[bytes.length - 20] ^= 1
+  fs.writeFileSync(file, bytes)
+  const damaged = []
+  const onDamaged = ({ path }) => damaged.push(path)
+  await pruneFolder(dir, { origin: OLD, keepFromMs: 9000, onDamaged })
+  assert.deepEqual([fs.existsSync(old), damaged], [true, [successor]])
+  await chain(OLD, { 7000: keyed('newest') })
+  assert.equal(await pruneFolder(dir, { origin: OLD, keepFromMs: 9000 }), 2)
+})
+
+test('an empty backup is recognized, and the files kept beside it are found', async () => {
+  await chain(OLD, { 1000: RESCANS })
+  assert.equal((await openSnapshot(dir)).isEmpty, true)
+  await chain(OLD, { 2000: keyed('new') })
+  assert.equal((await openSnapshot(dir)).isEmpty, false)
+  const path = join(dir, 'nightly.backup')
+  fs.writeFileSync(path, 'an earlier file')
+  const kept = await keepIfIrreplaceable(path, { origin: OLD, puts: 0 })
+  assert.deepEqual(keptFilesOf(path), [kept.path])
+})
 
 test('pruning keeps an outdated chain as long as another process is writing it', async () => {
   const path = await chain(OLD, { 1000: keyed('old') })
