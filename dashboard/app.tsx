@@ -6,14 +6,14 @@ import { ShardglassError } from '../server/client/clerk.ts'
 import type { Auth } from '../server/http/gate/auth.ts'
 import type { MetricRegistry } from '../server/telemetry/metrics/metric-registry.ts'
 import type { Assets } from './assets.ts'
-import { type CookieTerms, endCookie, setCookie } from './auth/cookie.ts'
+import { type CookieOptions, endCookie, setCookie } from './auth/cookie.ts'
 import { accessProblem, csrfProblem, hostProblem, originProblem, sessionIdOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
 import { LoginForm, Refused } from './auth/login-page.tsx'
 import type { Session, Sessions } from './auth/session.ts'
 import {
   formOf,
-  htmlAnswer,
+  htmlResponse,
   isTextEncoded,
   json,
   NOT_UTF8,
@@ -26,18 +26,18 @@ import { LiveStreams } from './live.ts'
 import {
   type Action,
   type AnyPage,
+  errorText,
   type LoadedPage,
-  loaded,
+  loadPage,
   Missing,
   matchPath,
   type Outcome,
   type PageContext,
-  sentenceOf,
 } from './page.ts'
 import { metricsResponse } from './recorder/own-metrics.ts'
 import type { Services } from './services.ts'
-import { partOf, splitUrl, streamUrl, twinUrl } from './views/part.tsx'
-import { Answers, type Env, type Request } from './views/responses.tsx'
+import { jsonUrl, partOf, splitUrl, streamUrl } from './views/part.tsx'
+import { type Env, type Request, Responses } from './views/responses.tsx'
 
 export type DashboardOptions = {
   readonly auth: Auth
@@ -47,7 +47,7 @@ export type DashboardOptions = {
   readonly actions: readonly Action[]
   readonly assets: Assets
   readonly metrics: MetricRegistry
-  readonly cookie: CookieTerms
+  readonly cookie: CookieOptions
   /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
   readonly ownHosts: readonly string[]
   readonly loginLink: LoginLink | null
@@ -60,21 +60,21 @@ export class Dashboard {
   readonly hono: Hono<Env>
   private readonly options: DashboardOptions
   private readonly streams: LiveStreams
-  private readonly answers: Answers
+  private readonly responses: Responses
   private readonly ownHosts: ReadonlySet<string>
 
   constructor(options: DashboardOptions) {
     this.options = options
     const { onFault, services, sessions } = options
     const { base } = options.cookie
-    this.answers = new Answers({ assets: options.assets, reader: services.reader, base })
+    this.responses = new Responses({ assets: options.assets, reader: services.reader, base })
     this.streams = new LiveStreams({ reader: services.reader, sessions, onFault, base })
     this.ownHosts = new Set(options.ownHosts.map(host => host.toLowerCase()))
     this.hono = new Hono<Env>({ getPath: raw => this.urlOf(raw).replace(/\?.*$/s, '') })
-    this.hono.all('*', async request => this.answers.withHeaders(await this.answer(request)))
+    this.hono.all('*', async request => this.responses.withHeaders(await this.respond(request)))
     this.hono.onError(async (error, request) => {
       onFault(error)
-      return this.answers.withHeaders(await this.answers.refusal(request, null, 500, FAULT))
+      return this.responses.withHeaders(await this.responses.error(request, null, 500, FAULT))
     })
   }
 
@@ -87,23 +87,23 @@ export class Dashboard {
     return urlOf(request, this.options.cookie.base)
   }
 
-  private async answer(request: Request): Promise<Response> {
+  private async respond(request: Request): Promise<Response> {
     const { headers, method } = request.req.raw
     const { path } = request.req
     // Served for any Host: Prometheus bypasses the proxy, and this route ignores cookies.
     if (path === '/metrics' && method === 'GET') return this.metrics(request)
     const foreign = hostProblem(headers.get('host') ?? undefined, this.ownHosts)
-    if (foreign !== null) return this.answers.refusal(request, null, 421, foreign)
+    if (foreign !== null) return this.responses.error(request, null, 421, foreign)
     const isReading = method === 'GET' || method === 'HEAD'
     if (!isReading && method !== 'POST')
-      return this.answers.notAllowed(request, null, 'GET, HEAD, POST')
+      return this.responses.notAllowed(request, null, 'GET, HEAD, POST')
     const origin = isReading ? null : originProblem(headers, this.ownHosts)
-    if (origin !== null) return this.answers.refusal(request, null, 403, origin)
+    if (origin !== null) return this.responses.error(request, null, 403, origin)
     if (path === '/healthz') return json({ status: 'ok' })
     if (path.startsWith('/assets/')) return this.asset(request, path)
     if (path === '/login') return isReading ? this.showLogin(request) : this.login(request)
     const session = this.options.sessions.find(sessionIdOf(headers, this.options.cookie.name))
-    if (session === null) return this.unknown(request, path)
+    if (session === null) return this.requireLogin(request, path)
     return isReading ? this.read(request, session) : this.act(request, session)
   }
 
@@ -116,8 +116,8 @@ export class Dashboard {
   }
 
   private async asset(request: Request, path: string): Promise<Response> {
-    const found = this.options.assets.answer(path, request.req.header('accept-encoding') ?? '')
-    return found ?? this.answers.refusal(request, null, 404, 'There is no such file.')
+    const found = this.options.assets.response(path, request.req.header('accept-encoding') ?? '')
+    return found ?? this.responses.error(request, null, 404, 'There is no such file.')
   }
 
   // Login and logout
@@ -125,8 +125,8 @@ export class Dashboard {
   private async showLogin(request: Request): Promise<Response> {
     const code = request.req.query('once')
     // Link previewers send HEAD, which must not use up the one-time code.
-    const isLook = code === undefined || request.req.method === 'HEAD'
-    if (isLook) return this.loginForm(request, 200, null)
+    const isFormOnly = code === undefined || request.req.method === 'HEAD'
+    if (isFormOnly) return this.loginForm(request, 200, null)
     const token = this.options.loginLink?.use(code) ?? null
     if (token === null) {
       return this.loginForm(
@@ -135,16 +135,16 @@ export class Dashboard {
         'This link has already been used or belongs to another cluster. Log in with a token.',
       )
     }
-    return this.opened(request, token, '/')
+    return this.openSession(request, token, '/')
   }
 
   private async login(request: Request): Promise<Response> {
     const form = await formOf(request.req.raw, FORM_BYTES_MAX)
     if ('problem' in form) return this.loginForm(request, form.status, form.problem)
-    return this.opened(request, (form.get('token') ?? '').trim(), safeTarget(form.get('to')))
+    return this.openSession(request, (form.get('token') ?? '').trim(), safeTarget(form.get('to')))
   }
 
-  private async opened(request: Request, token: string, to: string): Promise<Response> {
+  private async openSession(request: Request, token: string, to: string): Promise<Response> {
     const remoteAddress = request.env?.incoming?.socket.remoteAddress ?? ''
     const grant = this.options.auth.authenticate({
       authorization: `Bearer ${token}`,
@@ -180,25 +180,25 @@ export class Dashboard {
     problem: string | null,
   ): Promise<Response> {
     const to = safeTarget(request.req.query('to') ?? null)
-    return this.answers.html(
+    return this.responses.html(
       status,
       { title: 'Log in', session: null, section: null },
       <LoginForm problem={problem} to={to} />,
     )
   }
 
-  private async unknown(request: Request, path: string): Promise<Response> {
+  private async requireLogin(request: Request, path: string): Promise<Response> {
     if (path.endsWith('.json')) return json({ error: 'log in first' }, 401)
     const { raw } = request.req
     if (path.includes('/-/') || raw.headers.get('hx-request') !== null) {
       return new Response('', { status: 401, headers: { 'hx-redirect': '/login' } })
     }
-    const wanted = raw.method === 'GET' ? this.urlOf(raw) : this.pageBehind(raw)
+    const wanted = raw.method === 'GET' ? this.urlOf(raw) : this.refererPage(raw)
     return redirect(wanted === '/' ? '/login' : `/login?to=${encodeURIComponent(wanted)}`)
   }
 
   /** The page that held a form which was submitted after its session had ended. */
-  private pageBehind(request: globalThis.Request): string {
+  private refererPage(request: globalThis.Request): string {
     const from = request.headers.get('referer') ?? ''
     if (!URL.canParse(from)) return '/'
     return safeTarget(urlOf({ url: from }, this.options.cookie.base))
@@ -214,26 +214,26 @@ export class Dashboard {
     const found = this.pageOf(target.path)
     if (found === null) {
       if (this.actionOf(request.req.path) !== null)
-        return this.answers.notAllowed(request, session, 'POST')
-      return this.answers.refusal(request, session, 404, 'There is no such page.')
+        return this.responses.notAllowed(request, session, 'POST')
+      return this.responses.error(request, session, 404, 'There is no such page.')
     }
     const refused = accessProblem(session, found.page)
-    if (refused !== null) return this.answers.refusal(request, session, 403, refused)
+    if (refused !== null) return this.responses.error(request, session, 403, refused)
     if (!isTextEncoded(splitUrl(url).query))
-      return this.answers.refusal(request, session, 400, NOT_UTF8)
+      return this.responses.error(request, session, 400, NOT_UTF8)
     const context = this.context(session, found.params, splitUrl(url).query)
     const pageUrl = target.path + splitUrl(url).query
     if (target.part === 'live') return this.live(request, pageUrl, found.page, context)
-    const model = await loaded(found.page, context)
+    const model = await loadPage(found.page, context)
     if (model instanceof Missing)
-      return this.answers.refusal(request, session, model.status, model.text, found.page.section)
-    if (target.isJson) return json(model.twin())
+      return this.responses.error(request, session, model.status, model.text, found.page.section)
+    if (target.isJson) return json(model.json())
     if (target.part === null) return this.show(pageUrl, found.page, model, context)
     if (!found.page.partNames.includes(target.part)) {
-      return this.answers.refusal(request, session, 404, 'The page has no such part.')
+      return this.responses.error(request, session, 404, 'The page has no such part.')
     }
-    const html = await this.answers.rendered(partOf(model, target.part, context, pageUrl))
-    const response = htmlAnswer(200, html)
+    const html = await this.responses.rendered(partOf(model, target.part, context, pageUrl))
+    const response = htmlResponse(200, html)
     // Lets dashboard.js tell our response from a proxy's error or login page.
     response.headers.set('shardglass-part', target.part)
     return response
@@ -253,9 +253,9 @@ export class Dashboard {
       session: context.session,
       live: isLive ? streamUrl(url) : null,
       isReloading: page.isReloading === true,
-      twin: twinUrl(url),
+      jsonHref: jsonUrl(url),
     }
-    return this.answers.html(200, frame, body)
+    return this.responses.html(200, frame, body)
   }
 
   private live(request: Request, url: string, page: AnyPage, context: PageContext): Response {
@@ -273,20 +273,20 @@ export class Dashboard {
     const action = this.actionOf(path)
     if (action === null) {
       if (this.pageOf(targetOf(path).path) !== null)
-        return this.answers.notAllowed(request, session, 'GET, HEAD')
-      return this.answers.refusal(request, session, 404, 'There is no such action.')
+        return this.responses.notAllowed(request, session, 'GET, HEAD')
+      return this.responses.error(request, session, 404, 'There is no such action.')
     }
     const refused = accessProblem(session, action)
-    if (refused !== null) return this.answers.refusal(request, session, 403, refused)
+    if (refused !== null) return this.responses.error(request, session, 403, refused)
     const form = await formOf(request.req.raw, action.bytesMax ?? FORM_BYTES_MAX)
-    if ('problem' in form) return this.answers.refusal(request, session, form.status, form.problem)
+    if ('problem' in form) return this.responses.error(request, session, form.status, form.problem)
     const forged = csrfProblem(session, form)
-    if (forged !== null) return this.answers.refusal(request, session, 403, forged)
+    if (forged !== null) return this.responses.error(request, session, 403, forged)
     if (path === '/logout') return this.logout(session)
     const outcome = await this.outcome(action, path, session, form)
     if (outcome.type === 'go') return redirect(outcome.to)
     const { status, title, section, body } = outcome
-    return this.answers.html(status, { title, section, session }, body)
+    return this.responses.html(status, { title, section, session }, body)
   }
 
   private async outcome(
@@ -300,7 +300,7 @@ export class Dashboard {
       return await action.run(this.context(session, params, ''), form)
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
-      const body = <Refused text={sentenceOf(error)} />
+      const body = <Refused text={errorText(error)} />
       return {
         type: 'show',
         status: error.status ?? 503,

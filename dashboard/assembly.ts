@@ -16,7 +16,7 @@ import { Audit } from './auth/audit.ts'
 import { hostsOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
 import { Sessions } from './auth/session.ts'
-import { type Asker, ClusterReader } from './model/cluster-reader.ts'
+import { ClusterReader, type ClusterSource } from './model/cluster-reader.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
 import { ACTIONS, PAGES } from './pages.ts'
@@ -35,7 +35,7 @@ export type AssemblyOptions = Omit<
   /** The dashboard's reader token, if it has one. */
   readonly ownToken?: () => string | null
   readonly log?: Log
-  readonly ask?: Asker
+  readonly source?: ClusterSource
   /** The shardmasters' current URLs, which may differ from the flags. */
   readonly currentShardmasters?: () => readonly string[]
 }
@@ -52,7 +52,7 @@ export type AssembledDashboard = {
 export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const { auth, onFault, nowMs, advertise, shardmasters, nodes, archive } = options
   const sessions = new Sessions(auth, nowMs)
-  const ask = options.ask === undefined ? {} : { ask: options.ask }
+  const source = options.source === undefined ? {} : { source: options.source }
   const readerToken = new ReaderToken({
     own: options.ownToken ?? (() => null),
     ofSession: () => sessions.readingToken() ?? sessions.readingToken('monitor'),
@@ -69,13 +69,13 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     token,
     nowMs,
     onFault,
-    ...ask,
+    ...source,
   })
   const recording = createRecording({
     folder: join(options.data, 'history'),
     reader,
     token: readerToken,
-    isProbing: options.ask === undefined,
+    isProbing: options.source === undefined,
     nowMs,
     onFault,
     log: options.log ?? (() => undefined),
@@ -102,7 +102,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     assets: new Assets(),
     metrics: recording.metrics,
     cookie: {
-      name: `shardglass_${ownName(options.data)}`,
+      name: `shardglass_${cookieId(options.data)}`,
       isSecure: address.protocol === 'https:',
       base: address.pathname.replace(/\/+$/, ''),
     },
@@ -129,7 +129,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
  * and with port forwarding every cluster is at localhost, so dashboards with the same cookie name
  * would end each other's sessions.
  */
-function ownName(folder: string): string {
+function cookieId(folder: string): string {
   return createOnce(join(folder, 'name'), () => randomBytes(8).toString('hex'))
 }
 

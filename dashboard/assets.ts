@@ -30,10 +30,10 @@ export class Assets {
 
   constructor() {
     const htmx = dirname(createRequire(import.meta.url).resolve('htmx.org/package.json'))
-    const own = ownFolder()
+    const folder = assetFolder()
     this.urls = {
-      style: this.add('dashboard.css', join(own, 'dashboard.css'), 'text/css; charset=utf-8'),
-      script: this.add('dashboard.js', join(own, 'dashboard.js'), SCRIPT),
+      style: this.add('dashboard.css', join(folder, 'dashboard.css'), 'text/css; charset=utf-8'),
+      script: this.add('dashboard.js', join(folder, 'dashboard.js'), SCRIPT),
       // One file for both: htmx scans the page as soon as its script has run, so an extension
       // loaded later would miss the scan.
       htmx: this.add(
@@ -41,12 +41,12 @@ export class Assets {
         HTMX.map(path => join(htmx, path)),
         SCRIPT,
       ),
-      icon: this.add('icon.svg', join(own, 'icon.svg'), 'image/svg+xml'),
+      icon: this.add('icon.svg', join(folder, 'icon.svg'), 'image/svg+xml'),
     }
   }
 
   /** Null when there is no such file. */
-  answer(path: string, acceptEncoding: string): Response | null {
+  response(path: string, acceptEncoding: string): Response | null {
     const asset = this.byPath.get(path)
     if (asset === undefined) return null
     const isZipped = /\bgzip\b/.test(acceptEncoding)
@@ -62,15 +62,15 @@ export class Assets {
   private add(name: string, files: string | readonly string[], type: string): string {
     const texts = [files].flat().map(file => readFileSync(file, 'utf8'))
     const plain = Buffer.from(texts.join('\n').replace(/^\/\/# sourceMappingURL=.*$/gm, ''))
-    const sum = createHash('sha256').update(plain).digest('hex').slice(0, 12)
-    const path = `/assets/${sum}/${name}`
+    const checksum = createHash('sha256').update(plain).digest('hex').slice(0, 12)
+    const path = `/assets/${checksum}/${name}`
     this.byPath.set(path, { type, plain, zipped: gzipSync(plain) })
     return path
   }
 }
 
 /** The compiler does not copy assets, so a build in dist/ reads them from the source tree. */
-function ownFolder(): string {
+function assetFolder(): string {
   const here = dirname(fileURLToPath(import.meta.url))
   const beside = join(here, 'assets')
   return existsSync(beside) ? beside : join(here, '../../dashboard/assets')

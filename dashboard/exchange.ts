@@ -45,14 +45,14 @@ export function safeTarget(to: string | null): string {
   return to !== null && /^\/(?![/\\])[\x21-\x7e]*$/.test(to) ? to : '/'
 }
 
-export type NoForm = { readonly status: 400 | 413 | 415; readonly problem: string }
+export type FormError = { readonly status: 400 | 413 | 415; readonly problem: string }
 
 /** Reads a URL-encoded form of at most `bytesMax` bytes. */
 export async function formOf(
   request: Request,
   bytesMax: number,
-): Promise<URLSearchParams | NoForm> {
-  const tooLarge: NoForm = { status: 413, problem: `The form is larger than ${bytesMax} bytes.` }
+): Promise<URLSearchParams | FormError> {
+  const tooLarge: FormError = { status: 413, problem: `The form is larger than ${bytesMax} bytes.` }
   const type = request.headers.get('content-type') ?? ''
   if (!/^application\/x-www-form-urlencoded\b/i.test(type))
     return { status: 415, problem: 'Forms must be URL-encoded.' }
@@ -79,7 +79,7 @@ export async function formOf(
   return new URLSearchParams(text)
 }
 
-export function htmlAnswer(status: number, text: string): Response {
+export function htmlResponse(status: number, text: string): Response {
   return new Response(text, { status, headers: { 'content-type': 'text/html; charset=utf-8' } })
 }
 

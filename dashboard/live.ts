@@ -4,13 +4,13 @@
 import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
-import { type AnyPage, loaded, Missing, type PageContext } from './page.ts'
-import { placed, rendered } from './views/html.ts'
+import { type AnyPage, loadPage, Missing, type PageContext } from './page.ts'
+import { rendered, withBasePath } from './views/html.ts'
 import { partOf } from './views/part.tsx'
 
 const STREAMS_MAX = 300
 /** Heartbeats show the page that the stream is alive, and end expired streams without a poll. */
-const BEAT_MS = 3_000
+const HEARTBEAT_MS = 3_000
 
 type Parts = ReadonlyMap<string, string>
 
@@ -58,39 +58,39 @@ export class LiveStreams {
       start: control => {
         const sent = new Map<string, string>()
         let isBusy = false
-        const say = (text: string): void => control.enqueue(Buffer.from(text))
+        const send = (text: string): void => control.enqueue(Buffer.from(text))
         // Also drop a client that has stopped reading, instead of buffering its events.
-        const isOver = (): boolean =>
+        const shouldEnd = (): boolean =>
           !sessions.isValid(context.session) || (control.desiredSize ?? 0) < -20
-        const beat = (): void => (isOver() ? stop() : say('event: beat\ndata: .\n\n'))
-        const beats = setInterval(beat, BEAT_MS)
-        const look = async (): Promise<void> => {
+        const beat = (): void => (shouldEnd() ? stop() : send('event: beat\ndata: .\n\n'))
+        const heartbeats = setInterval(beat, HEARTBEAT_MS)
+        const update = async (): Promise<void> => {
           if (isBusy) return
-          if (isOver()) return stop()
-          reader.keepLooking()
+          if (shouldEnd()) return stop()
+          reader.markWatched()
           isBusy = true
           const parts = await this.parts(url, page, context).finally(() => {
             isBusy = false
           })
           if (!ends.has(stop)) return
-          const news = [...parts].filter(([name, html]) => sent.get(name) !== html)
-          for (const [name, html] of news) sent.set(name, html)
-          if (news.length > 0) say(eventOf(news))
+          const changed = [...parts].filter(([name, html]) => sent.get(name) !== html)
+          for (const [name, html] of changed) sent.set(name, html)
+          if (changed.length > 0) send(eventOf(changed))
         }
-        const onLook = (): void => void look().catch(onFault)
+        const onPoll = (): void => void update().catch(onFault)
         release = () => {
-          reader.changes.off('look', onLook)
-          clearInterval(beats)
+          reader.changes.off('poll', onPoll)
+          clearInterval(heartbeats)
           return ends.delete(stop)
         }
         stop = () => {
           if (release()) control.close()
         }
         ends.add(stop)
-        reader.changes.on('look', onLook)
-        say('retry: 1000\n\n')
+        reader.changes.on('poll', onPoll)
+        send('retry: 1000\n\n')
         beat()
-        reader.keepLooking()
+        reader.markWatched()
       },
       // A cancelled stream is already closed, and closing it again would throw.
       cancel: () => void release(),
@@ -118,16 +118,16 @@ async function partsOf(
   base: string,
 ): Promise<Parts> {
   const found = new Map<string, string>()
-  const model = await loaded(page, context)
+  const model = await loadPage(page, context)
   if (model instanceof Missing) return found
   for (const name of page.partNames) {
-    found.set(name, placed(await rendered(partOf(model, name, context, url)), base))
+    found.set(name, withBasePath(await rendered(partOf(model, name, context, url)), base))
   }
   return found
 }
 
-function eventOf(news: readonly (readonly [string, string])[]): string {
-  const html = news.map(
+function eventOf(changed: readonly (readonly [string, string])[]): string {
+  const html = changed.map(
     ([name, text]) =>
       `<hx-partial hx-target="#p-${name}" hx-swap="outerMorph">${text}</hx-partial>`,
   )

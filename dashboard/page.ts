@@ -90,7 +90,7 @@ export type Outcome =
 export type LoadedPage = {
   readonly title: string
   /** The content of the page's JSON form. */
-  twin(): unknown
+  json(): unknown
   view(context: PageContext, part: (name: string) => Html): Html
   /** Null if the page has no such part. */
   part(name: string, context: PageContext): Html
@@ -115,7 +115,7 @@ export function page<Model>(definition: Page<Model>): AnyPage {
       if (model instanceof Missing) return model
       return {
         title: title(model),
-        twin: () => (json === undefined ? model : json(model)),
+        json: () => (json === undefined ? model : json(model)),
         view: (viewContext, part) => view(model, viewContext, part),
         part: (name, viewContext) => parts[name]?.(model, viewContext) ?? null,
       }
@@ -124,17 +124,17 @@ export function page<Model>(definition: Page<Model>): AnyPage {
 }
 
 /** Loads a page, turning a cluster error into `Missing`. */
-export async function loaded(page: AnyPage, context: PageContext): Promise<LoadedPage | Missing> {
+export async function loadPage(page: AnyPage, context: PageContext): Promise<LoadedPage | Missing> {
   try {
     return await page.load(context)
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    return new Missing(error.status === 404 ? 404 : 503, sentenceOf(error))
+    return new Missing(error.status === 404 ? 404 : 503, errorText(error))
   }
 }
 
 /** The message for a cluster error, with a warning if the request may still take effect. */
-export function sentenceOf(error: ShardglassError): string {
+export function errorText(error: ShardglassError): string {
   const advice =
     error.outcome === 'unknown' ? ' It may still take effect: check before you retry.' : ''
   return `${error.detail}.${advice}`

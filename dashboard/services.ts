@@ -33,7 +33,7 @@ export type TokenClients = {
 }
 
 /** The maximum number of tokens with open clients. */
-const KEPT = 50
+const TOKENS_MAX = 50
 
 /** One set of clients per token; the least recently used set is closed first. */
 export class Clients {
@@ -56,7 +56,7 @@ export class Clients {
     this.byToken.delete(token)
     this.byToken.set(token, clients)
     const [oldest] = this.byToken.keys()
-    if (this.byToken.size > KEPT && oldest !== undefined) void this.drop(oldest)
+    if (this.byToken.size > TOKENS_MAX && oldest !== undefined) void this.drop(oldest)
     return clients
   }
 

@@ -4,24 +4,24 @@
   const QUIET_MS = 8000
   const POLL_MS = 2000
   const startedAt = Date.now()
-  let heardAt = 0
+  let lastEventAt = 0
   let failedAt = 0
   const body = document.body
-  const hear = () => {
-    heardAt = Date.now()
+  const onEvent = () => {
+    lastEventAt = Date.now()
     show()
   }
-  const isHeard = () => Date.now() - heardAt < QUIET_MS
+  const isLive = () => Date.now() - lastEventAt < QUIET_MS
   const show = () => {
     const pulse = document.getElementById('pulse')
     if (pulse === null) return
-    const text = isHeard() ? 'live' : failedAt > heardAt ? 'not connected' : 'polling'
+    const text = isLive() ? 'live' : failedAt > lastEventAt ? 'not connected' : 'polling'
     if (pulse.textContent === text) return
     pulse.textContent = text
     pulse.dataset.state = text
   }
   for (const name of ['htmx:sse:after:message', 'htmx:sse:after:connection'])
-    body.addEventListener(name, hear)
+    body.addEventListener(name, onEvent)
   body.addEventListener('htmx:error', () => {
     failedAt = Date.now()
   })
@@ -37,8 +37,8 @@
     failedAt = Date.now()
   })
   // Browsers do not send the URL fragment, so add it to the target of the login's redirect.
-  const goal = document.querySelector('.login input[name=to]')
-  if (goal !== null) goal.value += location.hash
+  const target = document.querySelector('.login input[name=to]')
+  if (target !== null) target.value += location.hash
   // Restore the focus after a step control (previous, next, slider) has loaded another page.
   const FOCUS = 'shardglass-focus'
   const focused = sessionStorage.getItem(FOCUS)
@@ -63,7 +63,7 @@
   show()
   setInterval(() => {
     show()
-    const isQuiet = !isHeard() && Date.now() - startedAt > POLL_MS
+    const isQuiet = !isLive() && Date.now() - startedAt > POLL_MS
     if (isQuiet && !document.hidden && document.getElementById('live') !== null)
       htmx.trigger(body, 'poll')
   }, POLL_MS)

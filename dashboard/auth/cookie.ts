@@ -9,18 +9,18 @@ export function getCookie(header: string, name: string): string | undefined {
   return undefined
 }
 
-export type CookieTerms = {
+export type CookieOptions = {
   readonly name: string
   readonly isSecure: boolean
   /** The dashboard's base path; '' if it is served at the root. */
   readonly base: string
 }
 
-export function setCookie({ name, isSecure, base }: CookieTerms, value: string): string {
+export function setCookie({ name, isSecure, base }: CookieOptions, value: string): string {
   const secure = isSecure ? '; Secure' : ''
   return `${name}=${value}; Path=${base || '/'}; HttpOnly; SameSite=Lax${secure}`
 }
 
-export function endCookie(terms: CookieTerms): string {
-  return `${setCookie(terms, '')}; Max-Age=0`
+export function endCookie(options: CookieOptions): string {
+  return `${setCookie(options, '')}; Max-Age=0`
 }

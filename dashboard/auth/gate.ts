@@ -3,7 +3,7 @@
 
 import { type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { getCookie } from './cookie.ts'
-import { isSame, type Session } from './session.ts'
+import { isSameSecret, type Session } from './session.ts'
 
 export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
@@ -56,7 +56,7 @@ export function originProblem(headers: Headers, own: ReadonlySet<string>): strin
 const FOREIGN = 'Cross-site requests are not allowed.'
 
 export function csrfProblem(session: Session, form: URLSearchParams): string | null {
-  if (isSame(form.get('csrf') ?? '', session.csrf)) return null
+  if (isSameSecret(form.get('csrf') ?? '', session.csrf)) return null
   return 'This form belongs to another session. Reload the page and try again.'
 }
 

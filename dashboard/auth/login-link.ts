@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs
 import { dirname } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { isDiskFull } from '../recorder/journal.ts'
-import { isSame, secret } from './session.ts'
+import { isSameSecret, secret } from './session.ts'
 
 export type LoginLinkOptions = {
   /** Base URL of the dashboard. */
@@ -27,7 +27,7 @@ export class LoginLink {
 
   /** Exchanges the code for the token; null if the code is wrong or already used. */
   use(code: string): string | null {
-    if (!isSame(code, this.code)) return null
+    if (!isSameSecret(code, this.code)) return null
     this.renew()
     return readSecret(this.options.tokenFile)
   }
@@ -36,15 +36,15 @@ export class LoginLink {
     const { url, file } = this.options
     this.code = secret()
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
-    const aside = `${file}.${process.pid}`
+    const temporary = `${file}.${process.pid}`
     try {
-      writeFileSync(aside, `${url}/login?once=${this.code}\n`, { mode: 0o600 })
-      chmodSync(aside, 0o600)
-      renameSync(aside, file)
+      writeFileSync(temporary, `${url}/login?once=${this.code}\n`, { mode: 0o600 })
+      chmodSync(temporary, 0o600)
+      renameSync(temporary, file)
     } catch (error) {
       if (!isDiskFull(error)) throw error
       // The dashboard runs without a link, and users log in with a token.
-      for (const path of [aside, file]) rmSync(path, { force: true })
+      for (const path of [temporary, file]) rmSync(path, { force: true })
     }
   }
 }

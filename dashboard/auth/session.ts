@@ -25,7 +25,7 @@ export class Sessions {
   private readonly auth: Auth
   private readonly nowMs: () => number
   /** Least recently used first. */
-  private readonly open_ = new Map<string, Session>()
+  private readonly byId = new Map<string, Session>()
 
   constructor(auth: Auth, nowMs: () => number) {
     this.auth = auth
@@ -36,33 +36,33 @@ export class Sessions {
     const now = this.nowMs()
     const id = secret()
     const session = { id, token, csrf: secret(), grant, openedAt: now, seenAt: now }
-    this.open_.set(id, session)
-    const [oldest] = this.open_.keys()
-    if (this.open_.size > SESSION_BOUNDS.count && oldest !== undefined) this.open_.delete(oldest)
+    this.byId.set(id, session)
+    const [oldest] = this.byId.keys()
+    if (this.byId.size > SESSION_BOUNDS.count && oldest !== undefined) this.byId.delete(oldest)
     return session
   }
 
   /** Null if the session is unknown or expired, or its token is no longer valid. */
   find(id: string | undefined): Session | null {
-    const session = id === undefined ? undefined : this.open_.get(id)
+    const session = id === undefined ? undefined : this.byId.get(id)
     if (session === undefined) return null
     if (!this.isValid(session)) {
-      this.open_.delete(session.id)
+      this.byId.delete(session.id)
       return null
     }
     session.seenAt = this.nowMs()
-    this.open_.delete(session.id)
-    this.open_.set(session.id, session)
+    this.byId.delete(session.id)
+    this.byId.set(session.id, session)
     return session
   }
 
   close(id: string): void {
-    this.open_.delete(id)
+    this.byId.delete(id)
   }
 
   /** The token of the most recently used session with `role` and no key prefix; null if none. */
   readingToken(role: Role = 'reader'): string | null {
-    const sessions = [...this.open_.values()]
+    const sessions = [...this.byId.values()]
       .reverse()
       .filter(({ grant }) => !roleProblem(grant, role))
     const found = sessions.find(session => session.grant.keyPrefix === '' && this.isValid(session))
@@ -72,7 +72,7 @@ export class Sessions {
   /** Checks the session without extending its idle timeout. */
   isValid(session: Session): boolean {
     // An open event stream may still refer to a session that has logged out.
-    if (this.open_.get(session.id) !== session) return false
+    if (this.byId.get(session.id) !== session) return false
     const now = this.nowMs()
     if (now - session.seenAt > SESSION_BOUNDS.idleMs) return false
     if (now - session.openedAt > SESSION_BOUNDS.ageMs) return false
@@ -84,7 +84,7 @@ export class Sessions {
 }
 
 /** Compares two secrets in constant time. */
-export function isSame(one: string, other: string): boolean {
+export function isSameSecret(one: string, other: string): boolean {
   return timingSafeEqual(digest(one), digest(other))
 }
 

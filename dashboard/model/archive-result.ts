@@ -2,7 +2,7 @@
 
 import type { ArchiveClient, Found } from '../../ops/archive/client.ts'
 
-export type ArchiveSaid<T> = {
+export type ArchiveResult<T> = {
   readonly value: T | null
   /** An error message; null if the archive responded. */
   readonly problem: string | null
@@ -10,10 +10,10 @@ export type ArchiveSaid<T> = {
   readonly isAbsent: boolean
 }
 
-export async function said<T>(
+export async function queryArchive<T>(
   archive: ArchiveClient | null,
-  ask: (archive: ArchiveClient) => Promise<Found<T>>,
-): Promise<ArchiveSaid<T>> {
+  query: (archive: ArchiveClient) => Promise<Found<T>>,
+): Promise<ArchiveResult<T>> {
   if (archive === null) {
     return {
       value: null,
@@ -21,7 +21,7 @@ export async function said<T>(
       isAbsent: false,
     }
   }
-  const found = await ask(archive)
+  const found = await query(archive)
   if (found.type === 'found') return { value: found.value, problem: null, isAbsent: false }
   if (found.type === 'absent') return { value: null, problem: null, isAbsent: true }
   const advice =

@@ -10,26 +10,26 @@ export type Change = Parameters<ShardmasterClient['change']>[0]
 type Moves = Extract<Change, { readonly op: 'moves' }>
 
 /** A change whose effect is fully specified, as it is previewed and applied. */
-export type Wish = Extract<
+export type PlannedChange = Extract<
   Change,
   { readonly op: 'join' | 'leave' | 'moves' | 'address' | 'cancel' }
 >
 /** A form may also request `balance`, which the shardmasters turn into concrete moves. */
-export type Asked =
-  | Wish
+export type RequestedChange =
+  | PlannedChange
   | { readonly op: 'balance'; readonly by: 'load' | 'bytes'; readonly pin: boolean }
 
 export const MOVES_MAX = 1_000
 
 /** Returns the requested change, or an error message. */
-export function wishOf(fields: URLSearchParams): Asked | string {
+export function parseChange(fields: URLSearchParams): RequestedChange | string {
   const op = fields.get('op')
   if (op === 'balance')
     return { op, by: fields.get('by') === 'bytes' ? 'bytes' : 'load', pin: pinOf(fields) === true }
   if (op === 'moves') return plannedMoves(fields)
   const text = fields.get('gid') ?? ''
   const gid = /^\d{1,10}$/.test(text.trim()) ? Number(text) : 0
-  if (op === 'address') return { op, gid, servers: placesIn(fields) }
+  if (op === 'address') return { op, gid, servers: addressesIn(fields) }
   if (op === 'cancel') return cancelOf(fields)
   if (gid < 1) return 'Enter the number of a group, 1 or more.'
   if (op === 'leave') return { op, gid }
@@ -47,7 +47,7 @@ export function wishOf(fields: URLSearchParams): Asked | string {
 }
 
 /** An empty field selects all moves, so an invalid field must not be treated as empty. */
-function cancelOf(fields: URLSearchParams): Wish | string {
+function cancelOf(fields: URLSearchParams): PlannedChange | string {
   const [gid = '', text = ''] = ['gid', 'shards'].map(name => (fields.get(name) ?? '').trim())
   if (!/^\d{0,10}$/.test(gid))
     return 'Enter the number of the destination group, or nothing for all.'
@@ -57,12 +57,12 @@ function cancelOf(fields: URLSearchParams): Wish | string {
 }
 
 /** Base URLs by replica id. In the form, `-` marks an unused id. */
-function placesIn(fields: URLSearchParams): readonly string[] {
+function addressesIn(fields: URLSearchParams): readonly string[] {
   const words = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
   return words.map(word => (word === '-' ? '' : word.replace(/\/+$/, '')))
 }
 
-export function placesText(servers: readonly string[]): string {
+export function addressesText(servers: readonly string[]): string {
   return servers.map(url => url || '-').join('\n')
 }
 
@@ -85,18 +85,18 @@ function plannedMoves(fields: URLSearchParams): Moves | string {
 }
 
 /** A single move without pinning is sent as `move`, which the first release understands too. */
-export function changeOf(wish: Wish): Change {
-  if (wish.op !== 'moves' || wish.pin !== null) return wish
-  const [first, ...others] = wish.moves
-  return first === undefined || others.length > 0 ? wish : { op: 'move', ...first }
+export function changeOf(change: PlannedChange): Change {
+  if (change.op !== 'moves' || change.pin !== null) return change
+  const [first, ...others] = change.moves
+  return first === undefined || others.length > 0 ? change : { op: 'move', ...first }
 }
 
-export function wishText(wish: Wish): string {
-  if (wish.op === 'join') return `join group ${wish.gid}`
-  if (wish.op === 'leave') return `remove group ${wish.gid}`
-  if (wish.op === 'address') return `change the replicas of ${groupName(wish.gid)}`
-  if (wish.op === 'cancel') return cancellationText(wish) ?? ''
-  const { moves, pin } = wish
+export function changeText(change: PlannedChange): string {
+  if (change.op === 'join') return `join group ${change.gid}`
+  if (change.op === 'leave') return `remove group ${change.gid}`
+  if (change.op === 'address') return `change the replicas of ${groupName(change.gid)}`
+  if (change.op === 'cancel') return cancellationText(change) ?? ''
+  const { moves, pin } = change
   if (moves.length === 0) return 'no moves'
   const shards = moves.map(({ shard }) => shard)
   const gids = new Set(moves.map(({ gid }) => gid))
@@ -106,28 +106,28 @@ export function wishText(wish: Wish): string {
 }
 
 /** The text that the user must type to confirm a dangerous change. */
-export function wordOf(wish: Wish): string {
-  return wish.op === 'moves' ? '' : `group ${wish.gid}`
+export function confirmationOf(change: PlannedChange): string {
+  return change.op === 'moves' ? '' : `group ${change.gid}`
 }
 
 /** The hidden fields of the form that applies the change. */
-export function fieldsOf(wish: Wish): readonly (readonly [string, string])[] {
-  if (wish.op === 'moves') {
-    const moves = wish.moves.map(({ shard, gid }) => `${shard}:${gid}`).join(' ')
-    const pin = wish.pin === null ? '' : wish.pin ? 'yes' : 'no'
+export function fieldsOf(change: PlannedChange): readonly (readonly [string, string])[] {
+  if (change.op === 'moves') {
+    const moves = change.moves.map(({ shard, gid }) => `${shard}:${gid}`).join(' ')
+    const pin = change.pin === null ? '' : change.pin ? 'yes' : 'no'
     return [
-      ['op', wish.op],
+      ['op', change.op],
       ['moves', moves],
       ['pin', pin],
     ]
   }
   const fields: [string, string][] = [
-    ['op', wish.op],
-    ['gid', String(wish.gid)],
+    ['op', change.op],
+    ['gid', String(change.gid)],
   ]
-  if (wish.op === 'join') fields.push(['servers', wish.servers.join(' ')])
-  if (wish.op === 'address') fields.push(['servers', placesText(wish.servers)])
-  if (wish.op === 'cancel')
-    fields.push(['shards', wish.shards.join(' ')], ['force', wish.force ? 'yes' : ''])
+  if (change.op === 'join') fields.push(['servers', change.servers.join(' ')])
+  if (change.op === 'address') fields.push(['servers', addressesText(change.servers)])
+  if (change.op === 'cancel')
+    fields.push(['shards', change.shards.join(' ')], ['force', change.force ? 'yes' : ''])
   return fields
 }

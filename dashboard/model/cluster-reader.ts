@@ -36,10 +36,10 @@ export type ClusterReaderOptions = {
   /** Timeout of one status request. */
   readonly timeoutMs?: number
   /** Replaces the network, so that tests can simulate large clusters. */
-  readonly ask?: Asker
+  readonly source?: ClusterSource
 }
 
-export type Asker = {
+export type ClusterSource = {
   config(token: string): Promise<ConfigView>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
@@ -67,13 +67,13 @@ const WATCHED_MS = 1_000
 /** The poll interval while no page is open; the recorder still needs polls. */
 const UNWATCHED_MS = 5_000
 /** The cluster counts as watched for this long after a page's last request. */
-const INTEREST_MS = 12_000
+const WATCH_EXPIRY_MS = 12_000
 /** How long a page waits for a poll before it shows the last view. */
-const PATIENCE_MS = 1_500
+const PAGE_WAIT_MS = 1_500
 /** The age that a view can reach while a node uses its whole timeout. */
 const RECENT_MS = 3_000
 /** Length of `ClusterView.recent`. */
-const RECENT = 50
+const RECENT_CONFIGS = 50
 /** A node whose group has left is polled for this long after its last response. */
 const DEPARTED_MS = 30_000
 
@@ -87,11 +87,11 @@ export class ClusterReader {
   private readonly options: ClusterReaderOptions
   /** A status request must not wait behind a scrape. */
   private readonly connections = new Connections({ perNode: 2 })
-  private readonly asker: Asker
+  private readonly source: ClusterSource
   private masters: { readonly token: string; readonly client: ShardmasterClient } | null = null
-  private looking: Promise<void> | null = null
+  private polling: Promise<void> | null = null
   private timer: NodeJS.Timeout | null = null
-  private interestAt = Number.NEGATIVE_INFINITY
+  private watchedAt = Number.NEGATIVE_INFINITY
   private isClosed = false
 
   constructor(options: ClusterReaderOptions) {
@@ -102,18 +102,18 @@ export class ClusterReader {
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
       archive: options.archive ?? null,
-      scrape: (target, token) => this.asker.metrics(target, token),
+      scrape: (target, token) => this.source.metrics(target, token),
       onScraped: ({ nodes }, scraped) => {
         if (this.isClosed) return
         this.metrics.note(nodes, scraped)
         this.changes.emit('verdict')
       },
     })
-    this.asker = options.ask ?? {
+    this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
       metrics: (target, token) => scrape(target, { token, connections: this.connections }),
-      status: (url, token) => this.askStatus(url, token),
+      status: (url, token) => this.fetchStatus(url, token),
     }
   }
 
@@ -123,34 +123,34 @@ export class ClusterReader {
    */
   async current(): Promise<ClusterView> {
     const now = this.options.nowMs()
-    this.interestAt = now
+    this.watchedAt = now
     const age = now - this.view.at
     if (age <= WATCHED_MS + 250) {
       this.schedule()
       return this.view
     }
-    const looked = this.look()
+    const polled = this.poll()
     if (age <= RECENT_MS) return this.view
-    const patience = new Promise<void>(resolve => setTimeout(resolve, PATIENCE_MS).unref())
-    await Promise.race([looked, patience])
+    const timeout = new Promise<void>(resolve => setTimeout(resolve, PAGE_WAIT_MS).unref())
+    await Promise.race([polled, timeout])
     return this.view
   }
 
   /** Runs a new poll now, so that the view reflects a change that was just made. */
   async refresh(): Promise<void> {
-    this.interestAt = this.options.nowMs()
-    await this.looking
-    await this.look()
+    this.watchedAt = this.options.nowMs()
+    await this.polling
+    await this.poll()
   }
 
   /** Starts polling, which continues for as long as there is a token. */
   start(): void {
-    void this.look()
+    void this.poll()
   }
 
   /** Records that a page is open, which keeps polling at the faster rate. */
-  keepLooking(): void {
-    this.interestAt = this.options.nowMs()
+  markWatched(): void {
+    this.watchedAt = this.options.nowMs()
     this.schedule()
   }
 
@@ -160,35 +160,35 @@ export class ClusterReader {
     await Promise.all([this.connections.close(), this.masters?.client.close()])
   }
 
-  private look(): Promise<void> {
+  private poll(): Promise<void> {
     if (this.timer !== null) clearTimeout(this.timer)
     this.timer = null
-    this.looking ??= this.lookOnce()
+    this.polling ??= this.pollOnce()
       .catch(this.options.onFault)
       .finally(() => {
-        this.looking = null
+        this.polling = null
         this.schedule()
       })
-    return this.looking
+    return this.polling
   }
 
   private schedule(): void {
-    if (this.isClosed || this.timer !== null || this.looking !== null) return
-    const isWatched = this.options.nowMs() - this.interestAt < INTEREST_MS
+    if (this.isClosed || this.timer !== null || this.polling !== null) return
+    const isWatched = this.options.nowMs() - this.watchedAt < WATCH_EXPIRY_MS
     const delay = isWatched ? WATCHED_MS : UNWATCHED_MS
     this.timer = setTimeout(() => {
       this.timer = null
-      if (this.options.token() !== null) void this.look()
-      else this.interestAt = Number.NEGATIVE_INFINITY // without a token, polling stops
+      if (this.options.token() !== null) void this.poll()
+      else this.watchedAt = Number.NEGATIVE_INFINITY // without a token, polling stops
     }, delay)
     this.timer.unref()
   }
 
-  private async lookOnce(): Promise<void> {
+  private async pollOnce(): Promise<void> {
     const token = this.options.token()
     if (token === null || this.isClosed) return
     const before = this.view
-    const departed = [...departedOf(before), ...giversOf(before), ...leaversIn(before)]
+    const departed = [...departedOf(before), ...sourcesOf(before), ...leaversIn(before)]
     const [found, views] = await Promise.all([
       this.configOrError(token),
       this.statuses([...new Set([...urlsOf(this.options, before.config), ...departed])], token),
@@ -199,21 +199,21 @@ export class ClusterReader {
     const late = others.length === 0 ? [] : await this.statuses(others, token)
     const leavers = leaversIn({ ...before, config, nodes: views })
     const wanted = new Set([...urlsOf(this.options, config), ...departed, ...leavers])
-    const nodes = [...views, ...late].filter(({ url }) => wanted.has(url)).sort(byPlace)
+    const nodes = [...views, ...late].filter(({ url }) => wanted.has(url)).sort(byGroupAndReplica)
     const recent = await this.recent(before, config, token)
     const at = this.options.nowMs()
     const version = before.version + 1
     this.view = { version, at, config, configError: found.error, recent, nodes }
     this.handoffs.note(before, this.view)
-    this.health.look(this.view, token, at - this.interestAt < INTEREST_MS)
-    this.changes.emit('look')
+    this.health.scrapeIfDue(this.view, token, at - this.watchedAt < WATCH_EXPIRY_MS)
+    this.changes.emit('poll')
   }
 
   private async configOrError(
     token: string,
   ): Promise<{ readonly config: ConfigView | null; readonly error: string | null }> {
     try {
-      return { config: await this.asker.config(token), error: null }
+      return { config: await this.source.config(token), error: null }
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return { config: null, error: error.detail }
@@ -224,7 +224,7 @@ export class ClusterReader {
     return Promise.all(
       urls.map(async url => {
         const before = this.view.nodes.find(node => node.url === url)
-        const found = await this.asker.status(url, token)
+        const found = await this.source.status(url, token)
         const name = this.options.nodes.find(node => node.url === url)?.name ?? hostOf(url)
         const at = this.options.nowMs()
         if ('status' in found) return { url, name, status: found.status, seenAt: at, error: null }
@@ -241,9 +241,9 @@ export class ClusterReader {
     token: string,
   ): Promise<readonly ConfigView[]> {
     if (config === null || before.recent[0]?.num === config.num) return before.recent
-    const limit = config.shards.length > 1_000 ? 5 : RECENT
+    const limit = config.shards.length > 1_000 ? 5 : RECENT_CONFIGS
     try {
-      return await this.asker.history(token, limit)
+      return await this.source.history(token, limit)
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return before.recent
@@ -260,7 +260,7 @@ export class ClusterReader {
     return client
   }
 
-  private async askStatus(
+  private async fetchStatus(
     url: string,
     token: string,
   ): Promise<{ status: NodeStatus } | { error: string }> {
@@ -271,11 +271,11 @@ export class ClusterReader {
       timeoutMs,
     })
     if (status !== null) return { status }
-    return { error: cause ?? FAILED[error] ?? error.replace('http-', 'HTTP status ') }
+    return { error: cause ?? ERROR_TEXTS[error] ?? error.replace('http-', 'HTTP status ') }
   }
 }
 
-const FAILED: Readonly<Record<string, string>> = {
+const ERROR_TEXTS: Readonly<Record<string, string>> = {
   timeout: 'no response within 1 s',
   aborted: 'not polled',
   unreachable: 'not reachable',
@@ -311,7 +311,7 @@ function departedOf(before: ClusterView): readonly string[] {
  * The nodes of groups that are the source of a handoff. Such a group may have left before the first
  * poll, and can keep serving for hours.
  */
-function giversOf({ nodes, recent }: ClusterView): readonly string[] {
+function sourcesOf({ nodes, recent }: ClusterView): readonly string[] {
   const shards = nodes.flatMap(({ status }) => status?.machine.shards ?? [])
   const gids = new Set(shards.filter(({ phase }) => phase === 'awaited').map(({ peer }) => peer))
   return [...gids]
@@ -325,7 +325,7 @@ function newest(before: ConfigView | null, found: ConfigView | null): ConfigView
   return before !== null && before.num > found.num ? before : found
 }
 
-function byPlace(one: NodeView, other: NodeView): number {
+function byGroupAndReplica(one: NodeView, other: NodeView): number {
   const gid = (node: NodeView) => node.status?.gid ?? Number.MAX_SAFE_INTEGER
   const replica = (node: NodeView) => node.status?.replica ?? Number.MAX_SAFE_INTEGER
   return gid(one) - gid(other) || replica(one) - replica(other) || (one.name < other.name ? -1 : 1)

@@ -2,21 +2,21 @@
 
 import { type ConfigView, ShardglassError } from '../../server/client/clerk.ts'
 
-const KEPT = 256
+const ENTRIES_MAX = 256
 
 export class ConfigCache {
-  private readonly ask: (num: number) => Promise<ConfigView>
+  private readonly query: (num: number) => Promise<ConfigView>
   private readonly known = new Map<number, ConfigView>()
 
-  constructor(ask: (num: number) => Promise<ConfigView>) {
-    this.ask = ask
+  constructor(query: (num: number) => Promise<ConfigView>) {
+    this.query = query
   }
 
   /** Null if no configuration has that number. Rejects with a ShardglassError. */
   async get(num: number): Promise<ConfigView | null> {
     const known = this.known.get(num)
     if (known !== undefined) return known
-    const found = await this.ask(num).catch((error: unknown) => {
+    const found = await this.query(num).catch((error: unknown) => {
       // A rebuild of the shardmasters leaves a gap.
       if (error instanceof ShardglassError && error.code === 'not-found') return null
       throw error
@@ -30,6 +30,6 @@ export class ConfigCache {
   put(config: ConfigView): void {
     this.known.set(config.num, config)
     const [oldest] = this.known.keys()
-    if (this.known.size > KEPT && oldest !== undefined) this.known.delete(oldest)
+    if (this.known.size > ENTRIES_MAX && oldest !== undefined) this.known.delete(oldest)
   }
 }

@@ -5,7 +5,7 @@ import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import { isVoting } from '../../server/shardmaster/survival.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { answers, type NodeView } from './node-status.ts'
+import { isResponding, type NodeView } from './node-status.ts'
 import { leaversOf } from './pending-removals.ts'
 
 export type GroupView = {
@@ -103,8 +103,8 @@ function placesFrom(
 /** For group 0, adds shardmasters that never responded, which only their name identifies. */
 function mastersOf(gid: number, view: ClusterView, known: readonly NodeView[]) {
   if (gid !== 0) return known
-  const silent = view.nodes.filter(node => node.status === null && /^sm\d/.test(node.name))
-  return [...known, ...silent]
+  const unresponsive = view.nodes.filter(node => node.status === null && /^sm\d/.test(node.name))
+  return [...known, ...unresponsive]
 }
 
 function assignedOf(config: ConfigView | null): ReadonlyMap<number, readonly number[]> {
@@ -130,10 +130,13 @@ function unknownNode(url: string): NodeView {
 function groupOf(
   gid: number,
   replicas: readonly NodeView[],
-  facts: Pick<GroupView, 'leavers' | 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'>,
+  placement: Pick<
+    GroupView,
+    'leavers' | 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'
+  >,
 ): GroupView {
   // A mistyped address may be that of another group's node.
-  const live = replicas.filter(node => answers(node) && node.status?.gid === gid)
+  const live = replicas.filter(node => isResponding(node) && node.status?.gid === gid)
   const leaders = live.filter(({ status }) => status?.role === 'leader')
   const leader = leaders.sort((one, other) => roundOf(other) - roundOf(one))[0] ?? null
   const best = leader ?? [...live].sort((one, other) => appliedOf(other) - appliedOf(one))[0]
@@ -145,7 +148,7 @@ function groupOf(
   return {
     gid,
     name: groupName(gid),
-    ...facts,
+    ...placement,
     replicas,
     leader,
     answering: live.length,

@@ -5,7 +5,7 @@ import { isRecord } from '../../server/base/json.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 
-export type Moving = {
+export type TrackedHandoff = {
   readonly config: number
   readonly shard: number
   readonly from: number
@@ -27,10 +27,14 @@ const KEPT_MS = 600_000
 const KEPT_MAX = 20_000
 
 export class HandoffTracker {
-  private readonly known = new Map<string, Moving & Open & { readonly lookedAt: number }>()
+  /** `lookedAt` is the last poll that reported the handoff; the pages' JSON exposes that name. */
+  private readonly known = new Map<
+    string,
+    TrackedHandoff & Reported & { readonly lookedAt: number }
+  >()
 
   /** The handoffs of one configuration or of all: unfinished first, then newest first. */
-  list(config: number | null = null): readonly Moving[] {
+  list(config: number | null = null): readonly TrackedHandoff[] {
     return [...this.known.values()]
       .filter(entry => config === null || entry.config === config)
       .sort(
@@ -46,10 +50,10 @@ export class HandoffTracker {
     const configs = configsOf(after)
     const cancelled = cancelledMoves(after)
     for (const [key, entry] of this.known) {
-      const isVoid = cancelled
+      const isCancelled = cancelled
         .get(entry.shard)
         ?.some(([from, to]) => from <= entry.config && entry.config < to)
-      if (isVoid === true) {
+      if (isCancelled === true) {
         this.known.delete(key)
         continue
       }
@@ -76,7 +80,7 @@ export class HandoffTracker {
     }
   }
 
-  private update(found: Open, at: number): void {
+  private update(found: Reported, at: number): void {
     const key = keyOf(found)
     const known = this.known.get(key)
     if (known?.phase === 'arrived') return
@@ -99,31 +103,31 @@ export class HandoffTracker {
   }
 }
 
-type Open = Omit<Moving, 'rate' | 'since' | 'doneAt'>
+type Reported = Omit<TrackedHandoff, 'rate' | 'since' | 'doneAt'>
 
 /** Merges the reports of source and destination; only the source knows the total size. */
-function openHandoffs(view: ClusterView): readonly Open[] {
-  const found = new Map<string, Open>()
+function openHandoffs(view: ClusterView): readonly Reported[] {
+  const found = new Map<string, Reported>()
   for (const group of groupsOf(view)) {
     for (const { shard, phase, config, peer, keys, bytes } of group.held) {
-      const isTaker = phase === 'awaited'
-      const isGiver = (phase === 'serving' || phase === 'leaving') && peer !== 0
-      if (!isTaker && !isGiver) continue
-      const from = isTaker ? peer : group.gid
-      const to = isTaker ? group.gid : peer
+      const isDestination = phase === 'awaited'
+      const isSource = (phase === 'serving' || phase === 'leaving') && peer !== 0
+      if (!isDestination && !isSource) continue
+      const from = isDestination ? peer : group.gid
+      const to = isDestination ? group.gid : peer
       const key = keyOf({ config, shard })
       const sent = group.transfers.find(transfer => transfer.shard === shard)
       const known = found.get(key)
       found.set(key, {
         ...{ config, shard, from, to },
         phase:
-          sent !== undefined || (isTaker && keys > 0) || known?.phase === 'copying'
+          sent !== undefined || (isDestination && keys > 0) || known?.phase === 'copying'
             ? 'copying'
             : 'waiting',
         keys: Math.max(keys, known?.keys ?? 0),
         bytes: Math.max(bytes, known?.bytes ?? 0),
-        sentKeys: Math.max(isTaker ? keys : (sent?.sentKeys ?? 0), known?.sentKeys ?? 0),
-        sentBytes: Math.max(isTaker ? bytes : (sent?.sentBytes ?? 0), known?.sentBytes ?? 0),
+        sentKeys: Math.max(isDestination ? keys : (sent?.sentKeys ?? 0), known?.sentKeys ?? 0),
+        sentBytes: Math.max(isDestination ? bytes : (sent?.sentBytes ?? 0), known?.sentBytes ?? 0),
       })
     }
   }
@@ -151,6 +155,6 @@ function keyOf({ config, shard }: { readonly config: number; readonly shard: num
   return `${config}/${shard}`
 }
 
-function rank({ phase }: Moving): number {
+function rank({ phase }: TrackedHandoff): number {
   return phase === 'copying' ? 0 : phase === 'waiting' ? 1 : 2
 }

@@ -36,7 +36,7 @@ const INTERVAL_MS = { urgent: 2_000, attentive: 5_000, quiet: 10_000 }
  */
 const STALE_MS = 45_000
 /** How long a page waits for a running scrape. */
-const PATIENCE_MS = 300
+const PAGE_WAIT_MS = 300
 
 export class ClusterHealth {
   /** The dashboard's own `/metrics`. */
@@ -64,8 +64,8 @@ export class ClusterHealth {
 
   /** The verdict, after a short wait for a newer one. */
   async current(): Promise<Verdict> {
-    const patience = new Promise(resolve => setTimeout(resolve, PATIENCE_MS).unref())
-    await Promise.race([this.scraping, patience])
+    const timeout = new Promise(resolve => setTimeout(resolve, PAGE_WAIT_MS).unref())
+    await Promise.race([this.scraping, timeout])
     return this.verdict()
   }
 
@@ -79,12 +79,16 @@ export class ClusterHealth {
   }
 
   /** Starts a scrape if one is due. */
-  look(view: ClusterView, token: string, isWatched: boolean): void {
+  scrapeIfDue(view: ClusterView, token: string, isWatched: boolean): void {
     const outline = outlineOf(view)
     const isUrgent = !this.monitor.isSettled || outline !== this.last.outline
-    const pace = isUrgent ? 'urgent' : isWatched || this.monitor.hasPending ? 'attentive' : 'quiet'
+    const urgency = isUrgent
+      ? 'urgent'
+      : isWatched || this.monitor.hasPending
+        ? 'attentive'
+        : 'quiet'
     const elapsed = view.at - this.last.at
-    if (this.scraping !== null || Math.abs(elapsed) < INTERVAL_MS[pace]) return
+    if (this.scraping !== null || Math.abs(elapsed) < INTERVAL_MS[urgency]) return
     if (this.latest !== null && (elapsed < 0 || elapsed > STALE_MS))
       this.monitor = new HealthMonitor()
     this.last = { at: view.at, outline }

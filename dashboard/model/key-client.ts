@@ -5,17 +5,17 @@ import { nodesOf } from '../../server/client/clerk.ts'
 import type { Answer, Connections, Exchange } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { answers } from './node-status.ts'
+import { isResponding } from './node-status.ts'
 
-export type KeyPlace = {
+export type KeyLocation = {
   readonly shard: string | null
   readonly group: string | null
   readonly config: string | null
   readonly slot: string | null
 }
 
-export type KeyAnswer = {
-  readonly place: KeyPlace
+export type KeyResult = {
+  readonly place: KeyLocation
   /** The value for a get; the previous value for a puthash. */
   readonly value: Buffer | null
   readonly version: string | null
@@ -42,7 +42,7 @@ export type KeyOperation = {
 
 export const TIMEOUT_MS = 5_000
 
-export type KeyAsker = {
+export type KeyAccess = {
   readonly connections: Connections
   readonly view: ClusterView
   /** Tried in order if the view has no ready node, as when no token may poll the cluster. */
@@ -50,26 +50,26 @@ export type KeyAsker = {
   readonly token: string
 }
 
-export async function runKey(
+export async function runKeyOperation(
   operation: KeyOperation,
-  { connections, view, keyNodes, token }: KeyAsker,
-): Promise<KeyAnswer> {
+  { connections, view, keyNodes, token }: KeyAccess,
+): Promise<KeyResult> {
   const node = nodeFor(view)
   const request = requestOf(operation, token)
   const until = performance.now() + TIMEOUT_MS
   for (const url of node === null ? keyNodes : [node]) {
     const timeoutMs = until - performance.now()
     if (timeoutMs <= 0) break
-    const answer = await connections.exchange(url, request, { timeoutMs })
+    const response = await connections.exchange(url, request, { timeoutMs })
     // Try the next node only if this attempt certainly had no effect.
-    const isOver = node !== null || answer.type === 'answer' || !answer.isDefinite
-    if (isOver) return answerOf(operation, answer)
+    const isFinal = node !== null || response.type === 'answer' || !response.isDefinite
+    if (isFinal) return resultOf(operation, response)
   }
   return failed('No shardkv node is responding. See the overview.', false)
 }
 
 /** The base URLs to try, in order. */
-export function nodesFor({ view, keyNodes }: KeyAsker): readonly string[] {
+export function nodesFor({ view, keyNodes }: KeyAccess): readonly string[] {
   const node = nodeFor(view)
   return node === null ? keyNodes : [node]
 }
@@ -78,7 +78,7 @@ export function nodesFor({ view, keyNodes }: KeyAsker): readonly string[] {
 function nodeFor(view: ClusterView): string | null {
   const members = new Set(view.config === null ? [] : nodesOf(view.config))
   const live = view.nodes.filter(
-    node => answers(node) && node.status?.kind === 'shardkv' && node.status.isReady,
+    node => isResponding(node) && node.status?.kind === 'shardkv' && node.status.isReady,
   )
   return (live.find(({ url }) => members.has(url)) ?? live[0])?.url ?? null
 }
@@ -99,15 +99,15 @@ function requestOf(operation: KeyOperation, token: string): Exchange {
   return { method: 'POST', path: `/v1/${op}${place}`, headers: withType, body }
 }
 
-function answerOf({ op }: KeyOperation, answer: Answer): KeyAnswer {
+function resultOf({ op }: KeyOperation, response: Answer): KeyResult {
   const isWrite = op !== 'get'
-  if (answer.type === 'failed') {
-    const isUnknown = isWrite && !answer.isDefinite
+  if (response.type === 'failed') {
+    const isUnknown = isWrite && !response.isDefinite
     return failed('The node did not respond in time.', isUnknown)
   }
-  const { status, headers, body } = answer
+  const { status, headers, body } = response
   const version = textOf(headers.etag)?.replaceAll('"', '') ?? null
-  const place = placeOf(headers)
+  const place = locationOf(headers)
   const isDone = status === 200 || status === 204
   const value = isDone && (op === 'get' || op === 'puthash') ? body : null
   const ttl = textOf(headers['shardglass-ttl'])
@@ -123,7 +123,7 @@ function answerOf({ op }: KeyOperation, answer: Answer): KeyAnswer {
 
 type Headers = Extract<Answer, { type: 'answer' }>['headers']
 
-function placeOf(headers: Headers): KeyPlace {
+function locationOf(headers: Headers): KeyLocation {
   return {
     shard: textOf(headers['shardglass-shard']),
     group: textOf(headers['shardglass-group']),
@@ -136,7 +136,7 @@ function textOf(value: string | string[] | undefined): string | null {
   return typeof value === 'string' ? value : null
 }
 
-function failed(problem: string, isUnknown: boolean): KeyAnswer {
+function failed(problem: string, isUnknown: boolean): KeyResult {
   const place = { shard: null, group: null, config: null, slot: null }
   return { place, value: null, version: null, ttl: null, problem, isAbsent: false, isUnknown }
 }

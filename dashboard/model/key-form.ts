@@ -32,10 +32,10 @@ export function isPlain(key: string): boolean {
   return visible(key) === key && !/^\s|\s$|\s\s|[^\S ]/.test(key)
 }
 
-export type NoKey = { readonly problem: string }
+export type KeyError = { readonly problem: string }
 
 /** Reads the key from a form or query; null if there is none. */
-export function keyOf(fields: URLSearchParams): string | NoKey | null {
+export function keyOf(fields: URLSearchParams): string | KeyError | null {
   const text = fields.get('key') ?? ''
   if (text === '') return null
   const key = fields.get('keyAs') === 'url' ? decoded(text) : text
@@ -72,14 +72,14 @@ export function valueInField(value: Buffer, wanted: ValueForm): FieldValue {
 }
 
 /** A hash of the field's initial content, to recognize it when it is submitted unedited. */
-export function markOf({ text, form }: FieldValue): string {
+export function fingerprintOf({ text, form }: FieldValue): string {
   return `${form}.${createHash('sha256').update(text).digest('base64url')}`
 }
 
 /** Null if the value should be hexadecimal but is not. */
 function valueIn(fields: URLSearchParams): Buffer | null {
   const text = typedValue(fields)
-  const isUnedited = (form: ValueForm) => fields.get('shown') === markOf({ text, form })
+  const isUnedited = (form: ValueForm) => fields.get('shown') === fingerprintOf({ text, form })
   const isHex = isUnedited('hex') || (fields.get('as') === 'hex' && !isUnedited('text'))
   return isHex ? fromHex(text) : Buffer.from(text, 'utf8')
 }
@@ -90,7 +90,7 @@ export function typedValue(fields: URLSearchParams): string {
 }
 
 /** The operation that the form requests, or an error message. */
-export function operationOf(key: string, fields: URLSearchParams): KeyOperation | NoKey {
+export function operationOf(key: string, fields: URLSearchParams): KeyOperation | KeyError {
   const op = fields.get('op')
   const chosen = fields.get('condition') ?? ''
   const condition = chosen === 'any' ? '' : chosen
@@ -118,7 +118,7 @@ export function operationOf(key: string, fields: URLSearchParams): KeyOperation 
 function expiryOf(
   op: KeyOperation['op'],
   fields: URLSearchParams,
-): Pick<KeyOperation, 'ttl' | 'keepTtl'> | NoKey {
+): Pick<KeyOperation, 'ttl' | 'keepTtl'> | KeyError {
   const ttl = (fields.get('ttl') ?? '').trim()
   // The field is prefilled with the remaining TTL. Unedited, it conflicts with neither a delete nor
   // the `keepTtl` checkbox.

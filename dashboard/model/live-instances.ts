@@ -10,51 +10,51 @@ import {
   instanceLine,
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { GroupView } from './groups.ts'
-import { answers } from './node-status.ts'
+import { isResponding } from './node-status.ts'
 
 const TIMEOUT_MS = 1_000
 const listed = z.object({ instances: z.array(instanceLine) })
 
-export type NodeAsker = { readonly connections: Connections; readonly token: string }
+export type NodeAccess = { readonly connections: Connections; readonly token: string }
 
 /** Newest first. */
 export async function recentInstances(
-  { connections, token }: NodeAsker,
+  { connections, token }: NodeAccess,
   group: GroupView,
   limit: number,
 ): Promise<readonly InstanceLine[]> {
   const url = group.leader?.url
   if (url === undefined) return []
-  const asked = { url, path: `/v1/instances?limit=${limit}`, token }
-  return (await ask(connections, asked, listed))?.instances ?? []
+  const call = { url, path: `/v1/instances?limit=${limit}`, token }
+  return (await fetchJson(connections, call, listed))?.instances ?? []
 }
 
 /** The spans of one slot, from every replica that recently proposed in it. */
 export async function instanceFromNodes(
-  { connections, token }: NodeAsker,
+  { connections, token }: NodeAccess,
   group: GroupView | undefined,
   slot: number,
 ): Promise<readonly ArchivedSpan[]> {
-  const live = group?.replicas.filter(answers) ?? []
+  const live = group?.replicas.filter(isResponding) ?? []
   const found = await Promise.all(
     live.map(({ url }) => {
-      return ask(connections, { url, path: `/v1/instances/${slot}`, token }, instanceAnswer)
+      return fetchJson(connections, { url, path: `/v1/instances/${slot}`, token }, instanceAnswer)
     }),
   )
-  return found.flatMap(answer => answer?.spans ?? [])
+  return found.flatMap(response => response?.spans ?? [])
 }
 
 /** Null if the request failed or the response is invalid. */
-async function ask<T extends z.ZodType>(
+async function fetchJson<T extends z.ZodType>(
   connections: Connections,
   { url, path, token }: { readonly url: string; readonly path: string; readonly token: string },
   schema: T,
 ): Promise<z.output<T> | null> {
   const headers = { authorization: `Bearer ${token}` }
   const request = { method: 'GET', path, headers } as const
-  const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
-  if (answer.type !== 'answer' || answer.status !== 200) return null
-  const result = schema.safeParse(parsed(answer.body))
+  const response = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+  if (response.type !== 'answer' || response.status !== 200) return null
+  const result = schema.safeParse(parsed(response.body))
   return result.success ? result.data : null
 }
 

@@ -4,7 +4,7 @@
 import { endOf, timeOf } from '../../ops/archive/times.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { GroupView } from './groups.ts'
-import { type NodeAsker, recentInstances } from './live-instances.ts'
+import { type NodeAccess, recentInstances } from './live-instances.ts'
 import type { SearchFields } from './search.ts'
 
 export type LiveSearch = {
@@ -13,30 +13,30 @@ export type LiveSearch = {
   readonly reach: string
 }
 
-const GROUPS = 8
+const GROUPS_MAX = 8
 const PER_GROUP = 500
 
 export async function searchLive(
-  asker: NodeAsker,
+  access: NodeAccess,
   groups: readonly GroupView[],
   fields: SearchFields,
   { limit, nowMs }: { readonly limit: number; readonly nowMs: number },
 ): Promise<LiveSearch> {
   const wanted = groups.filter(({ gid }) => fields.gid === undefined || gid === fields.gid)
-  const asked = wanted.slice(0, GROUPS)
-  const found = await Promise.all(asked.map(group => recentInstances(asker, group, PER_GROUP)))
+  const queried = wanted.slice(0, GROUPS_MAX)
+  const found = await Promise.all(queried.map(group => recentInstances(access, group, PER_GROUP)))
   const all = found.flat()
   const rows = ordered(
-    all.filter(row => fits(row, fields, nowMs)),
+    all.filter(row => matches(row, fields, nowMs)),
     fields,
   ).slice(0, limit)
-  const left = wanted.length - asked.length
-  const groupsText = left > 0 ? ` from ${asked.length} groups (${left} more not searched)` : ''
+  const left = wanted.length - queried.length
+  const groupsText = left > 0 ? ` from ${queried.length} groups (${left} more not searched)` : ''
   const reach = `Only the newest instances in the leaders’ memory were searched: ${all.length}${groupsText}.`
   return { rows, reach }
 }
 
-function fits(row: InstanceLine, fields: SearchFields, nowMs: number): boolean {
+function matches(row: InstanceLine, fields: SearchFields, nowMs: number): boolean {
   const { origin, minMicros = 0, from, to } = fields
   const nowMicros = nowMs * 1000
   const since = from === undefined ? null : timeOf(from, nowMicros)

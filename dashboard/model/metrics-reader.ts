@@ -3,7 +3,7 @@
 
 import type { Scraped } from '../../ops/health/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
-import { answers, type NodeView } from './node-status.ts'
+import { isResponding, type NodeView } from './node-status.ts'
 import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
 /** One group's activity between two scrapes. Values are null if the group did not respond. */
@@ -24,7 +24,7 @@ export type Point = {
   readonly logBytes: number | null
 }
 
-const NOTHING: Omit<Point, 'at'> = {
+const EMPTY_POINT: Omit<Point, 'at'> = {
   ...{ requests: null, failed: null, instances: null, p50: null, p99: null, sync: null },
   ...{ keys: null, bytes: null, logBytes: null },
 }
@@ -37,12 +37,12 @@ export type Heat = {
   readonly rates: ReadonlyMap<number, number>
 }
 
-type Seen = { readonly url: string; readonly at: number; readonly scrape: Scrape }
+type NodeScrape = { readonly url: string; readonly at: number; readonly scrape: Scrape }
 
 const POINT_MS_MIN = 4_000
 const KEPT_MS = 900_000
 
-type Last = {
+type GroupScrape = {
   readonly at: number
   readonly decided: number
   readonly scrapes: ReadonlyMap<string, Scrape>
@@ -51,14 +51,14 @@ type Last = {
 export class MetricsReader {
   private readonly nowMs: () => number
   private readonly series = new Map<number, Point[]>()
-  private readonly last = new Map<number, Last>()
-  private readonly seen = new Map<string, Seen>()
+  private readonly last = new Map<number, GroupScrape>()
+  private readonly seen = new Map<string, NodeScrape>()
   private readonly heats: Heat[] = []
   private heatBefore: {
     readonly at: number
     readonly scrapes: ReadonlyMap<string, Scrape>
   } | null = null
-  private lookedAt = Number.NEGATIVE_INFINITY
+  private scrapedAt = Number.NEGATIVE_INFINITY
 
   constructor(options: { readonly nowMs: () => number }) {
     this.nowMs = options.nowMs
@@ -72,7 +72,7 @@ export class MetricsReader {
     const points = (this.series.get(gid) ?? []).filter(({ at }) => now - at < KEPT_MS)
     const last = points.at(-1)
     const isOld = last !== undefined && now - last.at > GAP_MS
-    return isOld ? [...points, { at: now, ...NOTHING }] : points
+    return isOld ? [...points, { at: now, ...EMPTY_POINT }] : points
   }
 
   /** Oldest first; the same times as the points. */
@@ -93,8 +93,8 @@ export class MetricsReader {
   /** Scrapes that come sooner than a point is due are skipped. */
   note(nodes: readonly NodeView[], scraped: readonly Scraped[]): void {
     const at = this.nowMs()
-    if (at - this.lookedAt < POINT_MS_MIN) return
-    this.lookedAt = at
+    if (at - this.scrapedAt < POINT_MS_MIN) return
+    this.scrapedAt = at
     const known = new Set(nodes.map(({ url }) => url))
     for (const url of this.seen.keys()) if (!known.has(url)) this.seen.delete(url)
     const scrapes = new Map<string, Scrape>()
@@ -102,7 +102,7 @@ export class MetricsReader {
       if (one.type === 'up' && known.has(one.url)) scrapes.set(one.url, scrapeOf(one.text))
     }
     for (const [url, scrape] of scrapes) this.seen.set(url, { url, at, scrape })
-    this.add(nodes.filter(answers), scrapes)
+    this.add(nodes.filter(isResponding), scrapes)
   }
 
   private addHeat(at: number, scrapes: ReadonlyMap<string, Scrape>): void {
@@ -136,7 +136,7 @@ export class MetricsReader {
   private addGaps(at: number, answering: ReadonlySet<number>): void {
     for (const [gid, points] of this.series) {
       if (answering.has(gid)) continue
-      this.push(gid, { at, ...NOTHING })
+      this.push(gid, { at, ...EMPTY_POINT })
       if (points.some(({ instances }) => instances !== null)) continue
       this.series.delete(gid)
       this.last.delete(gid)
@@ -174,7 +174,7 @@ function shardRates(
   return rates
 }
 
-function pointOf(members: readonly NodeView[], now: Last, last: Last): Point {
+function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScrape): Point {
   const elapsed = (now.at - last.at) / 1000
   const pairs = members.flatMap(({ url }) => {
     const [before, after] = [last.scrapes.get(url), now.scrapes.get(url)]

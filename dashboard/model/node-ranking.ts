@@ -4,7 +4,7 @@
 import type { Target } from '../../ops/health/scrape.ts'
 import type { Finding } from '../../ops/health/verdict.ts'
 import type { GroupView } from './groups.ts'
-import { answers, type NodeView } from './node-status.ts'
+import { isResponding, type NodeView } from './node-status.ts'
 
 export type NodeProblem = Pick<Finding, 'condition' | 'level' | 'runbook'>
 
@@ -46,7 +46,7 @@ export function rankNodes(
 function stateRank({ node, group, problems }: RankedNode): number {
   const isUnused = group === null || (group.isPlaced && !group.isMember)
   if (isUnused && problems.length === 0) return 4
-  if (!answers(node)) return 0
+  if (!isResponding(node)) return 0
   if (problems.length > 0) return 1
   return node.status?.isReady ? 3 : 2
 }

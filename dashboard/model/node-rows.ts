@@ -3,7 +3,7 @@
 import type { NodeFigures } from '../../ops/health/monitor.ts'
 import type { Services } from '../services.ts'
 import type { NodeProblem, RankedNode } from './node-ranking.ts'
-import { answers } from './node-status.ts'
+import { isResponding } from './node-status.ts'
 import type { Disk } from './scrape.ts'
 
 export type NodeRow = {
@@ -37,7 +37,7 @@ export function nodeRows(
   const restarts = recorder.events(nowMs() - DAY_MS).filter(({ kind }) => kind === 'restart')
   return ranked.map(({ node, group, replica, problems }) => {
     const { name, url, error, seenAt, status } = node
-    const current = answers(node) ? status : null
+    const current = isResponding(node) ? status : null
     const member = group?.leader?.status?.members.find(one => one.replica === replica)
     const figures = group && replica !== null ? reader.health.figures(group.gid, replica) : {}
     // A frozen node may miss a status request, and still be scraped.

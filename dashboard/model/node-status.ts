@@ -15,6 +15,6 @@ export type NodeView = {
   readonly error: string | null
 }
 
-export function answers(node: NodeView): boolean {
+export function isResponding(node: NodeView): boolean {
   return node.error === null && node.status !== null
 }

@@ -5,7 +5,7 @@ import { diskFindings } from '../../ops/views/disk-text.ts'
 import { plural } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import type { GroupView } from './groups.ts'
-import { answers } from './node-status.ts'
+import { isResponding } from './node-status.ts'
 
 export type Note = { readonly text: string; readonly href: string | null }
 
@@ -18,7 +18,7 @@ export function configNotes({ config, configError }: ClusterView): readonly Note
 
 export function groupNotes(group: GroupView): readonly Note[] {
   const href = `/groups/${group.gid}`
-  const disks = group.replicas.filter(answers).flatMap(({ status }) => diskFindings(status))
+  const disks = group.replicas.filter(isResponding).flatMap(({ status }) => diskFindings(status))
   const notes = disks.filter(({ level }) => level === 'note').map(({ text }) => ({ text, href }))
   const isOutside = group.isPlaced && !group.isMember && group.answering > 0
   return isOutside ? [outsideNote(group, href), ...notes] : notes

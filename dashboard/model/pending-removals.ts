@@ -3,9 +3,9 @@
 // would appear to have no spare voter or no leader.
 
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
-import { answers, type NodeView } from './node-status.ts'
+import { isResponding, type NodeView } from './node-status.ts'
 
-type Seen = {
+type ClusterState = {
   readonly config: ConfigView | null
   /** Newest first. */
   readonly recent: readonly ConfigView[]
@@ -13,12 +13,12 @@ type Seen = {
 }
 
 /** The base URLs of the replicas pending removal in all groups. */
-export function leaversIn(seen: Seen): readonly string[] {
-  return Object.keys(seen.config?.addresses ?? {}).flatMap(gid => leaversOf(Number(gid), seen))
+export function leaversIn(state: ClusterState): readonly string[] {
+  return Object.keys(state.config?.addresses ?? {}).flatMap(gid => leaversOf(Number(gid), state))
 }
 
 /** One group's leavers, each at its polled URL or else its URL in a recent configuration. */
-export function leaversOf(gid: number, { config, recent, nodes }: Seen): readonly string[] {
+export function leaversOf(gid: number, { config, recent, nodes }: ClusterState): readonly string[] {
   const places = config?.addresses?.[gid]
   if (places === undefined) return []
   const own = nodes.filter(({ status }) => status?.gid === gid)
@@ -33,6 +33,6 @@ export function leaversOf(gid: number, { config, recent, nodes }: Seen): readonl
 
 /** Trusts the replica that has applied the most: a removed one may never learn of its removal. */
 function votersBy(nodes: readonly NodeView[]) {
-  const statuses = nodes.filter(answers).flatMap(({ status }) => status ?? [])
+  const statuses = nodes.filter(isResponding).flatMap(({ status }) => status ?? [])
   return statuses.sort((one, other) => other.slots.applied - one.slots.applied)[0]?.members ?? []
 }

@@ -12,15 +12,15 @@ import {
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
-import { type Asked, changeOf, type Wish } from './change-form.ts'
+import { changeOf, type PlannedChange, type RequestedChange } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { type GroupView, groupName, groupsOf, isOutgoing } from './groups.ts'
-import { answers } from './node-status.ts'
+import { isResponding } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   /** The requested change. The page's JSON exposes this name, and `obstacles` too. */
-  readonly wish: Wish
+  readonly wish: PlannedChange
   readonly movesMin: number | null
   /** Totals over the moving shards whose size is known. */
   readonly keys: number
@@ -33,7 +33,7 @@ export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   readonly danger: string | null
 }
 
-export type PreviewParts = {
+export type PreviewInputs = {
   readonly view: ClusterView
   readonly shardmasters: ShardmasterClient
   /** Reads one node's status; null if the node does not respond. */
@@ -41,19 +41,19 @@ export type PreviewParts = {
 }
 
 /** Rejects with a ShardglassError if the shardmasters reject the change or do not respond. */
-export async function previewOf(given: Asked, parts: PreviewParts): Promise<Preview> {
-  const { asked, notes } = await keepingReplaced(given, parts)
-  const { shardmasters } = parts
+export async function previewOf(given: RequestedChange, inputs: PreviewInputs): Promise<Preview> {
+  const { requested, notes } = await keepingReplaced(given, inputs)
+  const { shardmasters } = inputs
   const options = { timeoutMs: PLAN_MS }
-  const planned = await (asked.op === 'balance'
-    ? shardmasters.planBalance(asked.by, { ...options, pin: asked.pin })
-    : shardmasters.plan(changeOf(asked), options))
+  const planned = await (requested.op === 'balance'
+    ? shardmasters.planBalance(requested.by, { ...options, pin: requested.pin })
+    : shardmasters.plan(changeOf(requested), options))
   const plan = planOf(planned)
   const { moves } = plan
-  const wish = asked.op === 'balance' ? wishFor(planned, asked.pin) : asked
-  const findings = await checks(wish, parts, moves.length)
-  const membership = membershipFindings(wish, parts.view)
-  const told = membership?.warnings ?? withoutMovesSummary(planned)
+  const wish = requested.op === 'balance' ? fixedMovesOf(planned, requested.pin) : requested
+  const findings = await checks(wish, inputs, moves.length)
+  const membership = membershipFindings(wish, inputs.view)
+  const planWarnings = membership?.warnings ?? withoutMovesSummary(planned)
   return {
     ...plan,
     wish,
@@ -62,25 +62,25 @@ export async function previewOf(given: Asked, parts: PreviewParts): Promise<Prev
     bytes: sum(moves.map(({ bytes }) => bytes ?? 0)),
     unknownSizes: moves.filter(({ keys }) => keys === null).length,
     obstacles: findings.obstacles,
-    warnings: [...new Set([...notes, ...told, ...findings.warnings])],
+    warnings: [...new Set([...notes, ...planWarnings, ...findings.warnings])],
     danger: membership?.danger ?? dangerOf(wish),
   }
 }
 
-function dangerOf(wish: Wish): string | null {
+function dangerOf(wish: PlannedChange): string | null {
   if (wish.op === 'leave') return 'its shards move to the other groups and it stops serving'
   return wish.op === 'cancel' && wish.force ? `group ${wish.gid} must be stopped for good` : null
 }
 
 /** If the change removes a replacement replica, keeps the running replica that it would replace. */
 async function keepingReplaced(
-  asked: Asked,
-  { view, probe }: PreviewParts,
-): Promise<{ readonly asked: Asked; readonly notes: readonly string[] }> {
-  if (asked.op !== 'address') return { asked, notes: [] }
-  const { gid, servers: after } = asked
+  requested: RequestedChange,
+  { view, probe }: PreviewInputs,
+): Promise<{ readonly requested: RequestedChange; readonly notes: readonly string[] }> {
+  if (requested.op !== 'address') return { requested, notes: [] }
+  const { gid, servers: after } = requested
   const { places: before = [], replicas = [] } = groupsOf(view).find(one => one.gid === gid) ?? {}
-  const members = replicas.filter(answers).flatMap(({ status }) => status?.members ?? [])
+  const members = replicas.filter(isResponding).flatMap(({ status }) => status?.members ?? [])
   const voters = members.map(({ replica }) => replica)
   const notes: string[] = []
   let servers = after
@@ -91,17 +91,17 @@ async function keepingReplaced(
     voters,
     history: view.recent,
   })) {
-    const isIt = (status: NodeStatus | null) => status?.gid === gid && status.replica === id
-    const url = named ?? view.nodes.find(({ status }) => isIt(status))?.url
-    if (url === undefined || !isIt(await probe(url))) continue
+    const isReplaced = (status: NodeStatus | null) => status?.gid === gid && status.replica === id
+    const url = named ?? view.nodes.find(({ status }) => isReplaced(status))?.url
+    if (url === undefined || !isReplaced(await probe(url))) continue
     servers = withReplica(servers, id, url)
     notes.push(keptText(gid, id, url))
   }
-  return { asked: { ...asked, servers }, notes }
+  return { requested: { ...requested, servers }, notes }
 }
 
 /** Fixes a balance plan's moves, so that the previewed moves are applied even if loads change. */
-function wishFor(plan: PlanView, isPinned: boolean): Wish {
+function fixedMovesOf(plan: PlanView, isPinned: boolean): PlannedChange {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
 
@@ -120,20 +120,24 @@ const PLAN_MS = 2_000
 
 type Findings = { readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
 
-async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<Findings> {
+async function checks(
+  wish: PlannedChange,
+  inputs: PreviewInputs,
+  moved: number,
+): Promise<Findings> {
   const obstacles: string[] = []
   const warnings: string[] = []
-  const groups = groupsOf(parts.view)
+  const groups = groupsOf(inputs.view)
   const byGid = new Map(groups.map(group => [group.gid, group]))
   if (wish.op === 'join') {
-    const found = await joinFindings(wish, parts)
+    const found = await joinFindings(wish, inputs)
     obstacles.push(...found.obstacles)
     warnings.push(...found.warnings)
   }
-  for (const gid of takersOf(wish, groups))
-    obstacles.push(...weakness(byGid.get(gid), 'would receive shards'))
-  for (const gid of giversOf(wish, parts.view, groups)) {
-    if (moved > 0) obstacles.push(...weakness(byGid.get(gid), 'would hand off shards'))
+  for (const gid of destinationsOf(wish, groups))
+    obstacles.push(...quorumBlockers(byGid.get(gid), 'would receive shards'))
+  for (const gid of sourcesOf(wish, inputs.view, groups)) {
+    if (moved > 0) obstacles.push(...quorumBlockers(byGid.get(gid), 'would hand off shards'))
   }
   const open = groups.flatMap(({ held }) => held.filter(({ phase }) => phase === 'awaited'))
   if (open.length > 0 && wish.op !== 'cancel') {
@@ -146,7 +150,7 @@ async function checks(wish: Wish, parts: PreviewParts, moved: number): Promise<F
 
 /** Replaces the plan's warnings, which assume that all replicas are up. Null for other changes. */
 function membershipFindings(
-  wish: Wish,
+  wish: PlannedChange,
   view: ClusterView,
 ): Pick<Preview, 'warnings' | 'danger'> | null {
   if (wish.op !== 'address') return null
@@ -155,8 +159,8 @@ function membershipFindings(
   const { gid, places, replicas, leader } = group
   const voters = leader?.status?.members.map(({ replica }) => replica) ?? null
   const roleAt = (url: string): string | null =>
-    replicas.find(node => node.url === url && answers(node) && node.status?.gid === gid)?.status
-      ?.role ?? null
+    replicas.find(node => node.url === url && isResponding(node) && node.status?.gid === gid)
+      ?.status?.role ?? null
   const leavers = replicas.flatMap(({ url, status }) => {
     return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
   })
@@ -167,7 +171,7 @@ function membershipFindings(
 }
 
 /** A group without a quorum can neither send nor receive shards, so they would be unavailable. */
-function weakness(group: GroupView | undefined, role: string): readonly string[] {
+function quorumBlockers(group: GroupView | undefined, role: string): readonly string[] {
   if (group === undefined || group.answering >= group.majority) return []
   const { gid, answering, replicas } = group
   return [
@@ -175,13 +179,17 @@ function weakness(group: GroupView | undefined, role: string): readonly string[]
   ]
 }
 
-function takersOf(wish: Wish, groups: readonly GroupView[]): readonly number[] {
+function destinationsOf(wish: PlannedChange, groups: readonly GroupView[]): readonly number[] {
   if (wish.op === 'join' || wish.op === 'address' || wish.op === 'cancel') return []
   if (wish.op === 'moves') return [...new Set(wish.moves.map(({ gid }) => gid))]
   return othersThan(wish.gid, groups)
 }
 
-function giversOf(wish: Wish, view: ClusterView, groups: readonly GroupView[]): readonly number[] {
+function sourcesOf(
+  wish: PlannedChange,
+  view: ClusterView,
+  groups: readonly GroupView[],
+): readonly number[] {
   if (wish.op === 'address' || wish.op === 'cancel') return []
   if (wish.op === 'join') return othersThan(wish.gid, groups)
   const shards =
@@ -204,13 +212,13 @@ function othersThan(own: number, groups: readonly GroupView[]): readonly number[
 
 /** Checks that the servers respond and have the expected cluster, group and replica id. */
 async function joinFindings(
-  wish: Extract<Wish, { op: 'join' }>,
-  parts: PreviewParts,
+  wish: Extract<PlannedChange, { op: 'join' }>,
+  inputs: PreviewInputs,
 ): Promise<Findings> {
   const obstacles: string[] = []
   const warnings: string[] = []
-  const cluster = parts.view.nodes.find(({ status }) => status !== null)?.status?.cluster ?? null
-  const found = await Promise.all(wish.servers.map(parts.probe))
+  const cluster = inputs.view.nodes.find(({ status }) => status !== null)?.status?.cluster ?? null
+  const found = await Promise.all(wish.servers.map(inputs.probe))
   for (const [replica, status] of found.entries()) {
     const url = wish.servers[replica] ?? ''
     if (status === null) continue
@@ -223,15 +231,15 @@ async function joinFindings(
     else if (status.replica !== replica)
       obstacles.push(`${url} is replica ${status.replica}; its position in the list is ${replica}.`)
   }
-  const silent = wish.servers.filter((_, replica) => found[replica] === null)
+  const unresponsive = wish.servers.filter((_, replica) => found[replica] === null)
   const majority = Math.floor(wish.servers.length / 2) + 1
-  if (wish.servers.length - silent.length < majority) {
+  if (wish.servers.length - unresponsive.length < majority) {
     obstacles.push(
-      `Only ${wish.servers.length - silent.length} of ${wish.servers.length} servers respond, but a majority is required: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not.`,
+      `Only ${wish.servers.length - unresponsive.length} of ${wish.servers.length} servers respond, but a majority is required: ${unresponsive.join(', ')} ${unresponsive.length === 1 ? 'does' : 'do'} not.`,
     )
-  } else if (silent.length > 0) {
+  } else if (unresponsive.length > 0) {
     warnings.push(
-      `${silent.join(', ')} does not respond: the group would start with reduced fault tolerance.`,
+      `${unresponsive.join(', ')} does not respond: the group would start with reduced fault tolerance.`,
     )
   }
   return { obstacles, warnings }

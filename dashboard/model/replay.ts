@@ -43,7 +43,7 @@ export type Replay = {
   readonly isThin: boolean
 }
 
-type Told = {
+type TimedEvent = {
   readonly name: string
   readonly at: number
   readonly attributes: ArchivedSpan['attributes']
@@ -51,16 +51,16 @@ type Told = {
 
 export function replayOf(span: ArchivedSpan): Replay {
   const isThin = span.events.length === 0
-  const found = isThin ? gistOf(span) : span.events.map(toldOf(span.startMicros))
-  const told = [...found].sort((one, other) => one.at - other.at)
-  const proposedAt = told.find(({ name }) => name === EVENT.proposed)?.at ?? 0
+  const found = isThin ? eventsFromSummary(span) : span.events.map(relativeTo(span.startMicros))
+  const events = [...found].sort((one, other) => one.at - other.at)
+  const proposedAt = events.find(({ name }) => name === EVENT.proposed)?.at ?? 0
   const quorum = numberOf(span.attributes[ATTR.quorum])
-  let answers = 0
-  const steps = told.flatMap((event): readonly (Step | null)[] => {
+  let acceptances = 0
+  const steps = events.flatMap((event): readonly (Step | null)[] => {
     if (event.name !== EVENT.accepted) return [stepOf(event, span)]
-    answers += 1
-    const makesQuorum = event.attributes[ATTR.isQuorum] === true || answers === quorum
-    return acceptedSteps(event, proposedAt, { leader: span.replica, makesQuorum, answers })
+    acceptances += 1
+    const makesQuorum = event.attributes[ATTR.isQuorum] === true || acceptances === quorum
+    return acceptedSteps(event, proposedAt, { leader: span.replica, makesQuorum, acceptances })
   })
   const sorted = steps.filter(step => step !== null).sort((one, other) => one.at - other.at)
   const members = numberOf(span.attributes[ATTR.members]) ?? 0
@@ -75,15 +75,15 @@ export function replayOf(span: ArchivedSpan): Replay {
   }
 }
 
-function toldOf(start: number) {
-  return ({ name, atMicros, attributes }: ArchivedSpan['events'][number]): Told => {
+function relativeTo(start: number) {
+  return ({ name, atMicros, attributes }: ArchivedSpan['events'][number]): TimedEvent => {
     return { name, at: atMicros - start, attributes }
   }
 }
 
 /** Rebuilds the main events from the summary attributes of a span stored without events. */
-function gistOf({ attributes }: ArchivedSpan): readonly Told[] {
-  const found: Told[] = []
+function eventsFromSummary({ attributes }: ArchivedSpan): readonly TimedEvent[] {
+  const found: TimedEvent[] = []
   const single = (name: string, key: string): void => {
     const at = numberOf(attributes[key])
     if (at !== null) found.push({ name, at, attributes: {} })
@@ -122,7 +122,7 @@ const TEXTS: Readonly<Record<string, readonly [StepKind, string]>> = {
 }
 
 /** Null for an unknown event, as from another release. */
-function stepOf({ name, at, attributes }: Told, span: ArchivedSpan): Step | null {
+function stepOf({ name, at, attributes }: TimedEvent, span: ArchivedSpan): Step | null {
   const known = Object.hasOwn(TEXTS, name) ? TEXTS[name] : undefined
   if (known === undefined) return null
   const [kind, words] = known
@@ -136,27 +136,27 @@ function stepOf({ name, at, attributes }: Told, span: ArchivedSpan): Step | null
 
 /** One acceptor's steps: receipt, sync to disk, response, and its arrival at the leader. */
 function acceptedSteps(
-  { at, attributes }: Told,
+  { at, attributes }: TimedEvent,
   proposedAt: number,
-  facts: {
+  context: {
     readonly leader: number | null
     readonly makesQuorum: boolean
-    readonly answers: number
+    readonly acceptances: number
   },
 ): readonly Step[] {
   const acceptor = numberOf(attributes[ATTR.acceptor])
   const durable = numberOf(attributes[ATTR.durable]) ?? 0
   const answered = Math.max(durable, numberOf(attributes[ATTR.answered]) ?? durable)
-  const isOwn = acceptor !== null && acceptor === facts.leader
+  const isOwn = acceptor !== null && acceptor === context.leader
   const asked = numberOf(attributes[ATTR.asked]) ?? 0
-  const way = isOwn ? 0 : Math.max(0, (at - proposedAt - asked - answered) / 2)
-  const receipt = proposedAt + asked + way
+  const oneWay = isOwn ? 0 : Math.max(0, (at - proposedAt - asked - answered) / 2)
+  const receipt = proposedAt + asked + oneWay
   const later = asked > 0 ? `, sent ${asked} µs after the proposal` : ''
-  const who = isOwn ? `Acceptor ${acceptor}, the leader itself,` : `Acceptor ${acceptor}`
+  const subject = isOwn ? `Acceptor ${acceptor}, the leader itself,` : `Acceptor ${acceptor}`
   const step = (kind: StepKind, moment: number, text: string, isEstimate = !isOwn): Step => {
-    return { kind, at: Math.round(moment), acceptor, isEstimate, text: `${who} ${text}` }
+    return { kind, at: Math.round(moment), acceptor, isEstimate, text: `${subject} ${text}` }
   }
-  const count = facts.makesQuorum ? `: quorum reached with ${facts.answers} acceptors` : ''
+  const count = context.makesQuorum ? `: quorum reached with ${context.acceptances} acceptors` : ''
   return [
     ...(isOwn ? [] : [step('received', receipt, `received the accept request${later}`)]),
     step(
@@ -173,7 +173,7 @@ function acceptedSteps(
             `sent its response, ${answered} µs after receipt`,
           ),
         ]),
-    step(facts.makesQuorum ? 'quorum' : 'accepted', at, `acknowledged${count}`, false),
+    step(context.makesQuorum ? 'quorum' : 'accepted', at, `acknowledged${count}`, false),
   ]
 }
 

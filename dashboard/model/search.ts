@@ -56,9 +56,9 @@ export function ignoredOf(query: URLSearchParams): readonly string[] {
   const times = (['from', 'to'] as const)
     .filter(name => typed(name) !== '' && timeOf(typed(name), 0) === null)
     .map(name => `${name} “${typed(name).slice(0, 40)}”: expected a timestamp or an age such as 1h`)
-  const least = typed('minMs')
-  const isNumber = least === '' || Number(least) >= 0
-  const text = `min. duration “${least.slice(0, 40)}”: expected a number of milliseconds`
+  const minMs = typed('minMs')
+  const isNumber = minMs === '' || Number(minMs) >= 0
+  const text = `min. duration “${minMs.slice(0, 40)}”: expected a number of milliseconds`
   return [...numbers, ...times, ...(isNumber ? [] : [text])]
 }
 

@@ -7,27 +7,27 @@ import type { Note } from './notes.ts'
  * The highest cluster version that any node uses (`current`) and supports (`newest`). The first
  * release reports neither and counts as 0.
  */
-export function rulesOf(nodes: readonly NodeView[]): {
+export function clusterVersionsOf(nodes: readonly NodeView[]): {
   readonly current: number
   readonly newest: number
 } {
-  const told = nodes.flatMap(({ status }) => status?.rules ?? [])
+  const reported = nodes.flatMap(({ status }) => status?.rules ?? [])
   return {
-    current: Math.max(0, ...told.map(({ current }) => current)),
-    newest: Math.max(0, ...told.map(({ newest }) => newest)),
+    current: Math.max(0, ...reported.map(({ current }) => current)),
+    newest: Math.max(0, ...reported.map(({ newest }) => newest)),
   }
 }
 
 /** The newest cluster version that the node supports; null if it never responded. */
-export function knownBy({ status }: NodeView): number | null {
+export function supportedVersionOf({ status }: NodeView): number | null {
   return status === null ? null : (status.rules?.newest ?? 0)
 }
 
 /** Notes for the overview; empty if all nodes support the cluster version and none a newer one. */
 export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
-  const { current, newest } = rulesOf(nodes)
+  const { current, newest } = clusterVersionsOf(nodes)
   const href = '/upgrade'
-  const old = nodes.filter(node => (knownBy(node) ?? current) < current)
+  const old = nodes.filter(node => (supportedVersionOf(node) ?? current) < current)
   const found: Note[] = old.map(({ name }) => {
     const text = `${name} runs a release that does not support cluster version ${current}: upgrade it.`
     return { text, href }

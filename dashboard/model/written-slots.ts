@@ -1,24 +1,24 @@
 // Remembers the slot of each recent write made through this dashboard. Nodes store a value's
 // version but not its slot; the slot in a read response is only the log position at that time.
 
-import type { KeyPlace } from './key-client.ts'
+import type { KeyLocation } from './key-client.ts'
 
-const KEPT = 1_000
+const ENTRIES_MAX = 1_000
 
 type Written = {
   readonly version: string
-  readonly place: Pick<KeyPlace, 'group' | 'slot'>
+  readonly place: Pick<KeyLocation, 'group' | 'slot'>
 }
 
 export class WrittenSlots {
   private readonly known = new Map<string, Written>()
 
-  note(key: string, version: string | null, { group, slot }: KeyPlace): void {
+  note(key: string, version: string | null, { group, slot }: KeyLocation): void {
     this.known.delete(key)
     if (version === null) return
     this.known.set(key, { version, place: { group, slot } })
     const [oldest] = this.known.keys()
-    if (this.known.size > KEPT && oldest !== undefined) this.known.delete(oldest)
+    if (this.known.size > ENTRIES_MAX && oldest !== undefined) this.known.delete(oldest)
   }
 
   /** Null if another client wrote that version, or its entry was evicted. */

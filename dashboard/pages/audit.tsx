@@ -5,7 +5,7 @@ import { isOpen } from '../../ops/audit/violations.ts'
 import { checkCells, slotsText, summaryOf, unseenText, WORDING } from '../../ops/audit/wording.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
-import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { wholeParam } from '../model/params.ts'
 import { type Action, type Outcome, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
@@ -16,13 +16,13 @@ import { Csrf, Empty, GroupTag, Notice, Panel, Table } from '../views/layout.tsx
 const LEVELS = { clean: 'ok', violated: 'bad', unknown: 'warn' } as const
 const LOGS_SHOWN = 200
 
-export const auditPage = page<ArchiveSaid<AuditReport>>({
+export const auditPage = page<ArchiveResult<AuditReport>>({
   path: '/audit',
   role: 'reader',
   section: 'audit',
   title: () => 'Audit',
   load: ({ services, session }) =>
-    said(services.clients.of(session.token).archive, archive => archive.audit()),
+    queryArchive(services.clients.of(session.token).archive, archive => archive.audit()),
   json: ({ value, problem }) => ({ audit: value, problem }),
   view: ({ value }, { session }, part) => (
     <>
@@ -34,7 +34,7 @@ export const auditPage = page<ArchiveSaid<AuditReport>>({
   ),
   parts: {
     violations: result =>
-      result.value === null ? <ArchiveNote said={result} /> : <Open report={result.value} />,
+      result.value === null ? <ArchiveNote result={result} /> : <Open report={result.value} />,
     coverage: ({ value }) => (
       <>
         {value === null ? null : <Checks report={value} />}
@@ -166,7 +166,7 @@ export const acknowledgeAction: Action = {
     const { value, problem } = await services.audit.around(
       session.grant.name,
       `acknowledge audit violation ${id}`,
-      () => said(archive, client => client.acknowledge(id)),
+      () => queryArchive(archive, client => client.acknowledge(id)),
       result => (result.value === null ? `refused: ${result.problem ?? absent}` : 'done'),
     )
     if (value !== null) return { type: 'go', to: '/audit' }

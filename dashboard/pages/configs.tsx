@@ -6,7 +6,7 @@ import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
-import type { Moving } from '../model/handoff-tracker.ts'
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { causeText } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
 import { Missing, type PageContext, page } from '../page.ts'
@@ -184,7 +184,7 @@ type ConfigModel = {
   readonly config: ConfigView
   readonly latest: number
   readonly diff: ConfigDiff | null
-  readonly moving: readonly Moving[]
+  readonly moving: readonly TrackedHandoff[]
   /** Groups that had not adopted it when last asked; null: it is not the latest. */
   readonly behind: readonly number[] | null
   /** Groups of which no majority responds at the addresses of the latest configuration. */

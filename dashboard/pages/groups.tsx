@@ -4,8 +4,8 @@ import type { Finding } from '../../ops/health/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { hasRole } from '../auth/gate.ts'
-import { type ArchiveSaid, said } from '../model/archive-result.ts'
-import { placesText } from '../model/change-form.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
+import { addressesText } from '../model/change-form.ts'
 import { type GroupView, groupName, groupsOf, memberText, shardsOf } from '../model/groups.ts'
 import { recentInstances } from '../model/live-instances.ts'
 import { groupNotes } from '../model/notes.ts'
@@ -91,7 +91,7 @@ type GroupModel = {
   readonly findings: readonly Finding[]
   readonly events: readonly Observation[]
   readonly instances: readonly InstanceLine[]
-  readonly timeline: ArchiveSaid<TimelineAnswer>
+  readonly timeline: ArchiveResult<TimelineAnswer>
 }
 
 export const groupPage = page<GroupModel>({
@@ -109,7 +109,7 @@ export const groupPage = page<GroupModel>({
     const asker = { connections: services.connections, token: session.token }
     const [instances, timeline] = await Promise.all([
       recentInstances(asker, group, 15),
-      said(archive, client => client.timeline({ gid: group.gid, limit: 12 })),
+      queryArchive(archive, client => client.timeline({ gid: group.gid, limit: 12 })),
     ])
     const events = latestChanges(services.recorder.events(0), 10, group.gid)
     const disks = disksOf(group, url => services.reader.metrics.diskOf(url))
@@ -164,7 +164,7 @@ export const groupPage = page<GroupModel>({
           )}
         </Panel>
         <Panel title="From the archive" note="elections, recoveries, snapshots, configurations">
-          <ArchiveNote said={timeline} />
+          <ArchiveNote result={timeline} />
           <Timeline said={timeline} />
         </Panel>
       </div>
@@ -216,7 +216,7 @@ function Members({ group: { gid, places } }: { readonly group: GroupView }) {
           Replica addresses in id order. Add a line to add a replica; replace a line with - to
           remove one.
           <textarea name="servers" required rows={places.length + 1} spellcheck={false}>
-            {placesText(places)}
+            {addressesText(places)}
           </textarea>
         </label>
         <div class="buttons">
@@ -281,7 +281,7 @@ function phaseText(phase: string, peer: number): string {
   return peer === 0 ? 'frozen until a group joins' : `frozen, moving to ${groupName(peer)}`
 }
 
-function Timeline({ said: { value } }: { readonly said: ArchiveSaid<TimelineAnswer> }) {
+function Timeline({ said: { value } }: { readonly said: ArchiveResult<TimelineAnswer> }) {
   if (value === null) return null
   if (value.entries.length === 0) return <Empty>Nothing yet.</Empty>
   return (

@@ -7,8 +7,8 @@ import type {
   HandoffsAnswer,
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
-import { type ArchiveSaid, said } from '../model/archive-result.ts'
-import type { Moving } from '../model/handoff-tracker.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { wholeParam } from '../model/params.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, page } from '../page.ts'
@@ -22,8 +22,8 @@ import { SpanFigure, sideText } from '../views/span-figure.tsx'
 
 type HandoffsModel = {
   readonly fields: SearchFields
-  readonly open: readonly Moving[]
-  readonly said: ArchiveSaid<HandoffsAnswer>
+  readonly open: readonly TrackedHandoff[]
+  readonly said: ArchiveResult<HandoffsAnswer>
   readonly ignored: readonly string[]
 }
 
@@ -40,7 +40,7 @@ export const handoffs = page<HandoffsModel>({
     const fields = searchOf(query)
     const { archive } = services.clients.of(session.token)
     const { gid, shard, config, from, to, before } = fields
-    const found = await said(archive, client =>
+    const found = await queryArchive(archive, client =>
       client.handoffs({ limit: LIMIT, gid, shard, config, from, to, before }),
     )
     const open = services.reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
@@ -98,7 +98,7 @@ function Past({ said: found, fields }: HandoffsModel) {
   const next = found.value?.next ?? null
   return (
     <Panel title="In the archive" note="newest first">
-      <ArchiveNote said={found} />
+      <ArchiveNote result={found} />
       {found.value !== null && lines.length === 0 ? <Empty>No matches.</Empty> : null}
       {lines.length === 0 ? null : (
         <Table
@@ -156,9 +156,9 @@ function PastRow({ line }: { readonly line: HandoffLine }) {
 type HandoffModel = {
   readonly config: number
   readonly shard: number
-  readonly moving: Moving | null
+  readonly moving: TrackedHandoff | null
   readonly spans: readonly ArchivedSpan[]
-  readonly said: ArchiveSaid<unknown>
+  readonly said: ArchiveResult<unknown>
 }
 
 export const handoffPage = page<HandoffModel>({
@@ -176,7 +176,7 @@ export const handoffPage = page<HandoffModel>({
       )
     await services.reader.current()
     const { archive } = services.clients.of(session.token)
-    const found = await said(archive, client => client.handoff(config, shard))
+    const found = await queryArchive(archive, client => client.handoff(config, shard))
     const moving =
       services.reader.handoffs.list(config).find(entry => entry.shard === shard) ?? null
     return { config, shard, moving, spans: found.value?.spans ?? [], said: found }
@@ -202,7 +202,7 @@ function Handoff({ moving, spans, said: found }: HandoffModel) {
           <HandoffList moving={[moving]} />
         </Panel>
       )}
-      <ArchiveNote said={found} />
+      <ArchiveNote result={found} />
       {spans.length > 0 ? <Waterfall spans={spans} /> : null}
       {spans.length === 0 && found.problem === null ? (
         <Notice level="note">

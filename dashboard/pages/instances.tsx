@@ -5,7 +5,7 @@ import type {
   InstancesAnswer,
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { instanceFromNodes } from '../model/live-instances.ts'
 import { type LiveSearch, searchLive } from '../model/live-search.ts'
@@ -19,11 +19,11 @@ import { type Html, visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { lanes } from '../views/lanes.ts'
 import { Empty, Panel, Table } from '../views/layout.tsx'
-import { Ignored, LeastField, SearchEnd } from '../views/search-fields.tsx'
+import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
 
 type SearchModel = {
   readonly fields: SearchFields
-  readonly said: ArchiveSaid<InstancesAnswer>
+  readonly said: ArchiveResult<InstancesAnswer>
   readonly gids: readonly number[]
   /** Of the nodes themselves, where the archive is away; null: it answered. */
   readonly live: LiveSearch | null
@@ -44,7 +44,7 @@ export const instances = page<SearchModel>({
     const { archive } = services.clients.of(session.token)
     const { gid, origin, minMicros, from, to, order, before } = fields
     const asked = { limit: LIMIT, gid, origin, minMicros, from, to, order, before }
-    const found = await said(archive, client => client.instances(asked))
+    const found = await queryArchive(archive, client => client.instances(asked))
     const asker = { connections: services.connections, token: session.token }
     const place = { limit: LIMIT, nowMs: services.nowMs() }
     const live = found.value !== null ? null : await searchLive(asker, groups, fields, place)
@@ -56,7 +56,7 @@ export const instances = page<SearchModel>({
       <h1>Instances</h1>
       <SearchForm fields={fields} gids={gids} />
       <Ignored fields={ignored} />
-      <ArchiveNote said={found} />
+      <ArchiveNote result={found} />
       {found.value === null ? (
         <Panel title="Reported by the leaders" note={orderText(fields)}>
           <p>{live?.reach}</p>
@@ -118,7 +118,7 @@ function SearchForm({
           ))}
         </select>
       </label>
-      <LeastField fields={fields} />
+      <MinDurationField fields={fields} />
       <label>
         From (1h, or a time)
         <input name="from" size={12} value={fields.from ?? ''} />
@@ -127,7 +127,7 @@ function SearchForm({
         To
         <input name="to" size={12} value={fields.to ?? ''} />
       </label>
-      <SearchEnd fields={fields} />
+      <OrderAndSubmit fields={fields} />
     </form>
   )
 }
@@ -139,7 +139,7 @@ type InstanceModel = {
   readonly span: ArchivedSpan
   readonly others: readonly ArchivedSpan[]
   readonly replay: Replay
-  readonly said: ArchiveSaid<unknown>
+  readonly said: ArchiveResult<unknown>
   readonly decided: number | null
 }
 
@@ -154,7 +154,7 @@ export const instancePage = page<InstanceModel>({
     <>
       <h1>{`Slot ${whole(model.slot)} of ${groupName(model.gid)}`}</h1>
       <Neighbours {...model} />
-      <ArchiveNote said={model.said} />
+      <ArchiveNote result={model.said} />
       <Player {...model} />
       <div class="halves">
         <Steps {...model} />
@@ -174,7 +174,7 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const group = groupsOf(view).find(found => found.gid === gid)
   const { archive } = services.clients.of(session.token)
   const asker = { connections: services.connections, token: session.token }
-  const found = await said(archive, client => client.instance(gid, slot))
+  const found = await queryArchive(archive, client => client.instance(gid, slot))
   const kept = found.value?.spans ?? []
   const spans = kept.length > 0 ? kept : await instanceFromNodes(asker, group, slot)
   const leaders = spans.filter(({ name }) => name === SPAN.instance)
@@ -192,7 +192,7 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
 }
 
 function absentText(
-  found: ArchiveSaid<unknown>,
+  found: ArchiveResult<unknown>,
   gid: number,
   slot: number,
   decided: number | null,

@@ -1,6 +1,6 @@
 // Writing and deleting a key from its page.
 
-import { type KeyAnswer, type KeyOperation, runKey } from '../model/key-client.ts'
+import { type KeyOperation, type KeyResult, runKeyOperation } from '../model/key-client.ts'
 import {
   type FieldValue,
   keyFields,
@@ -11,7 +11,7 @@ import {
   typedValue,
 } from '../model/key-form.ts'
 import type { Action, Outcome, PageContext } from '../page.ts'
-import { isSure, Question } from '../views/confirmation.tsx'
+import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { bytes } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { askerOf, Keys, lookedUp, NOTHING, opened } from './keys.tsx'
@@ -33,9 +33,9 @@ export const writeAction: Action = {
     const draft = draftOf(form)
     if ('problem' in operation)
       return shown(context, key, { text: operation.problem, status: 400, draft })
-    if (operation.op === 'delete' && !isSure(form)) return asked(context, operation)
+    if (operation.op === 'delete' && !isConfirmed(form)) return asked(context, operation)
     const what = `${operation.op} of a key of ${sizeOf(key)}`
-    const work = async () => runKey(operation, await askerOf(context))
+    const work = async () => runKeyOperation(operation, await askerOf(context))
     const answer = await services.audit.around(session.grant.name, what, work, resultOf)
     if (answer.problem === null) {
       services.written.note(key, operation.op === 'delete' ? null : answer.version, answer.place)
@@ -65,7 +65,7 @@ async function asked(context: PageContext, operation: KeyOperation): Promise<Out
       ? 'its value'
       : `its value of ${bytes(found.value.length)}, version ${found.version}`
   const body = (
-    <Question
+    <Confirmation
       title="Delete this key?"
       action="/keys"
       fields={[...keyFields(key), ['op', 'delete'], ['condition', condition || 'any']]}
@@ -77,13 +77,13 @@ async function asked(context: PageContext, operation: KeyOperation): Promise<Out
         <code class="key">{cut(visible(key), 400)}</code>
         {` will be deleted, with ${value}.`}
       </p>
-    </Question>
+    </Confirmation>
   )
   return { type: 'show', status: 200, section: 'keys', title: 'Delete a key', body }
 }
 
 /** Keys may be private: the log tells how long it was, and which shard had it. */
-function resultOf({ problem, place, isUnknown }: KeyAnswer): string {
+function resultOf({ problem, place, isUnknown }: KeyResult): string {
   const where = place.shard === null ? '' : ` in shard ${place.shard} of group ${place.group}`
   if (problem === null) return `done${where}`
   return isUnknown ? `no clear answer${where}: it may take effect yet` : `refused${where}`

@@ -2,31 +2,36 @@
 
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
-import { type KeyAnswer, type KeyAsker, type KeyPlace, runKey } from '../model/key-client.ts'
+import {
+  type KeyAccess,
+  type KeyLocation,
+  type KeyResult,
+  runKeyOperation,
+} from '../model/key-client.ts'
 import {
   type FieldValue,
+  fingerprintOf,
   isPlain,
   KEY_BYTES_MAX,
   keyFields,
   keyInField,
   keyOf,
-  markOf,
   valueInField,
 } from '../model/key-form.ts'
 import { type PageContext, page } from '../page.ts'
 import { bytes, seconds } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { CounterForm, ExpiryFields } from '../views/key-fields.tsx'
-import { KeyBrowser, type KeyList, listed } from '../views/key-list.tsx'
+import { KeyBrowser, type KeyList, listKeys } from '../views/key-list.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
 
 type KeysModel = {
   readonly key: string | null
   readonly form: ValueForm
-  readonly found: KeyAnswer | null
+  readonly found: KeyResult | null
   /** Where the value was decided, if this dashboard knows. */
-  readonly written: Pick<KeyPlace, 'group' | 'slot'> | null
+  readonly written: Pick<KeyLocation, 'group' | 'slot'> | null
   /** What a form just did, or why not. */
   readonly notice: { readonly level: 'ok' | 'warn' | 'bad'; readonly text: string } | null
   /** What was typed into a form that was refused. */
@@ -51,7 +56,7 @@ export const keysPage = page<KeysModel>({
     if (key !== null && typeof key !== 'string')
       return { ...NOTHING, form, notice: { level: 'bad', text: key.problem } }
     if (key === null) {
-      const list = await listed(query, await askerOf(context), prefixOf(context.session))
+      const list = await listKeys(query, await askerOf(context), prefixOf(context.session))
       return { ...NOTHING, form, list }
     }
     return { ...(await opened(context, key)), form, notice: noticeOf(query.get('did')) }
@@ -82,13 +87,13 @@ function jsonValue(value: Buffer): string | { readonly base64: string } {
   return isUtf8(value) ? value.toString('utf8') : { base64: value.toString('base64') }
 }
 
-export async function askerOf({ services, session }: PageContext): Promise<KeyAsker> {
+export async function askerOf({ services, session }: PageContext): Promise<KeyAccess> {
   const { connections, keyNodes, reader } = services
   return { connections, keyNodes, view: await reader.current(), token: session.token }
 }
 
-export async function lookedUp(context: PageContext, key: string): Promise<KeyAnswer> {
-  return runKey({ op: 'get', key }, await askerOf(context))
+export async function lookedUp(context: PageContext, key: string): Promise<KeyResult> {
+  return runKeyOperation({ op: 'get', key }, await askerOf(context))
 }
 
 const DID: Readonly<Record<string, string>> = {
@@ -181,7 +186,7 @@ function LookUp({ model, session }: { readonly model: KeysModel; readonly sessio
 }
 
 /** With a key that was looked up. */
-type Opened = KeysModel & { readonly key: string; readonly found: KeyAnswer }
+type Opened = KeysModel & { readonly key: string; readonly found: KeyResult }
 
 /** `hasLinks`: the pages behind them are open to this token. */
 type Shown = { readonly model: Opened; readonly hasLinks: boolean }
@@ -251,7 +256,7 @@ function Place({ model, hasLinks }: Shown) {
 }
 
 /** Why the text field does not begin with what is there; null: it does. */
-function unseenReason({ value, isAbsent }: KeyAnswer): string | null {
+function unseenReason({ value, isAbsent }: KeyResult): string | null {
   if (isAbsent) return null
   if (value === null) return 'The current value is not known; Put replaces the entire value.'
   if (value.length <= PREFILL_BYTES_MAX) return null
@@ -271,7 +276,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
         {keyFields(key).map(([name, value]) => (
           <input type="hidden" name={name} value={value} />
         ))}
-        {known === null ? null : <input type="hidden" name="shown" value={markOf(known)} />}
+        {known === null ? null : <input type="hidden" name="shown" value={fingerprintOf(known)} />}
         <label>
           Value
           <textarea name="value" rows={6} spellcheck={false}>{`\n${field.text}`}</textarea>
@@ -305,7 +310,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
 }
 
 /** `isOpen`: nothing is chosen yet, so that one click does not replace what one does not see. */
-function Condition({ found, isOpen }: { readonly found: KeyAnswer; readonly isOpen: boolean }) {
+function Condition({ found, isOpen }: { readonly found: KeyResult; readonly isOpen: boolean }) {
   const { version, isAbsent } = found
   return (
     <label>

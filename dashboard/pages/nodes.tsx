@@ -4,7 +4,7 @@ import type { Finding } from '../../ops/health/verdict.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { rankNodes } from '../model/node-ranking.ts'
 import { type NodeRow, nodeRows } from '../model/node-rows.ts'
-import { answers } from '../model/node-status.ts'
+import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
 import { Missing, page } from '../page.ts'
 import { Findings } from '../views/findings.tsx'
@@ -49,7 +49,7 @@ export const nodesPage = page<NodesModel>({
       at: view.at,
       gid,
       total: ranked.length,
-      responding: ranked.filter(({ node }) => answers(node)).length,
+      responding: ranked.filter(({ node }) => isResponding(node)).length,
       findings: findings.filter(
         ({ level, nodes }) => level === 'unknown' || nodes.some(url => urls.has(url)),
       ),

@@ -4,7 +4,7 @@ import type { Verdict } from '../../ops/health/verdict.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
-import type { Moving } from '../model/handoff-tracker.ts'
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import type { Point } from '../model/metrics-reader.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
@@ -27,7 +27,7 @@ export type OverviewModel = {
   readonly config: ClusterView['config']
   readonly lastBackup: LastBackup | null
   readonly groups: readonly GroupView[]
-  readonly moving: readonly Moving[]
+  readonly moving: readonly TrackedHandoff[]
   readonly events: readonly Observation[]
   readonly series: Readonly<Record<string, readonly Point[]>>
 }

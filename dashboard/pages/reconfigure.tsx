@@ -4,10 +4,17 @@
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
-import { type Asked, changeOf, MOVES_MAX, wishOf, wishText, wordOf } from '../model/change-form.ts'
+import {
+  changeOf,
+  changeText,
+  confirmationOf,
+  MOVES_MAX,
+  parseChange,
+  type RequestedChange,
+} from '../model/change-form.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
-import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
+import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { CancelMoves } from '../views/cancel-moves.tsx'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
@@ -268,9 +275,9 @@ export const planPage = page<PlanModel>({
   path: '/reconfigure/plan',
   role: 'admin',
   section: 'reconfigure',
-  title: ({ preview }) => (preview === null ? 'No plan' : `Plan: ${wishText(preview.wish)}`),
+  title: ({ preview }) => (preview === null ? 'No plan' : `Plan: ${changeText(preview.wish)}`),
   async load(context) {
-    const wish = wishOf(context.query)
+    const wish = parseChange(context.query)
     return typeof wish === 'string' ? { preview: null, problem: wish } : planned(context, wish)
   },
   view: ({ preview, problem }, { session }) =>
@@ -282,16 +289,19 @@ export const planPage = page<PlanModel>({
 })
 
 /** The shardmasters' refusal is an answer too: what cannot be done, and why. A plan needs their role. */
-async function planned(context: PageContext, wish: Asked): Promise<PlanModel> {
+async function planned(context: PageContext, wish: RequestedChange): Promise<PlanModel> {
   try {
     return { preview: await preview(context, wish), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    return { preview: null, problem: sentenceOf(error) }
+    return { preview: null, problem: errorText(error) }
   }
 }
 
-async function preview({ services, session }: PageContext, wish: Asked): Promise<Preview> {
+async function preview(
+  { services, session }: PageContext,
+  wish: RequestedChange,
+): Promise<Preview> {
   const { shardmasters } = services.clients.of(session.token)
   const view = await services.reader.current()
   const call = { connections: services.connections, token: session.token, timeoutMs: PROBE_MS }
@@ -315,7 +325,7 @@ export const applyAction: Action = {
   path: '/reconfigure/apply',
   role: 'admin',
   async run(context, form) {
-    const wish = wishOf(form)
+    const wish = parseChange(form)
     const base = Number(form.get('base'))
     // What evens out is found anew each time, and so is applied as the moves that were shown.
     if (typeof wish === 'string' || wish.op === 'balance' || !Number.isSafeInteger(base))
@@ -328,13 +338,16 @@ export const applyAction: Action = {
     if (fresh.base !== base) return moved(fresh, base, context.session)
     if (fresh.obstacles.length > 0)
       return shown(409, <PreviewView preview={fresh} session={context.session} />)
-    if (fresh.danger !== null && (form.get('confirm') ?? '').trim() !== wordOf(fresh.wish)) {
+    if (
+      fresh.danger !== null &&
+      (form.get('confirm') ?? '').trim() !== confirmationOf(fresh.wish)
+    ) {
       return shown(
         400,
         <PreviewView
           preview={fresh}
           session={context.session}
-          notice={`Type “${wordOf(fresh.wish)}” to confirm; nothing was changed.`}
+          notice={`Type “${confirmationOf(fresh.wish)}” to confirm; nothing was changed.`}
         />,
       )
     }
@@ -352,7 +365,7 @@ async function applied(
   try {
     const { num } = await services.audit.around(
       session.grant.name,
-      wishText(wish),
+      changeText(wish),
       () => shardmasters.change(changeOf(wish), options),
       made => `configuration ${made.num}`,
     )

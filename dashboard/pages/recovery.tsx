@@ -9,7 +9,7 @@ import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
 import { wholeParam } from '../model/params.ts'
-import { type Action, Missing, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
+import { type Action, errorText, Missing, type Outcome, type PageContext, page } from '../page.ts'
 import { ranges } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Notice, Panel, Table } from '../views/layout.tsx'
@@ -37,7 +37,7 @@ export const recoveryPage = page<RecoveryModel>({
   },
   json: ({ gid, recovery, lost }) => ({
     gid,
-    preview: recovery.type === 'procedure' ? recovery.facts : null,
+    preview: recovery.type === 'procedure' ? recovery.json : null,
     refusal: recovery.type === 'refused' ? recovery.detail : null,
     lost,
   }),
@@ -55,7 +55,7 @@ export const recoveryPage = page<RecoveryModel>({
           <Confirm
             verb="recover"
             gid={gid}
-            terms={recovery.terms}
+            terms={recovery.consequences}
             label={recovery.title}
             session={session}
           />
@@ -158,7 +158,7 @@ export const reopenAction = confirmed('reopen', async (context, gid) => {
   return {
     type: 'procedure',
     title: `Reopen shards ${ranges(lost)}`,
-    terms: lost,
+    consequences: lost,
     async run({ reason }) {
       const left = await reopenShards(accessOf(context), lost, reason)
       if (left.length === 0) return { type: 'done', lines: ['The shards are served again, empty.'] }
@@ -173,7 +173,7 @@ export const reopenAction = confirmed('reopen', async (context, gid) => {
 type Prepare = (
   context: PageContext,
   gid: number,
-) => Promise<Pick<Procedure, 'type' | 'title' | 'terms' | 'run'> | RecoveryRefusal>
+) => Promise<Pick<Procedure, 'type' | 'title' | 'consequences' | 'run'> | RecoveryRefusal>
 
 /** Runs what `prepare` finds now, if that is what the page showed. */
 function confirmed(verb: Verb, prepare: Prepare): Action {
@@ -196,7 +196,7 @@ function confirmed(verb: Verb, prepare: Prepare): Action {
       try {
         const step = await prepare(context, gid)
         if (step.type === 'refused') return notDone(gid, 409, step.detail)
-        if (digestOf(step.terms) !== form.get('terms')) return notDone(gid, 409, CHANGED)
+        if (digestOf(step.consequences) !== form.get('terms')) return notDone(gid, 409, CHANGED)
         const result = await services.audit.around(
           session.grant.name,
           step.title.toLowerCase(),
@@ -207,7 +207,7 @@ function confirmed(verb: Verb, prepare: Prepare): Action {
         return outcomeOf(gid, result)
       } catch (error) {
         if (!(error instanceof ShardglassError)) throw error
-        return notDone(gid, error.status ?? 503, progress + sentenceOf(error))
+        return notDone(gid, error.status ?? 503, progress + errorText(error))
       }
     },
   }
@@ -259,7 +259,7 @@ function asRefusal(error: unknown): RecoveryRefusal {
     'The shardmasters come first: start them, with empty directories if all disks are lost.'
   return {
     type: 'refused',
-    detail: error.code === 'timeout' ? `${sentenceOf(error)} ${advice}` : sentenceOf(error),
+    detail: error.code === 'timeout' ? `${errorText(error)} ${advice}` : errorText(error),
   }
 }
 

@@ -1,7 +1,7 @@
 // Slow and failed requests by time, key or shard, each with the cause and a link to its replay.
 
 import { shardOfKey } from '../../ops/views/key-shards.ts'
-import { said } from '../model/archive-result.ts'
+import { queryArchive } from '../model/archive-result.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'
 import { wholeParam } from '../model/params.ts'
@@ -15,7 +15,7 @@ import { plural, time } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
-import { Ignored, SearchEnd } from '../views/search-fields.tsx'
+import { Ignored, OrderAndSubmit } from '../views/search-fields.tsx'
 
 type Filter = {
   readonly key: string | null
@@ -106,7 +106,7 @@ async function search(
   const asker = { connections: services.connections, token: session.token }
   const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, asker)
   const subject = { shard: shard ?? undefined, keyHash: keyHash ?? undefined }
-  const found = await said(archive, client =>
+  const found = await queryArchive(archive, client =>
     client.slowRequests({
       ...{ only, order, limit: LIMIT, from: range.from },
       // Without an end, nodes whose clocks are ahead are included.
@@ -189,7 +189,7 @@ function SearchForm({ filter, range }: RequestsModel) {
           ))}
         </select>
       </label>
-      <SearchEnd fields={{ order: filter.order }} />
+      <OrderAndSubmit fields={{ order: filter.order }} />
     </form>
   )
 }

@@ -7,8 +7,8 @@ import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
 import { causeText } from '../model/observations.ts'
 import { tokenStore } from '../model/token-store.ts'
-import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
-import { isSure, Question } from '../views/confirmation.tsx'
+import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
+import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
@@ -49,7 +49,7 @@ async function modelOf({ services, session }: PageContext): Promise<SettingsMode
   const store = await tokenStore(services, session)
   const tokens = await store.list().catch(error => {
     if (!(error instanceof ShardglassError)) throw error
-    return sentenceOf(error)
+    return errorText(error)
   })
   return {
     tokens: typeof tokens === 'string' ? [] : tokens.filter(({ state }) => state === 'valid'),
@@ -262,7 +262,7 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
     const problem = 'You are logged in with this token: revoke it from another session.'
     return shown(context, 409, { problem })
   }
-  if (!isSure(form)) return asked(token, session, store.isFile)
+  if (!isConfirmed(form)) return asked(token, session, store.isFile)
   const { unconfirmed } = await services.audit.around(
     session.grant.name,
     `revoke the token ${name}`,
@@ -277,7 +277,7 @@ function tokenAction(path: string, work: Action['run']): Action {
   const run: Action['run'] = (context, form) =>
     work(context, form).catch(error => {
       if (!(error instanceof ShardglassError)) throw error
-      const problem = `The request failed: ${sentenceOf(error)}`
+      const problem = `The request failed: ${errorText(error)}`
       return shown(context, error.status ?? 503, {
         problem,
         draft: form.has('role') ? form : undefined,
@@ -289,7 +289,7 @@ function tokenAction(path: string, work: Action['run']): Action {
 function asked({ name, role, prefix }: ListedToken, session: Session, isFile: boolean): Outcome {
   const keys = prefix === undefined ? '' : `, for keys that begin with ${visible(prefix)}`
   const body = (
-    <Question
+    <Confirmation
       title="Revoke this token?"
       action="/settings/revoke"
       fields={[['name', name]]}
@@ -302,7 +302,7 @@ function asked({ name, role, prefix }: ListedToken, session: Session, isFile: bo
         {`, with the role ${role}${keys}. Every client that uses it will be rejected and will need a new token.`}
       </p>
       {isFile && <p>{`Remove it on the other machines too: ${FILE_ONLY}.`}</p>}
-    </Question>
+    </Confirmation>
   )
   return { type: 'show', status: 200, section: 'settings', title: 'Revoke a token', body }
 }

@@ -10,7 +10,7 @@ import {
   TOP_LIMIT,
 } from '../../server/telemetry/keys/key-report.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
-import { answers } from '../model/node-status.ts'
+import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { bytes, plural } from '../views/format.ts'
@@ -112,10 +112,10 @@ async function topOf(
     token: session.token,
     timeoutMs: NODE_TIMEOUT_MS,
   }
-  const urls = nodes.filter(answers).map(({ url }) => url)
+  const urls = nodes.filter(isResponding).map(({ url }) => url)
   const top = await readTop(urls, { limit: TOP_LIMIT, shard }, call)
   const down = nodes
-    .filter(node => !answers(node))
+    .filter(node => !isResponding(node))
     .map(({ url }) => ({ url, error: 'it does not respond' }))
   return { ...top, missing: [...top.missing, ...down] }
 }

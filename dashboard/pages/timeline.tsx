@@ -5,7 +5,7 @@ import { wholeParam } from '../model/params.ts'
 import { linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
-import { type Figure, gidsIn, type Sample, valuesOf } from '../recorder/sample.ts'
+import { gidsIn, type Measurement, type Sample, valuesOf } from '../recorder/sample.ts'
 import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
 import { time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
@@ -91,7 +91,7 @@ function pointOf(sample: Sample, gid: number | null): TimelinePoint {
   const clients = gid === null ? { ...sample, groups } : sample
   const of = (
     from: Sample,
-    figure: Figure,
+    figure: Measurement,
     combine: (values: number[]) => number,
   ): number | null => {
     const values = valuesOf(from, figure, gid)

@@ -3,7 +3,7 @@
 import { retentionRows, usageText } from '../../ops/views/retention.ts'
 import type { ArchivedSpan, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { type ArchiveSaid, said } from '../model/archive-result.ts'
+import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
@@ -11,12 +11,12 @@ import { bytes, clock, micros, plural, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { Empty, Panel, Table, Time } from '../views/layout.tsx'
 import { Retention, type RetentionModel } from '../views/retention.tsx'
-import { Ignored, LeastField, SearchEnd } from '../views/search-fields.tsx'
+import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
 import { labelOf, SpanFigure } from '../views/span-figure.tsx'
 
 type TracesModel = {
   readonly fields: SearchFields
-  readonly said: ArchiveSaid<SpansAnswer>
+  readonly said: ArchiveResult<SpansAnswer>
   readonly id: string | null
   readonly ignored: readonly string[]
   readonly retention: RetentionModel | null
@@ -46,8 +46,8 @@ export const traces = page<TracesModel>({
       order,
       before,
     }
-    const found = await said(archive, client => client.spans({ limit: LIMIT, ...wanted }))
-    const status = found.value && (await said(archive, client => client.status())).value
+    const found = await queryArchive(archive, client => client.spans({ limit: LIMIT, ...wanted }))
+    const status = found.value && (await queryArchive(archive, client => client.status())).value
     const retention = status && {
       usage: usageText(status, bytes),
       rows: retentionRows(status, Date.now()),
@@ -73,7 +73,7 @@ export const traces = page<TracesModel>({
       </form>
       <SearchForm fields={fields} />
       <Ignored fields={ignored} />
-      <ArchiveNote said={found} />
+      <ArchiveNote result={found} />
       {retention === null ? null : <Retention {...retention} />}
       {found.value === null ? null : <Found answer={found.value} fields={fields} />}
     </>
@@ -109,8 +109,8 @@ function SearchForm({ fields }: { readonly fields: SearchFields }) {
           <input name={name} size={size} value={fields[name] ?? ''} />
         </label>
       ))}
-      <LeastField fields={fields} />
-      <SearchEnd fields={fields} />
+      <MinDurationField fields={fields} />
+      <OrderAndSubmit fields={fields} />
     </form>
   )
 }
@@ -192,7 +192,7 @@ export const tracePage = page<TraceModel>({
     if (!/^[0-9a-f]{32}$/.test(traceId))
       return new Missing(400, 'A trace id must have 32 hexadecimal digits.')
     const { archive } = services.clients.of(session.token)
-    const found = await said(archive, client => client.trace(traceId))
+    const found = await queryArchive(archive, client => client.trace(traceId))
     if (found.value === null)
       return new Missing(
         found.problem === null ? 404 : 503,
@@ -200,7 +200,7 @@ export const tracePage = page<TraceModel>({
       )
     const { spans } = found.value
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
-    const whole_ = hasLinks ? await said(archive, client => client.request(traceId)) : null
+    const whole_ = hasLinks ? await queryArchive(archive, client => client.request(traceId)) : null
     return { traceId, spans, instances: whole_?.value?.instances ?? [] }
   },
   view: ({ traceId, spans, instances }) => (

@@ -7,8 +7,8 @@ import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { NodeView } from '../model/node-status.ts'
-import { firstReleaseLeader, knownBy } from '../model/upgrade.ts'
-import { type Action, type Outcome, type PageContext, page, sentenceOf } from '../page.ts'
+import { firstReleaseLeader, supportedVersionOf } from '../model/upgrade.ts'
+import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { plural } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
@@ -59,7 +59,7 @@ async function standOf({ services, session }: PageContext, view: ClusterView): P
     return { state: await shardmasters.upgrade({ timeoutMs: ASK_MS }), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    return { state: null, problem: sentenceOf(error) }
+    return { state: null, problem: errorText(error) }
   }
 }
 
@@ -111,7 +111,7 @@ function memberText(name: string, knows: number | null, nodes: Nodes): string {
   const title = node?.name ?? name
   if (knows !== null) return `${title}: ${knows}`
   if (node === null || node.error !== null) return `${title}: not responding`
-  return `${title}: ${knownBy(node) ?? 'unknown'}, not confirmed yet`
+  return `${title}: ${supportedVersionOf(node) ?? 'unknown'}, not confirmed yet`
 }
 
 function nodeOf(name: string, nodes: Nodes): NodeView | null {
@@ -194,7 +194,7 @@ export const finishUpgradeAction: Action = {
       )
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
-      return notDone(error.status ?? 503, sentenceOf(error))
+      return notDone(error.status ?? 503, errorText(error))
     }
     await services.reader.refresh()
     return { type: 'go', to: '/upgrade' }

@@ -8,7 +8,7 @@ import * as z from 'zod'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
-import { answers, type NodeView } from '../model/node-status.ts'
+import { isResponding, type NodeView } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { plural } from '../views/format.ts'
 import { type EventKind, type EventLog, endOf, type TimelineEvent } from './event-log.ts'
@@ -59,7 +59,7 @@ export class Changes {
 
   /** `isAfterGap`: the previous poll was long ago, so the time of a change is not known. */
   note(view: ClusterView, groups: readonly GroupView[], isAfterGap: boolean): void {
-    for (const node of view.nodes.filter(answers)) this.noteStart(node)
+    for (const node of view.nodes.filter(isResponding)) this.noteStart(node)
     for (const group of groups) this.noteGroup(group, view.at, isAfterGap)
     for (const [index, config] of view.recent.entries()) {
       if (config.num > 0 && config.at > view.at - RETENTION_MS)

@@ -62,13 +62,13 @@ export class Episodes {
 }
 
 function distinct(texts: readonly string[]): string[] {
-  return [...new Map(texts.map(text => [withoutFigures(text), text])).values()].slice(
+  return [...new Map(texts.map(text => [withoutNumbers(text), text])).values()].slice(
     0,
     SYMPTOMS_MAX,
   )
 }
 
 /** Masks the numbers in a sentence, so that it compares equal when only measurements change. */
-export function withoutFigures(text: string): string {
+export function withoutNumbers(text: string): string {
   return text.replace(/(?:(?<![\w:.])\d[\d.,]* ?(?:(?:[µm]?s|min|[mhdk]|[KMGT]i?B|B)\b ?)?)+/g, '#')
 }

@@ -2,7 +2,7 @@
 
 import type { Finding, Verdict } from '../../ops/health/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
-import { type State, withoutFigures } from './episodes.ts'
+import { type State, withoutNumbers } from './episodes.ts'
 
 /** Conditions about the dashboard itself, which the recorder reports with its own events. */
 const UNRECORDED = new Set(['Checking', 'NoRecentData', 'ShardglassNotRecording'])
@@ -15,7 +15,7 @@ export function causesIn({ findings }: Verdict): readonly Finding[] {
 export function stateOf(finding: Finding): State {
   const { key, level, text, href, gid, condition, action, symptoms } = finding
   return {
-    key: `${key} ${level} ${withoutFigures(text)}`,
+    key: `${key} ${level} ${withoutNumbers(text)}`,
     kind: 'finding',
     level: level === 'bad' ? 'bad' : 'warn',
     gids: gid === null ? [] : [gid],
@@ -44,7 +44,7 @@ export class FindingLines {
     }
     for (const cause of causes) {
       const { key, text, action, condition } = cause
-      if (withoutFigures(this.logged.get(key)?.text ?? '') === withoutFigures(text)) continue
+      if (withoutNumbers(this.logged.get(key)?.text ?? '') === withoutNumbers(text)) continue
       this.logged.set(key, cause)
       this.log('warn', `finding: ${text} ${action}`, { event: 'findingBegan', condition })
     }

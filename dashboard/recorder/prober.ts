@@ -7,7 +7,7 @@ import type { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
-import { answers } from '../model/node-status.ts'
+import { isResponding } from '../model/node-status.ts'
 import { rejectsToken } from './reader-token.ts'
 
 export type Probe = {
@@ -103,17 +103,17 @@ export class Prober {
     let isRejected = false
     for (const { url } of new Set([
       ...(leader ? [leader] : []),
-      ...replicas.filter(answers),
+      ...replicas.filter(isResponding),
       ...replicas,
     ])) {
       if (elapsed() > FAILOVER_MS) break
-      const answer = await this.connections.exchange(url, request, {
+      const response = await this.connections.exchange(url, request, {
         timeoutMs: DEADLINE_MS + RESPONSE_MS,
       })
-      if (answer.type === 'failed') continue
-      const problem = answer.status === 200 ? null : readProblem(answer.status, answer.body)
+      if (response.type === 'failed') continue
+      const problem = response.status === 200 ? null : readProblem(response.status, response.body)
       if (problem === null || problem.code === 'no-such-key') return { ms: elapsed(), error: null }
-      isRejected ||= TOKEN_REJECTED.has(answer.status)
+      isRejected ||= TOKEN_REJECTED.has(response.status)
       error = problem.detail
     }
     return isRejected ? null : { ms: elapsed(), error }

@@ -14,7 +14,7 @@ import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
 import { rounded, rowOf, type Sample } from './sample.ts'
 import { SampleStore, type Samples } from './sample-store.ts'
-import { moves, outages, recorderTrouble, silentNodes } from './states.ts'
+import { moves, outages, recorderTrouble, unresponsiveNodes } from './states.ts'
 
 export type RecorderOptions = {
   readonly folder: string
@@ -119,7 +119,7 @@ export class Recorder {
     const states = [
       ...this.causes.map(stateOf),
       ...outages(prober.results),
-      ...silentNodes(reader.view.nodes),
+      ...unresponsiveNodes(reader.view.nodes),
       ...moves(reader.handoffs.list()),
       ...recorderTrouble(this.problem),
     ]

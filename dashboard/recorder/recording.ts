@@ -35,12 +35,12 @@ export function createRecording(options: RecordingOptions): Recording {
   const onVerdict = (): void => recorder.onVerdict()
   const metrics = ownMetrics(prober, recorder, nowMs)
   reader.health.ownMetrics = () => metrics.scrape('text')
-  reader.changes.on('look', onPoll).on('verdict', onVerdict)
+  reader.changes.on('poll', onPoll).on('verdict', onVerdict)
   return {
     recorder,
     metrics,
     close: async () => {
-      reader.changes.off('look', onPoll).off('verdict', onVerdict)
+      reader.changes.off('poll', onPoll).off('verdict', onVerdict)
       await Promise.all([connections.close(), recorder.close()])
     },
   }

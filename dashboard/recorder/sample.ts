@@ -23,11 +23,11 @@ const MERGES = {
   probeFailed: 'mean',
 } as const
 
-export type Figure = keyof typeof MERGES
-export type Figures = Readonly<Record<Figure, number | null>>
-export type RecordedPoint = Figures & { readonly at: number }
+export type Measurement = keyof typeof MERGES
+export type Measurements = Readonly<Record<Measurement, number | null>>
+export type RecordedPoint = Measurements & { readonly at: number }
 
-const FIGURES = Object.keys(MERGES) as readonly Figure[]
+const MEASUREMENTS = Object.keys(MERGES) as readonly Measurement[]
 
 export const SAMPLE = z.object({
   since: z.number(),
@@ -40,9 +40,9 @@ export const SAMPLE = z.object({
 
 export type Sample = z.infer<typeof SAMPLE>
 
-export function rowOf(figures: Partial<Figures>): (number | null)[] {
-  return FIGURES.map(name => {
-    const value = figures[name] ?? null
+export function rowOf(measurements: Partial<Measurements>): (number | null)[] {
+  return MEASUREMENTS.map(name => {
+    const value = measurements[name] ?? null
     return value === null ? null : rounded(value)
   })
 }
@@ -58,14 +58,18 @@ export function gidsIn(samples: readonly Sample[]): readonly number[] {
 
 export function pointsOf(samples: readonly Sample[], gid: number): readonly RecordedPoint[] {
   return samples.map(({ at, groups }) => {
-    const entries = FIGURES.map((name, index) => [name, groups[gid]?.[index] ?? null])
-    return { at, ...(Object.fromEntries(entries) as Figures) }
+    const entries = MEASUREMENTS.map((name, index) => [name, groups[gid]?.[index] ?? null])
+    return { at, ...(Object.fromEntries(entries) as Measurements) }
   })
 }
 
 /** The non-null values of one measurement, for one group or, if `gid` is null, for all. */
-export function valuesOf({ groups }: Sample, figure: Figure, gid: number | null): number[] {
-  const index = FIGURES.indexOf(figure)
+export function valuesOf(
+  { groups }: Sample,
+  measurement: Measurement,
+  gid: number | null,
+): number[] {
+  const index = MEASUREMENTS.indexOf(measurement)
   const rows = gid === null ? Object.values(groups) : [groups[gid]]
   return rows.flatMap(row => row?.[index] ?? [])
 }
@@ -92,7 +96,7 @@ function merge(samples: readonly Sample[]): Sample {
   }
   const rows = gidsIn(samples).map(gid => [
     gid,
-    FIGURES.map(name => mergeFigure(samples, gid, name)),
+    MEASUREMENTS.map(name => mergeMeasurement(samples, gid, name)),
   ])
   return {
     since: samples[0]?.since ?? 0,
@@ -102,8 +106,12 @@ function merge(samples: readonly Sample[]): Sample {
   }
 }
 
-function mergeFigure(samples: readonly Sample[], gid: number, figure: Figure): number | null {
-  const index = FIGURES.indexOf(figure)
+function mergeMeasurement(
+  samples: readonly Sample[],
+  gid: number,
+  measurement: Measurement,
+): number | null {
+  const index = MEASUREMENTS.indexOf(measurement)
   let [sum, weight, max, last] = [0, 0, 0, 0]
   for (const sample of samples) {
     const value = sample.groups[gid]?.[index] ?? null
@@ -114,8 +122,8 @@ function mergeFigure(samples: readonly Sample[], gid: number, figure: Figure): n
     last = value
   }
   if (weight === 0) return null
-  if (MERGES[figure] === 'mean') return rounded(sum / weight)
-  return MERGES[figure] === 'max' ? max : last
+  if (MERGES[measurement] === 'mean') return rounded(sum / weight)
+  return MERGES[measurement] === 'max' ? max : last
 }
 
 function weightOf({ since, at }: Sample): number {

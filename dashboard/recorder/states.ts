@@ -1,7 +1,7 @@
 // Describes the conditions at one poll as timeline states: unresponsive nodes, outages, moves and
 // recording problems.
 
-import type { Moving } from '../model/handoff-tracker.ts'
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import type { NodeView } from '../model/node-status.ts'
 import { plural } from '../views/format.ts'
 import type { State } from './episodes.ts'
@@ -15,7 +15,7 @@ export function theGroup(gid: number): string {
 /**
  * Skips a node that has never responded: it may be starting, and otherwise a finding reports it.
  */
-export function silentNodes(nodes: readonly NodeView[]): readonly State[] {
+export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] {
   return nodes.flatMap((node): State[] => {
     const { url, name, status, error } = node
     if (status === null || error === null || rejectsToken(node) || status.machine.isSafeToStop)
@@ -37,7 +37,7 @@ export function outages(probes: ReadonlyMap<number, Probe>): readonly State[] {
 }
 
 /** One state per configuration whose shards are still in transit. */
-export function moves(handoffs: readonly Moving[]): readonly State[] {
+export function moves(handoffs: readonly TrackedHandoff[]): readonly State[] {
   const open = handoffs.filter(({ phase }) => phase !== 'arrived')
   return [...new Set(open.map(({ config }) => config))].map(config => {
     const own = open.filter(handoff => handoff.config === config)

@@ -2,31 +2,31 @@
 
 import * as z from 'zod'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import type { NodeAsker } from '../model/live-instances.ts'
-import { answers, type NodeView } from '../model/node-status.ts'
+import type { NodeAccess } from '../model/live-instances.ts'
+import { isResponding, type NodeView } from '../model/node-status.ts'
 
 const RESPONSE = z.object({ hash: z.string() })
 /** Several nodes are queried, since some may run an earlier release or have tracing off. */
-const NODES_ASKED = 4
+const NODES_QUERIED = 4
 const TIMEOUT_MS = 3_000
 
 /** Null if no queried node returns the hash. */
 export function keyHashOf(
   key: string,
   nodes: readonly NodeView[],
-  asker: NodeAsker,
+  access: NodeAccess,
 ): Promise<string | null> {
   const call = {
-    ...asker,
+    ...access,
     path: `/v1/key-hash?key=${encodeURIComponent(key)}`,
     timeoutMs: TIMEOUT_MS,
   }
   const hashes = nodes
-    .filter(answers)
-    .slice(0, NODES_ASKED)
+    .filter(isResponding)
+    .slice(0, NODES_QUERIED)
     .map(async ({ url }) => {
-      const answer = await callNode(url, call)
-      return RESPONSE.parse(answer.type === 'answer' ? jsonOf(answer.body) : null).hash
+      const response = await callNode(url, call)
+      return RESPONSE.parse(response.type === 'answer' ? jsonOf(response.body) : null).hash
     })
   return Promise.any(hashes).catch(() => null)
 }

@@ -1,12 +1,12 @@
 // A notice that the archive is unavailable, or that its search results are incomplete.
 
-import type { ArchiveSaid } from '../model/archive-result.ts'
+import type { ArchiveResult } from '../model/archive-result.ts'
 import { visible } from './html.ts'
 import { Notice } from './layout.tsx'
 
-export function ArchiveNote({ said }: { readonly said: ArchiveSaid<unknown> }) {
-  if (said.problem === null) return isPartial(said.value) ? <Partial /> : null
-  return <Notice level="warn">{visible(said.problem)}</Notice>
+export function ArchiveNote({ result }: { readonly result: ArchiveResult<unknown> }) {
+  if (result.problem === null) return isPartial(result.value) ? <Partial /> : null
+  return <Notice level="warn">{visible(result.problem)}</Notice>
 }
 
 /** The archive stops a search after a second, and returns only what it has scanned. */

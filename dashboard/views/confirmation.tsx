@@ -6,13 +6,13 @@ import type { Fields } from '../model/key-form.ts'
 import { Csrf, Panel } from './layout.tsx'
 
 /** The field that is added when the form is resubmitted as confirmed. */
-const ANSWER = 'sure'
+const CONFIRMED_FIELD = 'sure'
 
-export function isSure(form: URLSearchParams): boolean {
-  return form.get(ANSWER) === 'yes'
+export function isConfirmed(form: URLSearchParams): boolean {
+  return form.get(CONFIRMED_FIELD) === 'yes'
 }
 
-export function Question(props: {
+export function Confirmation(props: {
   readonly title: string
   readonly action: string
   readonly fields: Fields
@@ -31,7 +31,7 @@ export function Question(props: {
         {children}
         <form method="post" action={action}>
           <Csrf session={session} />
-          {[...fields, [ANSWER, 'yes'] as const].map(([name, value]) => (
+          {[...fields, [CONFIRMED_FIELD, 'yes'] as const].map(([name, value]) => (
             <input type="hidden" name={name} value={value} />
           ))}
           <div class="buttons">

@@ -1,10 +1,10 @@
 // A table of the shards in transit, with the progress of each.
 
-import type { Moving } from '../model/handoff-tracker.ts'
+import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { bytes, plural, seconds } from './format.ts'
 import { GroupTag, Table } from './layout.tsx'
 
-export function HandoffList({ moving }: { readonly moving: readonly Moving[] }) {
+export function HandoffList({ moving }: { readonly moving: readonly TrackedHandoff[] }) {
   return (
     <Table
       label="Shards in transit"
@@ -39,19 +39,19 @@ export function HandoffList({ moving }: { readonly moving: readonly Moving[] }) 
   )
 }
 
-function phaseText({ phase, since, doneAt }: Moving): string {
+function phaseText({ phase, since, doneAt }: TrackedHandoff): string {
   if (phase === 'arrived')
     return doneAt === null ? 'arrived' : `arrived in ${seconds(Math.max(0, doneAt - since) / 1000)}`
   return phase === 'copying' ? 'being copied' : 'waiting'
 }
 
 /** The progress bar's value. An empty shard counts as one byte, so its bar fills on arrival. */
-function shareOf({ phase, bytes: size, sentBytes }: Moving): number {
+function shareOf({ phase, bytes: size, sentBytes }: TrackedHandoff): number {
   if (phase === 'arrived') return Math.max(1, size)
   return Math.min(sentBytes, size)
 }
 
-function amountText({ keys, bytes: size, sentBytes, phase }: Moving): string {
+function amountText({ keys, bytes: size, sentBytes, phase }: TrackedHandoff): string {
   if (phase === 'arrived') return `${plural(keys, 'key')}, ${bytes(size)}`
   return `${bytes(Math.min(sentBytes, size))} of ${bytes(size)}, ${plural(keys, 'key')}`
 }

@@ -7,14 +7,14 @@ import type { Child } from 'hono/jsx'
 export type Html = Child
 
 /** Renders a fragment to a string. */
-export async function rendered(piece: Html): Promise<string> {
-  if (Array.isArray(piece)) return (await Promise.all(piece.map(rendered))).join('')
-  if (piece === null || piece === undefined || typeof piece === 'boolean') return ''
-  return String(await piece)
+export async function rendered(fragment: Html): Promise<string> {
+  if (Array.isArray(fragment)) return (await Promise.all(fragment.map(rendered))).join('')
+  if (fragment === null || fragment === undefined || typeof fragment === 'boolean') return ''
+  return String(await fragment)
 }
 
 /** Prefixes every root-relative URL with `base`, for a dashboard served under a path. */
-export function placed(html: string, base: string): string {
+export function withBasePath(html: string, base: string): string {
   // User text cannot match: its quotes are escaped, both in text and in attributes.
   return base === '' ? html : html.replace(ADDRESS, `$1="${base}/`)
 }
@@ -28,7 +28,7 @@ export function markup(text: string): Html {
 
 /** Escapes text for markup that is built as a string. */
 export function escapeText(text: string): string {
-  return text.replace(/[&<>"']/g, sign => ENTITIES[sign] ?? sign)
+  return text.replace(/[&<>"']/g, character => ENTITIES[character] ?? character)
 }
 
 const ENTITIES: Readonly<Record<string, string>> = {
@@ -44,13 +44,13 @@ const ENTITIES: Readonly<Record<string, string>> = {
  * hide or reorder page content. `isMultiline` keeps line feeds and tabs.
  */
 export function visible(text: string, isMultiline = false): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}\u{E0000}-\u{E0FFF}]/gu, sign => {
-    if (isMultiline && (sign === '\n' || sign === '\t')) return sign
-    return `\\u{${(sign.codePointAt(0) ?? 0).toString(16)}}`
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}\u{E0000}-\u{E0FFF}]/gu, character => {
+    if (isMultiline && (character === '\n' || character === '\t')) return character
+    return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`
   })
 }
 
 /** Truncates to `max` characters, and appends the full length. */
-export function cut(text: string, most: number): string {
-  return text.length <= most ? text : `${text.slice(0, most)}… (${text.length} characters)`
+export function cut(text: string, max: number): string {
+  return text.length <= max ? text : `${text.slice(0, max)}… (${text.length} characters)`
 }

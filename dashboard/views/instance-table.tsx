@@ -40,7 +40,7 @@ export function InstanceTable(props: {
           <td>{visible(valueText(row))}</td>
           <td class="num">{whole(row.commands)}</td>
           <td class="num">{bytes(row.bytes)}</td>
-          <td>{answersText(row)}</td>
+          <td>{acceptorsText(row)}</td>
           <td>{visible(row.node)}</td>
         </tr>
       ))}
@@ -53,7 +53,7 @@ function valueText({ origin, path, outcome }: InstanceLine): string {
   return outcome === null || outcome === 'ok' ? how : `${how}: ${outcome}`
 }
 
-function answersText({ acceptors }: InstanceLine): string {
+function acceptorsText({ acceptors }: InstanceLine): string {
   if (acceptors.length === 0) return '–'
   return acceptors
     .map(({ acceptor, madeQuorum }) => `${acceptor}${madeQuorum ? '*' : ''}`)

@@ -1,12 +1,12 @@
 // Parts of the key page's forms: the expiry of a put, and the form that adds to a counter.
 
 import type { Session } from '../auth/session.ts'
-import type { KeyAnswer } from '../model/key-client.ts'
+import type { KeyResult } from '../model/key-client.ts'
 import { keyFields } from '../model/key-form.ts'
 import { Csrf } from './layout.tsx'
 
 /** Prefills the remaining TTL, so that editing a value does not make the key permanent. */
-export function ExpiryFields({ ttl }: Pick<KeyAnswer, 'ttl'>) {
+export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
   const shown = ttl === null ? '' : `${ttl} s`
   return (
     <>
@@ -28,7 +28,7 @@ export function ExpiryFields({ ttl }: Pick<KeyAnswer, 'ttl'>) {
   )
 }
 
-type Counter = { readonly name: string; readonly found: KeyAnswer; readonly session: Session }
+type Counter = { readonly name: string; readonly found: KeyResult; readonly session: Session }
 
 /** Shown for a key that is absent or holds an integer. */
 export function CounterForm({ name, found, session }: Counter) {

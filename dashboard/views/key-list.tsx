@@ -2,7 +2,7 @@
 
 import { decodePage, type ListedKey, pagePath } from '../../server/client/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { type KeyAsker, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
+import { type KeyAccess, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { seconds } from './format.ts'
 import { cut, visible } from './html.ts'
@@ -18,19 +18,22 @@ export type KeyList = {
 
 const PAGE = 50
 
-export async function listed(
+export async function listKeys(
   query: URLSearchParams,
-  asker: KeyAsker,
-  own: string,
+  access: KeyAccess,
+  defaultPrefix: string,
 ): Promise<KeyList> {
-  return readList(asker, { prefix: query.get('prefix') ?? own, after: query.get('after') ?? '' })
+  return readList(access, {
+    prefix: query.get('prefix') ?? defaultPrefix,
+    after: query.get('after') ?? '',
+  })
 }
 
 async function readList(
-  asker: KeyAsker,
+  access: KeyAccess,
   page: { readonly prefix: string; readonly after: string; readonly skipLost?: true },
 ): Promise<KeyList> {
-  const { connections, token } = asker
+  const { connections, token } = access
   const { prefix } = page
   const none = { prefix, keys: [], next: null }
   const headers = { authorization: `Bearer ${token}` }
@@ -39,14 +42,14 @@ async function readList(
     path: pagePath({ ...page, limit: PAGE }),
     headers,
   } as const
-  for (const url of nodesFor(asker)) {
-    const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
-    if (answer.type === 'failed') continue
-    const { status, body } = answer
+  for (const url of nodesFor(access)) {
+    const response = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+    if (response.type === 'failed') continue
+    const { status, body } = response
     if (status !== 200) {
       const { code, detail } = readProblem(status, body)
       if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
-      const rest = await readList(asker, { ...page, skipLost: true })
+      const rest = await readList(access, { ...page, skipLost: true })
       return { ...rest, problem: rest.problem ?? detail }
     }
     const found = decodePage(body)

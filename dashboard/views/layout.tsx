@@ -19,7 +19,7 @@ export type FrameOptions = {
   /** URL of the event stream that updates the parts; null for a static page. */
   readonly live: string | null
   readonly isReloading: boolean
-  readonly twin: string | null
+  readonly jsonHref: string | null
   readonly children?: Child
 }
 
@@ -67,7 +67,7 @@ export function Frame(options: FrameOptions) {
   )
 }
 
-function Head({ session, section, cluster, live, twin }: FrameOptions & { session: Session }) {
+function Head({ session, section, cluster, live, jsonHref }: FrameOptions & { session: Session }) {
   return (
     <header class="head">
       <a class="brand" href="/">
@@ -81,7 +81,7 @@ function Head({ session, section, cluster, live, twin }: FrameOptions & { sessio
           </span>
         )}
         {live === null ? null : <span id="pulse" class="pulse" role="status" />}
-        {twin === null ? null : <a href={twin}>JSON</a>}
+        {jsonHref === null ? null : <a href={jsonHref}>JSON</a>}
         <span class="user" title={session.grant.name}>
           {session.grant.name} <span class="dim">({session.grant.role})</span>
         </span>

@@ -40,7 +40,7 @@ const AREAS: readonly Area[] = [
   { name: 'Settings', tabs: [['settings', '/settings', 'Settings', 'admin']] },
 ]
 
-type Place = { readonly session: Session; readonly section: Section | null }
+type NavigationProps = { readonly session: Session; readonly section: Section | null }
 
 /** The areas and tabs that the session's token may open. */
 function areasOf({ grant }: Session): readonly Area[] {
@@ -57,7 +57,7 @@ function has({ tabs }: Area, section: Section | null): boolean {
   return tabs.some(([key]) => key === section)
 }
 
-export function Areas({ session, section }: Place) {
+export function Areas({ session, section }: NavigationProps) {
   return (
     <nav aria-label="Pages">
       <ul>
@@ -73,7 +73,7 @@ export function Areas({ session, section }: Place) {
   )
 }
 
-export function Tabs({ session, section }: Place) {
+export function Tabs({ session, section }: NavigationProps) {
   const area = areasOf(session).find(one => has(one, section))
   if (area === undefined || area.tabs.length === 1) return null
   return (

@@ -1,16 +1,16 @@
 // A node's state as a CSS class and as text.
 
-import { answers, type NodeView } from '../model/node-status.ts'
+import { isResponding, type NodeView } from '../model/node-status.ts'
 import { ago } from './format.ts'
 
 export function toneOf(node: NodeView): string {
-  if (!answers(node)) return 'down'
+  if (!isResponding(node)) return 'down'
   if (node.status?.role === 'leader') return 'lead'
   return node.status?.isReady === true ? 'up' : 'unready'
 }
 
 export function stateText(node: NodeView, at: number): string {
-  if (!answers(node)) {
+  if (!isResponding(node)) {
     const since = node.seenAt === null ? 'never seen' : `last seen ${ago(node.seenAt, at)}`
     return `${node.error ?? 'not polled yet'}, ${since}`
   }

@@ -11,7 +11,7 @@ export function splitUrl(url: string): { readonly path: string; readonly query: 
   return { path: path === '/' ? '/overview' : path, query: at < 0 ? '' : url.slice(at) }
 }
 
-export function twinUrl(url: string): string {
+export function jsonUrl(url: string): string {
   const { path, query } = splitUrl(url)
   return `${path}.json${query}`
 }

@@ -1,7 +1,7 @@
 // Shows the preview of a change: its moves, their size and cost, and the form that applies it.
 
 import type { Session } from '../auth/session.ts'
-import { fieldsOf, wishText, wordOf } from '../model/change-form.ts'
+import { changeText, confirmationOf, fieldsOf } from '../model/change-form.ts'
 import type { Preview } from '../model/preview.ts'
 import { bytes, plural, ranges, whole } from './format.ts'
 import { visible } from './html.ts'
@@ -16,7 +16,7 @@ export function PreviewView({ preview, session, notice }: Props) {
   const isEmpty = wish.op === 'moves' && wish.moves.length === 0
   return (
     <>
-      <h1>Plan: {wishText(wish)}</h1>
+      <h1>Plan: {changeText(wish)}</h1>
       {notice === undefined ? null : <Notice level="warn">{notice}</Notice>}
       {obstacles.length === 0 ? null : (
         <Notice level="bad">
@@ -115,8 +115,10 @@ function Effect({ preview }: { readonly preview: Preview }) {
 
 function Balance({ preview }: { readonly preview: Preview }) {
   const { groups, moves, weights } = preview
-  const borne = new Map(weights?.map(({ gid, before, after }) => [gid, `${before} → ${after}`]))
-  const most = Math.max(1, ...groups.map(({ before, after }) => Math.max(before, after)))
+  const weightTexts = new Map(
+    weights?.map(({ gid, before, after }) => [gid, `${before} → ${after}`]),
+  )
+  const max = Math.max(1, ...groups.map(({ before, after }) => Math.max(before, after)))
   return (
     <Table
       label="Shards per group"
@@ -124,13 +126,13 @@ function Balance({ preview }: { readonly preview: Preview }) {
         'Group',
         ['Before', 'num'],
         ['After', 'num'],
-        borne.size === 0 ? '' : 'Weight',
+        weightTexts.size === 0 ? '' : 'Weight',
         'Shards that move',
       ]}
     >
       {groups.map(({ gid, before, after }) => {
-        const gone = moves.filter(({ from }) => from === gid).map(({ shard }) => shard)
-        const come = moves.filter(({ to }) => to === gid).map(({ shard }) => shard)
+        const outgoing = moves.filter(({ from }) => from === gid).map(({ shard }) => shard)
+        const incoming = moves.filter(({ to }) => to === gid).map(({ shard }) => shard)
         return (
           <tr>
             <th scope="row">
@@ -139,13 +141,13 @@ function Balance({ preview }: { readonly preview: Preview }) {
             <td class="num">{whole(before)}</td>
             <td class="num">{whole(after)}</td>
             <td>
-              {borne.get(gid) ?? (
-                <progress max={most} value={after} aria-label={`group ${gid} after`} />
+              {weightTexts.get(gid) ?? (
+                <progress max={max} value={after} aria-label={`group ${gid} after`} />
               )}
             </td>
             <td class="wrap">
-              {gone.length === 0 ? '' : `out: ${ranges(gone.slice(0, 500))} `}
-              {come.length === 0 ? '' : `in: ${ranges(come.slice(0, 500))}`}
+              {outgoing.length === 0 ? '' : `out: ${ranges(outgoing.slice(0, 500))} `}
+              {incoming.length === 0 ? '' : `in: ${ranges(incoming.slice(0, 500))}`}
             </td>
           </tr>
         )
@@ -162,8 +164,8 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
   const isFinal = danger !== null
   const effect =
     moves.length === 0
-      ? wishText(wish)
-      : `${wishText(wish)}: ${plural(moves.length, 'shard moves', 'shards move')}`
+      ? changeText(wish)
+      : `${changeText(wish)}: ${plural(moves.length, 'shard moves', 'shards move')}`
   return (
     <Panel title="Apply" class={isFinal ? 'danger' : ''}>
       <form class="stack" method="post" action="/reconfigure/apply">
@@ -178,8 +180,13 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
         </label>
         {isFinal ? (
           <label>
-            {`${sentence(danger)} Type “${wordOf(wish)}” to confirm`}
-            <input name="confirm" required autocomplete="off" pattern={`\\s*${wordOf(wish)}\\s*`} />
+            {`${sentence(danger)} Type “${confirmationOf(wish)}” to confirm`}
+            <input
+              name="confirm"
+              required
+              autocomplete="off"
+              pattern={`\\s*${confirmationOf(wish)}\\s*`}
+            />
           </label>
         ) : null}
         <div class="buttons">

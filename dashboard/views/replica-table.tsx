@@ -1,7 +1,7 @@
 // A table of one group's replicas, with their log positions and disk usage.
 
 import type { GroupView } from '../model/groups.ts'
-import { answers, type NodeView } from '../model/node-status.ts'
+import { isResponding, type NodeView } from '../model/node-status.ts'
 import type { Disk } from '../model/scrape.ts'
 import { bytes, hostOf, micros, seconds, whole } from './format.ts'
 import { visible } from './html.ts'
@@ -77,12 +77,12 @@ function ReplicaRow({
   const asSeen = group.leader?.status?.members.find(({ replica }) => replica === status?.replica)
   const lag = status === null ? null : Math.max(0, (group.decided ?? 0) - status.slots.applied)
   return (
-    <tr class={answers(node) ? '' : 'aside'}>
+    <tr class={isResponding(node) ? '' : 'aside'}>
       <th scope="row">
         <span class={`dot ${toneOf(node)}`} /> {node.name}{' '}
         <span class="dim mono">{hostOf(node.url)}</span>
       </th>
-      <td class={answers(node) ? '' : 'bad'}>
+      <td class={isResponding(node) ? '' : 'bad'}>
         {visible(stateText(node, at))}
         {group.leavers.includes(node.url) ? '; pending removal' : ''}
       </td>

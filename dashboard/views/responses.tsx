@@ -7,16 +7,16 @@ import type { Assets } from '../assets.ts'
 import { SECURITY_HEADERS } from '../auth/gate.ts'
 import { Refused } from '../auth/login-page.tsx'
 import type { Session } from '../auth/session.ts'
-import { htmlAnswer, json } from '../exchange.ts'
+import { htmlResponse, json } from '../exchange.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import type { Section } from '../page.ts'
-import { type Html, placed, rendered } from './html.ts'
+import { type Html, rendered, withBasePath } from './html.ts'
 import { Frame } from './layout.tsx'
 
 export type Env = { Bindings: Partial<HttpBindings> }
 export type Request = Context<Env>
 
-export class Answers {
+export class Responses {
   private readonly options: {
     readonly assets: Assets
     readonly reader: ClusterReader
@@ -24,7 +24,7 @@ export class Answers {
     readonly base: string
   }
 
-  constructor(options: Answers['options']) {
+  constructor(options: Responses['options']) {
     this.options = options
   }
 
@@ -40,17 +40,17 @@ export class Answers {
   }
 
   async rendered(piece: Html): Promise<string> {
-    return placed(await rendered(piece), this.options.base)
+    return withBasePath(await rendered(piece), this.options.base)
   }
 
   async notAllowed(request: Request, session: Session | null, allow: string): Promise<Response> {
     const text = `Method not allowed: use ${allow.replaceAll(', ', ' or ')}.`
-    const response = await this.refusal(request, session, 405, text)
+    const response = await this.error(request, session, 405, text)
     response.headers.set('allow', allow)
     return response
   }
 
-  async refusal(
+  async error(
     request: Request,
     session: Session | null,
     status: number,
@@ -60,7 +60,7 @@ export class Answers {
     const { path } = request.req
     if (path.endsWith('.json')) return json({ error: text }, status)
     if (path.includes('/-/'))
-      return htmlAnswer(status, await this.rendered(<Refused text={text} />))
+      return htmlResponse(status, await this.rendered(<Refused text={text} />))
     return this.html(status, { title: titleOf(status), session, section }, <Refused text={text} />)
   }
 
@@ -72,12 +72,12 @@ export class Answers {
       readonly section: Section | null
       readonly live?: string | null
       readonly isReloading?: boolean
-      readonly twin?: string | null
+      readonly jsonHref?: string | null
     },
     body: Html,
   ): Promise<Response> {
     const { assets, reader } = this.options
-    const { live = null, isReloading = false, twin = null } = frame
+    const { live = null, isReloading = false, jsonHref = null } = frame
     const cluster =
       reader.view.nodes.find(({ status: known }) => known !== null)?.status?.cluster ?? null
     const page = (
@@ -85,14 +85,14 @@ export class Answers {
         {...frame}
         live={live}
         isReloading={isReloading}
-        twin={twin}
+        jsonHref={jsonHref}
         cluster={cluster}
         assets={assets.urls}
       >
         {body}
       </Frame>
     )
-    return htmlAnswer(status, `<!doctype html>${await this.rendered(page)}`)
+    return htmlResponse(status, `<!doctype html>${await this.rendered(page)}`)
   }
 }
 

@@ -4,7 +4,7 @@ import type { SearchFields } from '../model/search.ts'
 import { visible } from './html.ts'
 import { Notice } from './layout.tsx'
 
-export function LeastField({ fields }: { readonly fields: SearchFields }) {
+export function MinDurationField({ fields }: { readonly fields: SearchFields }) {
   return (
     <label>
       Min. duration (ms)
@@ -24,7 +24,7 @@ export function Ignored({ fields }: { readonly fields: readonly string[] }) {
 }
 
 /** The sort order and the submit button. */
-export function SearchEnd({ fields }: { readonly fields: SearchFields }) {
+export function OrderAndSubmit({ fields }: { readonly fields: SearchFields }) {
   return (
     <>
       <label>

@@ -9,7 +9,7 @@ import { type Bar, waterfall } from './svg.ts'
 const SHOWN = 200
 
 export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
-  const ordered = inTree(spans).slice(0, SHOWN)
+  const ordered = inTreeOrder(spans).slice(0, SHOWN)
   const start = Math.min(...ordered.map(({ span }) => span.startMicros))
   const end = Math.max(...ordered.map(({ span }) => span.startMicros + span.durationMicros))
   const holders = lockHolders(spans)
@@ -62,7 +62,7 @@ type Placed = { readonly span: ArchivedSpan; readonly depth: number }
 /**
  * Orders spans depth-first, siblings by start time. Spans in a parent cycle go last, at depth 0.
  */
-export function inTree(spans: readonly ArchivedSpan[]): readonly Placed[] {
+export function inTreeOrder(spans: readonly ArchivedSpan[]): readonly Placed[] {
   const sorted = [...spans].sort((one, other) => one.startMicros - other.startMicros)
   const ids = new Set(sorted.map(({ spanId }) => spanId))
   const children = new Map<string | null, ArchivedSpan[]>()

@@ -23,7 +23,7 @@ const FILE = 'addresses.json'
 const REFRESH_MS = 2_000
 /** Refreshes to skip after one that found no newer configuration. */
 const QUIET_REFRESHES = 5
-const OTHERS_ASKED = 6
+const OTHER_NODES_QUERIED = 6
 
 const urls = z.array(z.string())
 const MEMBERS = z.object({
@@ -40,7 +40,7 @@ export class AddressBook {
   private readonly timer: NodeJS.Timeout
   private members: Members | null
   private skips = 0
-  private turn = 0
+  private nextNodeIndex = 0
 
   constructor(options: AddressBookOptions) {
     this.options = options
@@ -60,8 +60,8 @@ export class AddressBook {
   private async refresh(): Promise<void> {
     const token = this.options.credential()
     if (token === null || this.skips-- > 0) return
-    const answers = await Promise.all(this.whomToAsk().map(url => this.ask(url, token)))
-    const [newest] = answers.flat().sort((one, other) => other.config - one.config)
+    const results = await Promise.all(this.urlsToQuery().map(url => this.fetchMembers(url, token)))
+    const [newest] = results.flat().sort((one, other) => other.config - one.config)
     if (newest === undefined) return
     if (newest.config <= (this.members?.config ?? -2)) this.skips = QUIET_REFRESHES
     else this.save(newest)
@@ -70,15 +70,18 @@ export class AddressBook {
   /**
    * A removed shardmaster may still respond with stale addresses, so other nodes are queried too.
    */
-  private whomToAsk(): readonly string[] {
+  private urlsToQuery(): readonly string[] {
     const all = [...this.options.nodes, ...Object.values(this.members?.groups ?? {}).flat()]
-    const others = Array.from({ length: OTHERS_ASKED }, () => all[this.turn++ % all.length] ?? '')
+    const others = Array.from(
+      { length: OTHER_NODES_QUERIED },
+      () => all[this.nextNodeIndex++ % all.length] ?? '',
+    )
     return [...new Set([...this.shardmasters(), ...others])].filter(Boolean)
   }
 
-  private async ask(url: string, token: string): Promise<Members[]> {
-    const answer = await callNode(url, { path: '/v1/members', token, timeoutMs: REFRESH_MS })
-    const found = answer.type === 'answer' && MEMBERS.safeParse(jsonOf(answer.body)).data
+  private async fetchMembers(url: string, token: string): Promise<Members[]> {
+    const response = await callNode(url, { path: '/v1/members', token, timeoutMs: REFRESH_MS })
+    const found = response.type === 'answer' && MEMBERS.safeParse(jsonOf(response.body)).data
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }
 

@@ -12,7 +12,7 @@ import { type ClusterAccess, lostShards, poll } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 import { reopenHint } from './recovery-text.ts'
-import { type ShardFates, shardFates } from './shard-outcomes.ts'
+import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 import { isTransient } from './transient.ts'
 
 type Target = {
@@ -32,41 +32,41 @@ export async function acceptanceProcedure(
   const { shardmasters, token } = access
   const latest = await shardmasters.query()
   const urls = (placesOf(latest, gid) ?? []).filter(Boolean)
-  const own = leaderOf(String(gid), await nodeViews(urls, token))?.status
-  if (!own?.machine.isDataMissing || own.formation === null) return null
-  if ((own.rules?.current ?? 0) < 3) {
+  const leaderStatus = leaderOf(String(gid), await nodeViews(urls, token))?.status
+  if (!leaderStatus?.machine.isDataMissing || leaderStatus.formation === null) return null
+  if ((leaderStatus.rules?.current ?? 0) < 3) {
     const detail = `group ${gid} runs without its data, below cluster version 3: mount its directories, or start it with --begin-empty`
     return { type: 'refused', detail }
   }
   const leaders = (await nodeViews(nodesOf(latest), token)).flatMap(({ status }) =>
     status?.role === 'leader' && !status.machine.isDataMissing ? [status] : [],
   )
-  const isEmpty = (own.machine.config ?? 0) === 0
+  const isEmpty = (leaderStatus.machine.config ?? 0) === 0
   const configs = isEmpty ? [] : (await shardmasters.history(HISTORY_MAX)).toReversed()
   const shards = isEmpty
-    ? emptyFates(gid, latest.shards, leaders)
-    : shardFates({ survivor: own, leaders, configs }).shards
-  const target = { gid, formation: own.formation, urls, isEmpty }
+    ? emptyOutcomes(gid, latest.shards, leaders)
+    : shardOutcomes({ survivor: leaderStatus, leaders, configs }).shards
+  const target = { gid, formation: leaderStatus.formation, urls, isEmpty }
   return {
     type: 'procedure',
     title: isEmpty ? `Let group ${gid} begin empty` : `Take back the directories of group ${gid}`,
     table: [],
     lines: [
-      ...(isEmpty ? emptyLines(gid, shards) : takeBackLines(own, shards)),
+      ...(isEmpty ? emptyLines(gid, shards) : takeBackLines(leaderStatus, shards)),
       'Versions jump above all that were issued, and watchers get a reset.',
       `Switch off first: any replica of group ${gid} that runs on other directories.`,
     ],
-    facts: { ...target, shards },
-    terms: [own.formation, shards],
+    json: { ...target, shards },
+    consequences: [leaderStatus.formation, shards],
     run: options => accept(access, target, options),
   }
 }
 
-function emptyFates(
+function emptyOutcomes(
   gid: number,
   owners: readonly number[],
   leaders: readonly NodeStatus[],
-): ShardFates {
+): ShardOutcomes {
   const records = leaders.flatMap(({ machine }) => machine.shards)
   const held = new Set(
     records
@@ -78,18 +78,18 @@ function emptyFates(
       .filter(({ phase, peer }) => phase === 'awaited' && peer === gid)
       .map(({ shard }) => shard),
   )
-  const concerned = [...owners.keys()].filter(shard => owners[shard] === gid || owed.has(shard))
-  const fetched = concerned.filter(shard => held.has(shard))
+  const affected = [...owners.keys()].filter(shard => owners[shard] === gid || owed.has(shard))
+  const fetched = affected.filter(shard => held.has(shard))
   return {
     kept: [],
     dropped: [],
     waiting: [],
     fetched,
-    lost: concerned.filter(shard => !held.has(shard)),
+    lost: affected.filter(shard => !held.has(shard)),
   }
 }
 
-function emptyLines(gid: number, { lost, fetched }: ShardFates): readonly string[] {
+function emptyLines(gid: number, { lost, fetched }: ShardOutcomes): readonly string[] {
   return [
     `Group ${gid} started with empty directories. If its disks exist, mount them instead: nothing is lost then.`,
     lost.length > 0 && `LOST: all keys of shards ${ranges(lost)}. They begin empty.`,
@@ -100,8 +100,8 @@ function emptyLines(gid: number, { lost, fetched }: ShardFates): readonly string
   ].filter(line => line !== false)
 }
 
-function takeBackLines({ gid, machine }: NodeStatus, fates: ShardFates): readonly string[] {
-  const { kept, dropped, fetched, lost, waiting } = fates
+function takeBackLines({ gid, machine }: NodeStatus, outcomes: ShardOutcomes): readonly string[] {
+  const { kept, dropped, fetched, lost, waiting } = outcomes
   return [
     `Group ${gid} runs on its directories of configuration ${machine.config}, which were replaced by ` +
       'others. LOST: everything that was written to the group since.',

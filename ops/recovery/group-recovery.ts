@@ -76,8 +76,12 @@ export async function confirmGroupRecovery(
 ): Promise<RecoveryResult | RecoveryRefusal> {
   const { gid, places, chosen, reconciles, shards } = preview
   const why = reason || `recovered from ${gid}/${chosen.replica}`
-  const refusal = await post(token, chosen, reconciles ? `&reason=${encodeURIComponent(why)}` : '')
-  if (refusal !== null) return refusal
+  const rejection = await post(
+    token,
+    chosen,
+    reconciles ? `&reason=${encodeURIComponent(why)}` : '',
+  )
+  if (rejection !== null) return rejection
   onDecided?.()
   const read = async () => (await nodeViews([chosen.url], token))[0]?.status ?? null
   const leads = (status: NodeStatus | null) =>
@@ -158,11 +162,11 @@ async function post(
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}${query}`
   const isWrite = !query.startsWith('&dryRun')
   const attempt = async () => {
-    const answer = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
-    if (answer.type === 'failed') throw failure(answer, isWrite, url)
-    if (answer.status === 200) return null
-    const error = errorOf(readProblem(answer.status, answer.body), answer.status, isWrite)
-    if (answer.status >= 500) throw error
+    const response = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
+    if (response.type === 'failed') throw failure(response, isWrite, url)
+    if (response.status === 200) return null
+    const error = errorOf(readProblem(response.status, response.body), response.status, isWrite)
+    if (response.status >= 500) throw error
     return error
   }
   const error = await poll(

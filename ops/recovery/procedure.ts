@@ -9,9 +9,9 @@ export type Procedure = {
   /** Paragraphs that say what is lost and what to switch off first. */
   readonly lines: readonly string[]
   /** The preview as data, for JSON output. */
-  readonly facts: object
+  readonly json: object
   /** What the operator confirms. If this changes after the preview, a new preview is required. */
-  readonly terms: unknown
+  readonly consequences: unknown
   /** Rejects with a ShardglassError. */
   run(options: RunOptions): Promise<ProcedureResult>
 }

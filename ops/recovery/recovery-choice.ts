@@ -33,8 +33,8 @@ function forcedProcedure(access: ClusterAccess, preview: RecoveryPreview): Proce
     title: `Recover group ${gid} from replica ${chosen.replica}`,
     table: [['Replica', 'Address', 'Decided', 'Accepted'], ...rows],
     lines: previewLines(preview),
-    facts: preview,
-    terms: [chosen.url, chosen.formation, shards],
+    json: preview,
+    consequences: [chosen.url, chosen.formation, shards],
     async run(options) {
       const result = await confirmGroupRecovery(access, preview, options)
       if (result.type === 'refused') return result

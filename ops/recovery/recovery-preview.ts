@@ -6,7 +6,7 @@ import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
 import { voterStateOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
-import { type ShardFates, shardFates } from './shard-outcomes.ts'
+import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 
 export type Survivor = {
   readonly url: string
@@ -30,7 +30,7 @@ export type RecoveryPreview = {
    * recovery.
    */
   readonly switchOff: readonly { readonly replica: number; readonly url: string }[]
-  readonly shards: ShardFates
+  readonly shards: ShardOutcomes
   readonly waitsFor: readonly number[]
   /** Shards, of any group, with transactions in progress. */
   readonly unfinished: readonly number[]
@@ -40,7 +40,7 @@ export type RecoveryPreview = {
 
 export type RecoveryRefusal = { readonly type: 'refused'; readonly detail: string }
 
-export type RecoveryFacts = {
+export type RecoveryInputs = {
   readonly gid: number
   /** The id of the replica to recover from; default: the most up to date. */
   readonly from?: string | undefined
@@ -53,33 +53,35 @@ export type RecoveryFacts = {
 
 type Candidate = { readonly survivor: Survivor; readonly status: NodeStatus }
 
-export function previewRecovery(facts: RecoveryFacts): RecoveryPreview | RecoveryRefusal {
-  const { gid, from, places, views } = facts
+export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | RecoveryRefusal {
+  const { gid, from, places, views } = inputs
   const candidates = candidatesIn(gid, views)
   const voters = candidates.filter(({ status }) => status.role !== 'stranger')
   const best =
     from === undefined
       ? voters[0]
       : candidates.find(({ status }) => String(status.replica) === from)
-  if (best === undefined) return { type: 'refused', detail: whyNone(facts, candidates) }
-  const detail = whyNeedless(facts, voters)
+  if (best === undefined) return { type: 'refused', detail: whyNoSurvivor(inputs, candidates) }
+  const detail = whyUnnecessary(inputs, voters)
   if (detail !== null) return { type: 'refused', detail }
   const statuses = views.flatMap(({ status }) => status ?? [])
   const leaders = statuses.filter(
     one => one.role === 'leader' && one.gid !== gid && !isFenced(one) && !one.machine.isDataMissing,
   )
-  const configs = gid === 0 ? [] : facts.configs.toSorted((one, other) => one.num - other.num)
+  const configs = gid === 0 ? [] : inputs.configs.toSorted((one, other) => one.num - other.num)
   const held = [best.status, ...leaders].flatMap(({ machine }) => machine.shards)
   const ids = new Set([
     ...best.status.members.map(({ replica }) => replica),
     ...places.flatMap((url, id) => (url ? [id] : [])),
   ])
-  const silent = [...ids].filter(id => !statuses.some(one => one.gid === gid && one.replica === id))
+  const unresponsive = [...ids].filter(
+    id => !statuses.some(one => one.gid === gid && one.replica === id),
+  )
   return {
     ...{ type: 'preview', gid, places, chosen: best.survivor },
     left: [...new Set([...voters, best])].map(({ survivor }) => survivor),
-    switchOff: silent.map(replica => ({ replica, url: places[replica] ?? '' })),
-    ...shardFates({ survivor: best.status, leaders, configs }),
+    switchOff: unresponsive.map(replica => ({ replica, url: places[replica] ?? '' })),
+    ...shardOutcomes({ survivor: best.status, leaders, configs }),
     unfinished: [...new Set(held.flatMap(({ shard, unfinished }) => (unfinished ? [shard] : [])))],
     reconciles: gid !== 0 && statuses.some(({ rules }) => (rules?.current ?? 0) >= 3),
   }
@@ -103,14 +105,14 @@ function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candida
   })
 }
 
-function whyNone({ gid, from }: RecoveryFacts, [learner]: readonly Candidate[]): string {
+function whyNoSurvivor({ gid, from }: RecoveryInputs, [learner]: readonly Candidate[]): string {
   if (from !== undefined) return `replica ${from} is unreachable, or has no data`
   if (learner === undefined) return 'none of its replicas is reachable with its data'
   return `only learners are reachable: to recover from one, add --from ${gid}/${learner.status.replica}`
 }
 
-function whyNeedless(
-  { gid, places, views }: RecoveryFacts,
+function whyUnnecessary(
+  { gid, places, views }: RecoveryInputs,
   voters: readonly Candidate[],
 ): string | null {
   const newest = voters[0]?.survivor

@@ -6,7 +6,7 @@ import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import type { HeldShard, NodeStatus } from '../views/node-status.ts'
 
-export type ShardFates = {
+export type ShardOutcomes = {
   /**
    * Shards that continue from the survivor's copy, here or at their next owner. Later writes are
    * lost.
@@ -22,7 +22,7 @@ export type ShardFates = {
   readonly waiting: number[]
 }
 
-type Evidence = {
+type Inputs = {
   readonly survivor: NodeStatus
   /** The leaders of the other groups. */
   readonly leaders: readonly NodeStatus[]
@@ -32,14 +32,14 @@ type Evidence = {
 
 type Holdings = { readonly adopted: number; readonly shards: ReadonlyMap<number, HeldShard> }
 /** From configuration `config` on, the shard belongs to group `gid`. */
-type Stop = { readonly config: number; readonly gid: number }
+type Assignment = { readonly config: number; readonly gid: number }
 
 /** `waitsFor`: the groups on which the waiting shards depend. */
-export function shardFates({ survivor, leaders, configs }: Evidence): {
-  readonly shards: ShardFates
+export function shardOutcomes({ survivor, leaders, configs }: Inputs): {
+  readonly shards: ShardOutcomes
   readonly waitsFor: readonly number[]
 } {
-  const shards: ShardFates = { kept: [], dropped: [], fetched: [], lost: [], waiting: [] }
+  const shards: ShardOutcomes = { kept: [], dropped: [], fetched: [], lost: [], waiting: [] }
   const waitsFor = new Set<number>()
   const { gid } = survivor
   const own = holdingsOf(survivor)
@@ -48,43 +48,50 @@ export function shardFates({ survivor, leaders, configs }: Evidence): {
   for (const shard of configs.at(-1)?.shards.keys() ?? []) {
     const held = own.shards.get(shard)
     const route = routeOf(shard, configs, cancelled)
-    const ahead = stopsAhead(route, gid, held, own.adopted)
-    if (!isWhole(held) && ahead.length === 0) continue
+    const ahead = assignmentsAhead(route, gid, held, own.adopted)
+    if (!hasFullCopy(held) && ahead.length === 0) continue
     const isFirstOwner = held === undefined && ahead[0] === route[0] && configs[0]?.num === 0
     const source = route.findLast(({ config }) => config < (ahead[0]?.config ?? 0))?.gid ?? gid
-    const involved = [source, ...ahead.map(stop => stop.gid)]
-    const silent = involved.filter(other => other !== gid && !others.has(other))
-    const hasCopy = isWhole(held) || isFirstOwner
-    const fate =
-      fateOf({ shard, gid, hasCopy, ahead, others }) ?? (silent.length > 0 ? 'waiting' : 'lost')
-    shards[fate === 'kept' && held?.isLost ? 'lost' : fate].push(shard)
-    if (fate === 'waiting') for (const other of silent) waitsFor.add(other)
+    const involved = [source, ...ahead.map(assignment => assignment.gid)]
+    const unreachable = involved.filter(other => other !== gid && !others.has(other))
+    const hasCopy = hasFullCopy(held) || isFirstOwner
+    const outcome =
+      outcomeOf({ shard, gid, hasCopy, ahead, others }) ??
+      (unreachable.length > 0 ? 'waiting' : 'lost')
+    shards[outcome === 'kept' && held?.isLost ? 'lost' : outcome].push(shard)
+    if (outcome === 'waiting') for (const other of unreachable) waitsFor.add(other)
   }
   return { shards, waitsFor: [...waitsFor].sort((one, other) => one - other) }
 }
 
 /** Null if no responding group has the shard's current data. */
-function fateOf(facts: {
+function outcomeOf(inputs: {
   readonly shard: number
   readonly gid: number
   readonly hasCopy: boolean
-  readonly ahead: readonly Stop[]
+  readonly ahead: readonly Assignment[]
   readonly others: ReadonlyMap<number, Holdings>
-}): keyof ShardFates | null {
-  const { shard, gid, hasCopy, ahead, others } = facts
-  const exit = ahead.find(stop => stop.gid !== gid)
+}): keyof ShardOutcomes | null {
+  const { shard, gid, hasCopy, ahead, others } = inputs
+  const exit = ahead.find(assignment => assignment.gid !== gid)
   if (hasCopy && (exit === undefined || isPending(shard, exit, others))) return 'kept'
   const since = hasCopy ? (exit?.config ?? 0) : 0
   const holder = [...others.values()]
     .map(({ shards }) => shards.get(shard))
-    .find(held => isWhole(held) && held.config >= since)
+    .find(held => hasFullCopy(held) && held.config >= since)
   if (holder === undefined) return null
   if (holder.isLost) return 'lost'
-  const isComing = ahead.some(stop => stop.gid === gid && stop.config >= holder.config)
-  return isComing ? 'fetched' : 'dropped'
+  const isIncoming = ahead.some(
+    assignment => assignment.gid === gid && assignment.config >= holder.config,
+  )
+  return isIncoming ? 'fetched' : 'dropped'
 }
 
-function isPending(shard: number, exit: Stop, others: ReadonlyMap<number, Holdings>): boolean {
+function isPending(
+  shard: number,
+  exit: Assignment,
+  others: ReadonlyMap<number, Holdings>,
+): boolean {
   const destination = others.get(exit.gid)
   if (destination === undefined) return false
   const held = destination.shards.get(shard)
@@ -94,17 +101,17 @@ function isPending(shard: number, exit: Stop, others: ReadonlyMap<number, Holdin
 }
 
 /** The shard's assignments that the survivor has not completed; empty if none involves it. */
-function stopsAhead(
-  route: readonly Stop[],
+function assignmentsAhead(
+  route: readonly Assignment[],
   gid: number,
   held: HeldShard | undefined,
   adopted: number,
-): readonly Stop[] {
-  const isMoving = held?.phase === 'awaited' || (isWhole(held) && held.peer !== 0)
+): readonly Assignment[] {
+  const isMoving = held?.phase === 'awaited' || (hasFullCopy(held) && held.peer !== 0)
   const from = held !== undefined && isMoving ? held.config : adopted + 1
   const ahead = route.filter(({ config }) => config >= from)
-  if (isWhole(held)) return ahead
-  const arrival = ahead.findIndex(stop => stop.gid === gid)
+  if (hasFullCopy(held)) return ahead
+  const arrival = ahead.findIndex(assignment => assignment.gid === gid)
   return arrival < 0 ? [] : ahead.slice(arrival)
 }
 
@@ -113,11 +120,11 @@ function routeOf(
   shard: number,
   configs: readonly ConfigView[],
   cancelled: readonly ReadonlyMap<number, number>[],
-): readonly Stop[] {
-  let route: Stop[] = []
+): readonly Assignment[] {
+  let route: Assignment[] = []
   for (const [index, { num, shards }] of configs.entries()) {
-    const voidFrom = cancelled[index]?.get(shard)
-    if (voidFrom !== undefined) route = route.filter(({ config }) => config < voidFrom)
+    const cancelledFrom = cancelled[index]?.get(shard)
+    if (cancelledFrom !== undefined) route = route.filter(({ config }) => config < cancelledFrom)
     const gid = shards[shard] ?? 0
     if (gid !== 0 && gid !== route.at(-1)?.gid) route.push({ config: num, gid })
   }
@@ -135,7 +142,7 @@ function holdingsOf({ machine }: NodeStatus): Holdings {
   return { adopted: machine.config ?? -1, shards }
 }
 
-function isWhole(
+function hasFullCopy(
   held: HeldShard | undefined,
 ): held is HeldShard & { phase: 'serving' | 'leaving' } {
   return held?.phase === 'serving' || held?.phase === 'leaving'

@@ -50,8 +50,8 @@ export async function shardmasterProcedure(
       ...(survivor === null ? withoutSurvivor(plan) : previewLines(survivor)),
       ...(canRebuild ? planLines(plan) : [belowVersion3(plan)]),
     ],
-    facts: { ...survivor, rebuild: plan },
-    terms: [survivor?.chosen.url, plan.newest, plan.absent, plan.warnings],
+    json: { ...survivor, rebuild: plan },
+    consequences: [survivor?.chosen.url, plan.newest, plan.absent, plan.warnings],
     run: options => run(access, survivor, plan, options),
   }
 }

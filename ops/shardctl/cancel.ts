@@ -7,7 +7,7 @@ import { type CancelChange, selectionOf } from '../../server/shardmaster/cancel.
 import { nodesOf } from '../../server/shardmaster/config.ts'
 import type { PendingHandoff } from '../../server/shardmaster/holdings.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import { movesUnderWay } from '../views/active-moves.ts'
+import { activeMoves } from '../views/active-moves.ts'
 import { leaderOf, type NodeView, nodeViews } from '../views/cluster-view.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { type ChangeFlags, changeOptions, configText } from './config.ts'
@@ -95,7 +95,7 @@ function blockerOf(
   views: readonly NodeView[],
 ): string | null {
   const isSelected = selectionOf(wanted)
-  const moves = movesUnderWay(views).filter(move => {
+  const moves = activeMoves(views).filter(move => {
     const isOutgoing = move.phase === 'serving' || (move.phase === 'leaving' && move.peer !== 0)
     return isOutgoing && move.config < config.num && isSelected(move.shard, move.peer)
   })

@@ -12,11 +12,11 @@ import type { Change } from '../../server/shardmaster/operation.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../server/shardmaster/restore.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { recoveryNotes } from '../recovery/recovery-text.ts'
-import { movesUnderWay } from '../views/active-moves.ts'
+import { activeMoves } from '../views/active-moves.ts'
 import { cancellationText, replicaChanges } from '../views/change-details.ts'
 import {
-  bytesComing,
   columns,
+  incomingBytes,
   leaderOf,
   type NodeView,
   nodeViews,
@@ -163,7 +163,7 @@ async function departedGroupViews(
   known: readonly NodeView[],
 ): Promise<readonly NodeView[]> {
   if (latest === null) return []
-  const awaited = movesUnderWay(known).filter(({ phase }) => phase === 'awaited')
+  const awaited = activeMoves(known).filter(({ phase }) => phase === 'awaited')
   const urls = new Set<string>()
   for (const [gid, num] of new Map(awaited.map(({ peer, config }) => [peer, config]))) {
     if (placesOf(latest, gid) !== null) continue
@@ -193,7 +193,7 @@ async function waitUntilSettled(
     const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
     if (text !== lastText && !session.isJson) say(text)
     lastText = text
-    if (progress !== null) timeout.note(`${text} ${bytesComing(views)}`)
+    if (progress !== null) timeout.note(`${text} ${incomingBytes(views)}`)
     await sleep(WAIT_POLL_MS)
   }
   const detail = 'the change was applied, but its shards did not finish moving in time'

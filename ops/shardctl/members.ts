@@ -6,8 +6,8 @@ import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import { quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
 import { withReplica } from '../membership/undo-replace.ts'
 import {
-  bytesComing,
-  isKept,
+  incomingBytes,
+  isDurableOnMajority,
   leaderOf,
   membersOf,
   type NodeView,
@@ -117,7 +117,7 @@ function whenDurable(
     const voters = votersOf(gid, views)
     if (voters === null || !areAsWanted(voters)) return false
     changedAt ??= slotOf(leaderOf(gid, views), 'decided')
-    return isKept(gid, changedAt, views)
+    return isDurableOnMajority(gid, changedAt, views)
   }
 }
 
@@ -217,7 +217,7 @@ async function waitIfRequested(
       if (removed !== undefined && !session.isJson) say(`${removed} can be shut down`)
       return true
     }
-    timeout.note(String(bytesComing(views)))
+    timeout.note(String(incomingBytes(views)))
     if (polls % PROGRESS_POLLS === 0 && !session.isJson)
       for (const line of learnerLines(views)) say(line)
     await sleep(POLL_MS)

@@ -52,7 +52,7 @@ export async function recover(
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
-  if (!isConfirmed(session, flags, procedure.facts, [...table, ...procedure.lines]))
+  if (!isConfirmed(session, flags, procedure.json, [...table, ...procedure.lines]))
     return CODE.usage
   const onDecided = () => {
     session.hasChanged = true

@@ -6,8 +6,8 @@ import { escaped } from '../../server/process/log.ts'
 import type { HandoffLine, InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ArchiveClient, type Found } from '../archive/client.ts'
 import { TIME_FORMS, timeOf } from '../archive/times.ts'
-import { absentInstance } from '../views/absence.ts'
-import { movesUnderWay, type UnderWay, underWayText } from '../views/active-moves.ts'
+import { explainAbsentInstance } from '../views/absence.ts'
+import { type ActiveMove, activeMoves, activeMovesText } from '../views/active-moves.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
 import { bytesText, durationText, timeText } from '../views/format.ts'
 import { retentionText } from '../views/retention.ts'
@@ -32,7 +32,7 @@ export async function instance(session: Session, place: string): Promise<number>
   return withArchive(session, async archive => {
     const found = await archive.instance(gid, slot)
     if (found.type === 'absent') {
-      return reportAbsent(session, await absentInstance(archive, gid, slot))
+      return reportAbsent(session, await explainAbsentInstance(archive, gid, slot))
     }
     return showFound(session, found, ({ spans }) => instanceText(gid, slot, spans, width()))
   })
@@ -47,7 +47,7 @@ export async function handoff(
   const config = flags.config === undefined ? undefined : wholeNumber(flags.config, '--config')
   const limit = wholeNumber(flags.limit, '--limit', 1)
   const now = (await movesNow(session)).filter(move => shard === undefined || move.shard === shard)
-  if (!session.isJson && now.length > 0) process.stdout.write(`${underWayText(now)}\n`)
+  if (!session.isJson && now.length > 0) process.stdout.write(`${activeMovesText(now)}\n`)
   return withArchive(session, async archive => {
     const query = {
       ...(shard === undefined ? {} : { shard }),
@@ -129,13 +129,13 @@ export function status(session: Session): Promise<number> {
 }
 
 /** The moves in progress according to the nodes; empty if they do not respond. */
-async function movesNow(session: Session): Promise<readonly UnderWay[]> {
+async function movesNow(session: Session): Promise<readonly ActiveMove[]> {
   const latest = await session.shardmasters
     .query(-1, { timeoutMs: CONFIG_TIMEOUT_MS })
     .catch(() => null)
   const members = latest === null ? [] : nodesOf(latest)
   const urls = [...new Set([...session.givenMasters, ...session.knownNodes, ...members])]
-  return movesUnderWay(await nodeViews(urls, session.token))
+  return activeMoves(await nodeViews(urls, session.token))
 }
 
 function pageOf(flags: SinceFlags) {

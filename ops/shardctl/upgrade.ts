@@ -6,7 +6,7 @@ import { isFinished, type UpgradeState } from '../../server/client/upgrade-state
 import { splitList } from '../../server/process/arguments.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import {
-  NO_WAY_BACK,
+  NO_ROLLBACK,
   nextLines,
   oldLeader,
   progressText,
@@ -42,7 +42,7 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
   }
   const isBegun = state.rules === state.newest && without.length === 0
   if (isBegun) return untilFinished(session, state, waitMs)
-  if (!session.isJson) say(`upgrading to cluster version ${state.newest}: ${NO_WAY_BACK}`)
+  if (!session.isJson) say(`upgrading to cluster version ${state.newest}: ${NO_ROLLBACK}`)
   return untilFinished(session, await session.shardmasters.finishUpgrade(without), waitMs)
 }
 

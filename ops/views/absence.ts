@@ -4,7 +4,7 @@
 import type { ArchiveClient } from '../archive/client.ts'
 import { bytesText, durationText, timeText } from './format.ts'
 
-export async function absentInstance(
+export async function explainAbsentInstance(
   archive: ArchiveClient,
   gid: number,
   slot: number,

@@ -5,7 +5,7 @@ import type { NodeView } from './cluster-view.ts'
 import { bytesText, plural } from './format.ts'
 import type { NodeStatus } from './node-status.ts'
 
-export type UnderWay = {
+export type ActiveMove = {
   readonly shard: number
   readonly config: number
   /** The reporting group. */
@@ -17,13 +17,13 @@ export type UnderWay = {
   readonly bytes: number
 }
 
-export function movesUnderWay(views: readonly NodeView[]): readonly UnderWay[] {
+export function activeMoves(views: readonly NodeView[]): readonly ActiveMove[] {
   return views
     .flatMap(({ status }) => (status?.role === 'leader' ? movesOf(status) : []))
     .sort((one, other) => one.shard - other.shard || one.gid - other.gid)
 }
 
-function movesOf({ gid, machine }: NodeStatus): readonly UnderWay[] {
+function movesOf({ gid, machine }: NodeStatus): readonly ActiveMove[] {
   return machine.shards.flatMap(({ shard, phase, config, peer, keys, bytes }) => {
     const isCopied = phase === 'serving' && peer !== 0
     if (phase !== 'awaited' && phase !== 'leaving' && phase !== 'releasing' && !isCopied) return []
@@ -32,11 +32,11 @@ function movesOf({ gid, machine }: NodeStatus): readonly UnderWay[] {
 }
 
 /** One line per move, saying what the reporting group is doing; '' without moves. */
-export function underWayText(moves: readonly UnderWay[]): string {
+export function activeMovesText(moves: readonly ActiveMove[]): string {
   return moves.map(move => `handoff in progress: ${lineOf(move)}\n`).join('')
 }
 
-function lineOf({ shard, config, gid, phase, peer, keys, bytes }: UnderWay): string {
+function lineOf({ shard, config, gid, phase, peer, keys, bytes }: ActiveMove): string {
   const head = `shard ${shard}, configuration ${config}: group ${gid}`
   const size = `${plural(keys, 'key')}, ${bytesText(bytes)}`
   switch (phase) {

@@ -24,13 +24,13 @@ const STATUS_TIMEOUT_MS = 2_000
 export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Promise<NodeView> {
   // Loaded on demand: shardctl's key commands should not wait for zod.
   const { decodeStatus } = await import('./node-status.ts')
-  const answer = await callNode(url, { ...call, path: '/v1/status' })
-  if (answer.type === 'failed' && answer.cause instanceof TlsError) {
-    return { url, status: null, error: 'tls', cause: answer.cause.message }
+  const response = await callNode(url, { ...call, path: '/v1/status' })
+  if (response.type === 'failed' && response.cause instanceof TlsError) {
+    return { url, status: null, error: 'tls', cause: response.cause.message }
   }
-  if (answer.type === 'failed') return { url, status: null, error: answer.reason }
-  if (answer.status !== 200) return { url, status: null, error: `http-${answer.status}` }
-  const json = jsonOf(answer.body)
+  if (response.type === 'failed') return { url, status: null, error: response.reason }
+  if (response.status !== 200) return { url, status: null, error: `http-${response.status}` }
+  const json = jsonOf(response.body)
   const status = decodeStatus(json)
   if (status === null) return { url, status, error: json === undefined ? 'not-json' : 'odd' }
   return { url, status, error: null, json }
@@ -67,14 +67,18 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
  * may hold the only durable copy of earlier slots: a replica can accept a slot without having the
  * earlier ones, and uses a snapshot before flushing it.
  */
-export function isKept(gid: string, slot: number, views: readonly NodeView[]): boolean {
+export function isDurableOnMajority(
+  gid: string,
+  slot: number,
+  views: readonly NodeView[],
+): boolean {
   const voters = votersOf(gid, views) ?? []
-  const keepers = views.filter(view => {
+  const durableVoters = views.filter(view => {
     const { status } = view
     const votes = String(status?.gid) === gid && voters.includes(Number(status?.replica))
     return votes && slotOf(view, 'durable') >= slot
   })
-  return keepers.length * 2 > voters.length
+  return durableVoters.length * 2 > voters.length
 }
 
 /** One row per node, followed by TLS errors, state machine problems and disk findings. */
@@ -96,8 +100,8 @@ export function statusTable(views: readonly NodeView[]): string {
     const group = status.kind === 'shardmaster' ? 'masters' : text(status.gid)
     const isReady = status.isReady ? 'yes' : 'no'
     const ready = machine.isDataMissing ? 'no data' : isReady
-    const place = [url, group, text(status.replica), text(status.role), ready, text(status.leader)]
-    return [...place, text(slots.applied), text(machine.config), text(machine.shardCount)]
+    const cells = [url, group, text(status.replica), text(status.role), ready, text(status.leader)]
+    return [...cells, text(slots.applied), text(machine.config), text(machine.shardCount)]
   })
   const problems = new Set(views.flatMap(({ status }) => status?.machine.problem ?? []))
   const causes = views.flatMap(({ url, cause }) => (cause ? [`${url}: ${cause}`] : []))
@@ -141,7 +145,7 @@ export function progressOf(views: readonly NodeView[], gids: readonly number[]):
 }
 
 /** Bytes that these nodes have received so far of incoming shards and snapshots. */
-export function bytesComing(views: readonly NodeView[]): number {
+export function incomingBytes(views: readonly NodeView[]): number {
   const parts = views.flatMap(({ status }) => {
     const shards = status?.machine.shards ?? []
     return [status?.snapshot, ...shards.filter(({ phase }) => phase === 'awaited')]

@@ -10,7 +10,7 @@ export type Step = {
   /** When the step began; equals `atMicros` for a step without duration. */
   readonly sinceMicros: number
   /** The node that performed the step, possibly with its group. */
-  readonly who: string
+  readonly actor: string
   readonly text: string
 }
 
@@ -35,7 +35,7 @@ export function instanceSteps(span: ArchivedSpan): readonly Step[] {
   return events.map(event => {
     const { atMicros } = event
     const sinceMicros = beginningOf(event, { queuedAt, proposedAt, decidedAt })
-    return { atMicros, sinceMicros, who: span.node, text: instanceText(span, event, sinceMicros) }
+    return { atMicros, sinceMicros, actor: span.node, text: instanceText(span, event, sinceMicros) }
   })
 }
 
@@ -65,29 +65,29 @@ function beginningOf(
 function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): string {
   const { attributes: of } = span
   const acceptor = Number(event.attributes[ATTR.acceptor] ?? -1)
-  const who = acceptor === span.replica ? `acceptor ${acceptor} (leader)` : `acceptor ${acceptor}`
+  const actor = acceptor === span.replica ? `acceptor ${acceptor} (leader)` : `acceptor ${acceptor}`
   switch (event.name) {
     case EVENT.queued:
       return 'the oldest command of the batch arrived'
     case EVENT.prepare:
       return 'prepares sent: phase 1, for what the new leader inherits'
     case EVENT.promise:
-      return `${who} promised, with ${plural(numberIn(event, ATTR.entries), 'accepted value')}`
+      return `${actor} promised, with ${plural(numberIn(event, ATTR.entries), 'accepted value')}`
     case EVENT.proposed: {
       const took = event.atMicros - sinceMicros
       const batch = plural(Number(of[ATTR.commands] ?? 0), 'command')
-      const gathered = took > 0 ? `, batched over ${durationText(took)}` : ''
-      return `accepts sent: a batch of ${batch}${gathered}`
+      const batching = took > 0 ? `, batched over ${durationText(took)}` : ''
+      return `accepts sent: a batch of ${batch}${batching}`
     }
     case EVENT.resent:
       return `accept sent again to acceptor ${acceptor}`
     case EVENT.accepted: {
       const isQuorum = event.attributes[ATTR.isQuorum] === true
       const quorum = isQuorum ? `; quorum of ${String(of[ATTR.quorum] ?? '?')}` : ''
-      return `${who}: ${acceptedText(event)}${quorum}`
+      return `${actor}: ${acceptedText(event)}${quorum}`
     }
     case EVENT.refused:
-      return `${who} refused: ${String(event.attributes[ATTR.reason] ?? of[ATTR.outcome] ?? '?')}`
+      return `${actor} refused: ${String(event.attributes[ATTR.reason] ?? of[ATTR.outcome] ?? '?')}`
     case EVENT.abandoned:
       return `abandoned (${textIn(event, ATTR.reason)}); the next leader's span has the outcome`
     case EVENT.decided:
@@ -127,7 +127,12 @@ export function acceptanceStep(span: ArchivedSpan): Step {
   const acceptor = String(of[ATTR.acceptor] ?? span.replica ?? '?')
   const outcome = String(of[ATTR.outcome] ?? 'ok')
   const text = `acceptor ${acceptor} ${acceptanceText(of, outcome)}`
-  return { atMicros: startMicros + durationMicros, sinceMicros: startMicros, who: span.node, text }
+  return {
+    atMicros: startMicros + durationMicros,
+    sinceMicros: startMicros,
+    actor: span.node,
+    text,
+  }
 }
 
 function acceptanceText(of: ArchivedSpan['attributes'], outcome: string): string {
@@ -148,7 +153,7 @@ function handoffSteps(span: ArchivedSpan): readonly Step[] {
     return {
       atMicros,
       sinceMicros: atMicros,
-      who: whoOf(span),
+      actor: actorOf(span),
       text: handoffText(span, event, parts),
     }
   })
@@ -156,7 +161,7 @@ function handoffSteps(span: ArchivedSpan): readonly Step[] {
 
 function handoffText(span: ArchivedSpan, event: Event, part: number): string {
   const { attributes: of } = span
-  const isGiver = of[ATTR.side] === 'giver'
+  const isSource = of[ATTR.side] === 'giver'
   const size = (keys: unknown, bytes: unknown): string =>
     `${plural(Number(keys ?? 0), 'key')}, ${bytesText(Number(bytes ?? 0))}`
   const whole = size(of[ATTR.keys], of[ATTR.shardBytes])
@@ -169,7 +174,7 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
       return `applied configuration ${String(of[ATTR.config])} and waits for the shard`
     case EVENT.chunk: {
       const what = size(event.attributes[ATTR.keys], event.attributes[ATTR.bytes])
-      return isGiver ? `part ${part} sent (${what})` : `part ${part} committed (${what})`
+      return isSource ? `part ${part} sent (${what})` : `part ${part} committed (${what})`
     }
     case EVENT.installed:
       return 'serves the shard: clients resume'
@@ -196,7 +201,7 @@ function atomicSteps(span: ArchivedSpan): readonly Step[] {
     return {
       atMicros,
       sinceMicros,
-      who: whoOf(span),
+      actor: actorOf(span),
       text: `${shard} ${text(event.name)} ${where}`,
     }
   })
@@ -214,7 +219,7 @@ function lockWaitStep(span: ArchivedSpan): Step {
   return {
     atMicros: startMicros + durationMicros,
     sinceMicros: startMicros,
-    who: whoOf(span),
+    actor: actorOf(span),
     text,
   }
 }
@@ -222,21 +227,21 @@ function lockWaitStep(span: ArchivedSpan): Step {
 /** For any other span: its start, its events and its end. */
 function plainSteps(span: ArchivedSpan): readonly Step[] {
   const { startMicros, durationMicros } = span
-  const who = whoOf(span)
+  const actor = actorOf(span)
   const events = span.events.map(event => {
     const took = event.attributes[ATTR.took]
     const { atMicros } = event
     // An event with a duration is stamped with its start, but its step is listed at its end.
     const ended = atMicros + (typeof took === 'number' ? took : 0)
-    return { atMicros: ended, sinceMicros: atMicros, who, text: eventText(event) }
+    return { atMicros: ended, sinceMicros: atMicros, actor, text: eventText(event) }
   })
   const outcome = span.attributes[ATTR.outcome]
   const result = outcome === undefined ? '' : `: ${String(outcome)}`
   const name = String((span.name === SPAN.request ? span.attributes[ATTR.op] : null) ?? span.name)
-  const begun = { atMicros: startMicros, sinceMicros: startMicros, who, text: `${name} begins` }
+  const begun = { atMicros: startMicros, sinceMicros: startMicros, actor, text: `${name} begins` }
   const text = `${name}${result}, ${durationText(durationMicros)}`
   const atMicros = startMicros + durationMicros
-  return [begun, ...events, { atMicros, sinceMicros: startMicros, who, text }]
+  return [begun, ...events, { atMicros, sinceMicros: startMicros, actor, text }]
 }
 
 function eventText({ name, attributes }: Event): string {
@@ -250,7 +255,7 @@ function eventText({ name, attributes }: Event): string {
   return pairs.length === 0 ? name : `${name} (${pairs.join(', ')})`
 }
 
-function whoOf({ node, gid }: ArchivedSpan): string {
+function actorOf({ node, gid }: ArchivedSpan): string {
   return gid === null || gid === 0 ? node : `${node} (group ${gid})`
 }
 

@@ -27,7 +27,7 @@ export function instanceText(
   const proposals = spans.filter(({ name }) => name === SPAN.instance)
   const logs = new Set(spans.map(({ traceId }) => traceId))
   const parts = proposals.map((span, at) => {
-    const others = spans.filter(other => other.name === SPAN.accept && isOf(other, span))
+    const others = spans.filter(other => other.name === SPAN.accept && belongsTo(other, span))
     const isOlder = span.traceId !== proposals[0]?.traceId
     const title = isOlder
       ? `an older log of group ${gid}, slot ${slot}`
@@ -35,21 +35,21 @@ export function instanceText(
     return `${at === 0 ? '' : '\n'}${oneInstance(title, span, others, width)}`
   })
   const orphans = spans.filter(
-    span => span.name === SPAN.accept && !proposals.some(proposal => isOf(span, proposal)),
+    span => span.name === SPAN.accept && !proposals.some(proposal => belongsTo(span, proposal)),
   )
   if (orphans.length > 0) {
     const title =
       proposals.length === 0
         ? `slot ${slot} of group ${gid}: no leader's span, only acceptors' own`
         : '\nacceptors, of ballots whose leader left no span'
-    const picture = waterfall(orphans.map(acceptanceStep), { width, isWhoShown: true })
+    const picture = waterfall(orphans.map(acceptanceStep), { width, isActorShown: true })
     parts.push(title, '', picture)
   }
   if (logs.size > 1) parts.push(`\n(${logs.size} incarnations of the group had this slot)`)
   return parts.join('\n')
 }
 
-function isOf(accept: ArchivedSpan, proposal: ArchivedSpan): boolean {
+function belongsTo(accept: ArchivedSpan, proposal: ArchivedSpan): boolean {
   const isSameBallot = accept.attributes[ATTR.ballot] === proposal.attributes[ATTR.ballot]
   return accept.traceId === proposal.traceId && isSameBallot
 }
@@ -67,9 +67,9 @@ function oneInstance(
   const picture =
     steps.length === 0
       ? '(no events: the span was truncated)'
-      : waterfall(steps, { width, isWhoShown: false })
+      : waterfall(steps, { width, isActorShown: false })
   const commands = plural(Number(of[ATTR.commands] ?? 0), 'command')
-  const facts = [
+  const details = [
     `${commands} (${bytesText(Number(of[ATTR.bytes] ?? 0))})`,
     originText(String(of[ATTR.origin] ?? 'own')),
     `ballot ${escaped(String(of[ATTR.ballot] ?? '?'))}`,
@@ -79,7 +79,7 @@ function oneInstance(
   const leader = span.replica === null ? '' : ` (replica ${span.replica})`
   return [
     `${title}: ${resultText(span)}`,
-    facts.join(', '),
+    details.join(', '),
     `${timeText(span.startMicros)}, led by ${escaped(span.node)}${leader}, trace ${span.traceId}`,
     '',
     picture,
@@ -167,12 +167,12 @@ export function handoffText(
     `${timeText(line.startMicros)}, trace ${line.traceId}`,
     ...missing,
     '',
-    waterfall(stepsOf(spans), { width, isWhoShown: true }),
+    waterfall(stepsOf(spans), { width, isActorShown: true }),
   ].join('\n')
 }
 
-export function requestText(answer: RequestAnswer, width: Width): string {
-  const { traceId, spans, instances, isPartial } = answer
+export function requestText(response: RequestAnswer, width: Width): string {
+  const { traceId, spans, instances, isPartial } = response
   const [first] = spans.filter(({ name }) => name === SPAN.request)
   const changes = instances.filter(({ name }) => name === SPAN.atomic)
   const of = first?.attributes ?? {}
@@ -181,20 +181,20 @@ export function requestText(answer: RequestAnswer, width: Width): string {
     first === undefined
       ? 'a trace'
       : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${durationText(first.durationMicros)}`
-  const facts = [
-    fact(of[ATTR.shard], 'shard '),
-    fact(of[ATTR.config], 'configuration '),
-    fact(of[ATTR.readPath], 'read by '),
-    fact(of[ATTR.decidedGroup], 'group '),
-    fact(of[ATTR.decidedSlot], 'slot '),
-    fact(of[ATTR.attempts], 'attempts '),
+  const details = [
+    detail(of[ATTR.shard], 'shard '),
+    detail(of[ATTR.config], 'configuration '),
+    detail(of[ATTR.readPath], 'read by '),
+    detail(of[ATTR.decidedGroup], 'group '),
+    detail(of[ATTR.decidedSlot], 'slot '),
+    detail(of[ATTR.attempts], 'attempts '),
   ].flat()
   const parts = [
     escaped(what),
-    ...(facts.length === 0 ? [] : [escaped(facts.join(', '))]),
+    ...(details.length === 0 ? [] : [escaped(details.join(', '))]),
     `${timeText(spans[0]?.startMicros ?? 0)}, trace ${traceId}`,
     '',
-    waterfall(stepsOf([...spans, ...changes]), { width, isWhoShown: true }),
+    waterfall(stepsOf([...spans, ...changes]), { width, isActorShown: true }),
   ]
   for (const span of instances.filter(({ name }) => name === SPAN.instance)) {
     const slot = `slot ${String(span.attributes[ATTR.slot] ?? '?')} of group ${span.gid ?? '?'}`
@@ -204,6 +204,6 @@ export function requestText(answer: RequestAnswer, width: Width): string {
   return parts.join('\n')
 }
 
-function fact(value: unknown, before: string): readonly string[] {
+function detail(value: unknown, before: string): readonly string[] {
   return value === undefined ? [] : [`${before}${String(value)}`]
 }

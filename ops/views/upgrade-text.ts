@@ -5,19 +5,19 @@ import type { Address } from '../../server/base/contract.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
 
-export const NO_WAY_BACK =
+export const NO_ROLLBACK =
   'older releases cannot open this data afterwards, so rollback is impossible'
 
 /** The complete output of `shardctl upgrade`. */
 export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
   const { rules, newest, groups, without } = state
   const width = Math.max(...groups.map(({ members }) => members.length))
-  const places = Array.from({ length: width }, (_, replica) => `REPLICA ${replica}`)
+  const headings = Array.from({ length: width }, (_, replica) => `REPLICA ${replica}`)
   const rows = groups.map(({ gid, rules, members }) => [
     gid === 0 ? 'masters' : String(gid),
     String(rules ?? '-'),
     ...members.map(({ replica, knows }) =>
-      knows === null ? standOf({ gid, replica }, newest, views) : `knows ${knows}`,
+      knows === null ? reasonOf({ gid, replica }, newest, views) : `knows ${knows}`,
     ),
   ])
   const head =
@@ -25,7 +25,7 @@ export function upgradeText(state: UpgradeState, views: readonly NodeView[]): st
       ? `the cluster is at version ${rules}; this release supports version ${newest}`
       : `the cluster is at version ${rules}, the latest that this release supports`
   const lost = without.length === 0 ? [] : [`not waited for: ${without.join(', ')}`]
-  const table = columns([['GROUP', 'RULES', ...places], ...rows])
+  const table = columns([['GROUP', 'RULES', ...headings], ...rows])
   return [head, '', table, '', ...lost, ...nextLines(state, views)].join('\n')
 }
 
@@ -59,21 +59,21 @@ export function waitingLines(
   const shown = waitsFor.slice(0, NAMED_MAX).map(name => {
     const [gid = 0, replica = 0] = name.split('/').map(Number)
     const address = { gid, replica }
-    return { name, stand: standOf(address, newest, views), url: viewOf(address, views)?.url }
+    return { name, reason: reasonOf(address, newest, views), url: viewOf(address, views)?.url }
   })
-  const lines = shown.map(({ name, stand, url }) => {
-    return `waiting for ${name}${url === undefined ? '' : ` (${url})`}: ${STANDS[stand]}`
+  const lines = shown.map(({ name, reason, url }) => {
+    return `waiting for ${name}${url === undefined ? '' : ` (${url})`}: ${REASONS[reason]}`
   })
   const more = waitsFor.length - shown.length
   if (more > 0) lines.push(`waiting for ${more} more`)
-  const silent = shown.filter(({ stand }) => stand === 'silent').map(({ name }) => name)
+  const silent = shown.filter(({ reason }) => reason === 'silent').map(({ name }) => name)
   if (silent.length === 0) return lines
   const command = `shardctl upgrade finish --without ${silent.join(' ')}`
   return [...lines, `if the unreachable replicas are permanently lost: ${command}`]
 }
 
 /** Reasons why a leader may not know which cluster version a replica supports. */
-const STANDS = {
+const REASONS = {
   silent: 'it is unreachable',
   older: 'it runs an older release; start this one there',
   new: 'it has just started this release, which is detected within seconds',
@@ -82,9 +82,9 @@ const STANDS = {
 /** One line for `shardctl status`; null if no upgrade is pending and no node is too old. */
 export function upgradeLine(views: readonly NodeView[]): string | null {
   const known = views.filter(({ status }) => status !== null)
-  const rules = Math.max(0, ...known.map(view => rulesOf(view).current))
-  const newest = Math.max(0, ...known.map(view => rulesOf(view).newest))
-  const old = known.filter(view => rulesOf(view).newest < rules).map(({ url }) => url)
+  const rules = Math.max(0, ...known.map(view => clusterVersionsOf(view).current))
+  const newest = Math.max(0, ...known.map(view => clusterVersionsOf(view).newest))
+  const old = known.filter(view => clusterVersionsOf(view).newest < rules).map(({ url }) => url)
   if (old.length > 0) {
     const verb = old.length === 1 ? 'runs a release' : 'run releases'
     return `${old.join(', ')} ${verb} without support for cluster version ${rules}: start a newer one there`
@@ -106,14 +106,14 @@ function startText(ms: number | null): string {
   return `the upgrade starts automatically in ${minutes} min`
 }
 
-function standOf(
+function reasonOf(
   address: Address,
   newest: number,
   views: readonly NodeView[],
-): keyof typeof STANDS {
+): keyof typeof REASONS {
   const view = viewOf(address, views)
   if (view === undefined) return 'silent'
-  return rulesOf(view).newest < newest ? 'older' : 'new'
+  return clusterVersionsOf(view).newest < newest ? 'older' : 'new'
 }
 
 function viewOf({ gid, replica }: Address, views: readonly NodeView[]): NodeView | undefined {
@@ -121,6 +121,9 @@ function viewOf({ gid, replica }: Address, views: readonly NodeView[]): NodeView
 }
 
 /** The first release reports no cluster version, and supports only version 0. */
-function rulesOf({ status }: NodeView): { readonly current: number; readonly newest: number } {
+function clusterVersionsOf({ status }: NodeView): {
+  readonly current: number
+  readonly newest: number
+} {
   return status?.rules ?? { current: 0, newest: 0 }
 }

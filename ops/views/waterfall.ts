@@ -11,20 +11,20 @@ const WIDTH = 110
 /** Bounds of the bar column, which gets the width that the other columns leave. */
 const BAR_MIN = 12
 const BAR_MAX = 40
-const WHO_MAX = 18
+const ACTOR_MAX = 18
 /** Steps beyond this are only counted: thousands of lines would be unreadable. */
 const STEPS_MAX = 400
 
 /** Set `isActorShown` if the steps come from several nodes. */
 export function waterfall(
   steps: readonly Step[],
-  options: { readonly width?: number | undefined; readonly isWhoShown: boolean },
+  options: { readonly width?: number | undefined; readonly isActorShown: boolean },
 ): string {
   const shown = steps.slice(0, STEPS_MAX)
   const start = Math.min(...shown.map(({ sinceMicros }) => sinceMicros))
   const end = Math.max(...shown.map(({ atMicros }) => atMicros))
-  const rows = shown.map(({ atMicros, who, text }) => {
-    const name = options.isWhoShown ? cut(escaped(who), WHO_MAX) : ''
+  const rows = shown.map(({ atMicros, actor, text }) => {
+    const name = options.isActorShown ? cut(escaped(actor), ACTOR_MAX) : ''
     return { after: durationText(atMicros - start), name, text: escaped(text) }
   })
   const widest = (read: (row: (typeof rows)[number]) => string): number =>
@@ -38,12 +38,12 @@ export function waterfall(
   )
   const barWidth = Math.min(BAR_MAX, width - left - textWidth - 4)
   const lines = rows.map(({ after, name, text }, at) => {
-    const who = nameWidth === 0 ? '' : `${name.padEnd(nameWidth)}  `
+    const actor = nameWidth === 0 ? '' : `${name.padEnd(nameWidth)}  `
     const bar = barOf(shown[at], { start, end, width: barWidth })
-    return `${after.padStart(afterWidth)}  ${who}${cut(text, textWidth).padEnd(textWidth)}  |${bar}|`
+    return `${after.padStart(afterWidth)}  ${actor}${cut(text, textWidth).padEnd(textWidth)}  |${bar}|`
   })
-  const rest = steps.length - shown.length
-  return [...lines, ...(rest > 0 ? [`… and ${rest} more`] : [])].join('\n')
+  const omitted = steps.length - shown.length
+  return [...lines, ...(omitted > 0 ? [`… and ${omitted} more`] : [])].join('\n')
 }
 
 /** Draws `--*`: dashes for the step's duration, a star at its end. */
@@ -53,9 +53,9 @@ function barOf(
 ): string {
   if (step === undefined) return ''
   const { start, end, width } = scale
-  const place = (micros: number): number =>
+  const columnOf = (micros: number): number =>
     end === start ? 0 : Math.round(((micros - start) / (end - start)) * (width - 1))
-  const [from, to] = [place(step.sinceMicros), place(step.atMicros)]
+  const [from, to] = [columnOf(step.sinceMicros), columnOf(step.atMicros)]
   return `${' '.repeat(from)}${'-'.repeat(Math.max(0, to - from))}*`.padEnd(width)
 }
 

@@ -72,7 +72,7 @@ test('who leaves is forgotten, and who comes back is served', async () => {
     await listener.leave()
     await look()
   }
-  assert.is(rig.dashboard.services.reader.changes.listenerCount('look') - RECORDERS, 0)
+  assert.is(rig.dashboard.services.reader.changes.listenerCount('poll') - RECORDERS, 0)
 })
 
 test('a stream ends with its token, also where nobody looks any more', async () => {
@@ -97,7 +97,7 @@ test('a HEAD is told of a stream, and opens none', async () => {
   const request = new Request('http://127.0.0.1:4400/overview/-/live', head)
   const response = await rig.dashboard.app.hono.fetch(request)
   assert.is(response.headers.get('content-type'), 'text/event-stream')
-  assert.is(rig.dashboard.services.reader.changes.listenerCount('look') - RECORDERS, 0)
+  assert.is(rig.dashboard.services.reader.changes.listenerCount('poll') - RECORDERS, 0)
 })
 
 test('there is a bound on streams, and the page then asks by itself', async () => {

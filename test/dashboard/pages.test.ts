@@ -83,13 +83,13 @@ test('a replica that is away, a lost majority and a silent shardmaster are said'
 
 test('a node that hangs holds up no page', async () => {
   await html('/')
-  const answer = rig.cluster.ask.status
+  const answer = rig.cluster.source.status
   let release = (): void => undefined
   const hanging = new Promise<void>(done => {
     release = done
   })
   const [slow = ''] = urlsOf(1)
-  Object.assign(rig.cluster.ask, {
+  Object.assign(rig.cluster.source, {
     status: async (url: string, token: string) => {
       if (url === slow) await hanging
       return answer(url, token)

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { changeOf, fieldsOf, wishOf } from '../../dashboard/model/change-form.ts'
+import { changeOf, fieldsOf, parseChange } from '../../dashboard/model/change-form.ts'
 import { diffOf } from '../../dashboard/model/config-diff.ts'
 import { MetricsReader } from '../../dashboard/model/metrics-reader.ts'
 import { replayOf } from '../../dashboard/model/replay.ts'
@@ -10,7 +10,7 @@ import { matchPath } from '../../dashboard/page.ts'
 import { bytes, micros, ranges, seconds } from '../../dashboard/views/format.ts'
 import { levelOf } from '../../dashboard/views/heat-map.tsx'
 import { cut, visible } from '../../dashboard/views/html.ts'
-import { inTree } from '../../dashboard/views/span-figure.tsx'
+import { inTreeOrder } from '../../dashboard/views/span-figure.tsx'
 import { chart } from '../../dashboard/views/svg.ts'
 import { fromHex, hexLines } from '../../dashboard/views/value-view.tsx'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -18,7 +18,7 @@ import { simulated, statusOf } from '../support/dashboard/simulated-asker.ts'
 
 const test = suite('parts of the dashboard')
 
-const form = (fields: Record<string, string>) => wishOf(new URLSearchParams(fields))
+const form = (fields: Record<string, string>) => parseChange(new URLSearchParams(fields))
 
 test('a form becomes a wish, and the wish the same form again', () => {
   const wishes = [
@@ -357,7 +357,7 @@ test('hostile spans are placed once each, whatever parents they claim', () => {
     span('e', 'd'),
     span('f', 'nowhere'),
   ]
-  const placed = inTree(spans)
+  const placed = inTreeOrder(spans)
   assert.equal(placed.map(({ span: { spanId } }) => spanId).sort(), ['a', 'b', 'c', 'd', 'e', 'f'])
   assert.is(placed.find(({ span: { spanId } }) => spanId === 'e')?.depth, 1)
 })

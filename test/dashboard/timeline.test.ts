@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Changes } from '../../dashboard/recorder/changes.ts'
-import { withoutFigures } from '../../dashboard/recorder/episodes.ts'
+import { withoutNumbers } from '../../dashboard/recorder/episodes.ts'
 import { EventLog } from '../../dashboard/recorder/event-log.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
@@ -156,8 +156,8 @@ test('a continuous backup is one event', () => {
 })
 
 test('a sentence is the same whatever it measures, but not whichever node it names', () => {
-  assert.is(withoutFigures('kv1a takes 950 ms.'), withoutFigures('kv1a takes 1 min 2.5 s.'))
-  assert.is.not(withoutFigures('kv1a is slow'), withoutFigures('kv2a is slow'))
+  assert.is(withoutNumbers('kv1a takes 950 ms.'), withoutNumbers('kv1a takes 1 min 2.5 s.'))
+  assert.is.not(withoutNumbers('kv1a is slow'), withoutNumbers('kv2a is slow'))
 })
 
 test('without a token of its own the dashboard says what to do', async () => {
@@ -168,8 +168,8 @@ test('without a token of its own the dashboard says what to do', async () => {
 })
 
 test("nodes that reject its token are no outage, and are polled with a user's", async () => {
-  const { status } = rig.cluster.ask
-  rig.cluster.ask.status = async (url, token) =>
+  const { status } = rig.cluster.source
+  rig.cluster.source.status = async (url, token) =>
     url === C && token === 'own' ? { error: 'token rejected' } : status(url)
   await poll()
   assert.equal(await events('kind=node'), [])

@@ -21,7 +21,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'dashboard-takes-forms-of-other-sessions',
     file: 'dashboard/auth/gate.ts',
-    find: "if (isSame(form.get('csrf') ?? '', session.csrf)) return null",
+    find: "if (isSameSecret(form.get('csrf') ?? '', session.csrf)) return null",
     replace: "if (form.has('csrf')) return null",
     by: { file: GATE, test: 'forms of other sessions' },
   },
@@ -56,8 +56,8 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'login-link-works-twice',
     file: 'dashboard/auth/login-link.ts',
-    find: 'if (!isSame(code, this.code)) return null\n    this.renew()',
-    replace: 'if (!isSame(code, this.code)) return null',
+    find: 'if (!isSameSecret(code, this.code)) return null\n    this.renew()',
+    replace: 'if (!isSameSecret(code, this.code)) return null',
     by: { file: GATE, test: 'logs in once' },
   },
   {
@@ -77,8 +77,8 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'hidden-signs-reorder-a-page',
     file: 'dashboard/views/html.ts',
-    find: "if (isMultiline && (sign === '\\n' || sign === '\\t')) return sign",
-    replace: "if (sign !== '\\0') return sign",
+    find: "if (isMultiline && (character === '\\n' || character === '\\t')) return character",
+    replace: "if (character !== '\\0') return character",
     by: { file: PAGES, test: 'what others wrote' },
   },
   {
@@ -105,8 +105,8 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'quorum-told-too-early',
     file: 'dashboard/model/replay.ts',
-    find: 'const told = [...found].sort((one, other) => one.at - other.at)',
-    replace: 'const told = found',
+    find: 'const events = [...found].sort((one, other) => one.at - other.at)',
+    replace: 'const events = found',
     by: { file: PARTS, test: 'a span becomes steps' },
   },
   {

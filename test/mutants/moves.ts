@@ -167,7 +167,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-wait-sees-no-progress',
     file: 'ops/shardctl/members.ts',
-    find: 'timeout.note(String(bytesComing(views)))',
+    find: 'timeout.note(String(incomingBytes(views)))',
     replace: '',
     by: { file: 'test/ops/shardctl/wait-timeout.test.ts', test: 'while its snapshot comes in' },
   },

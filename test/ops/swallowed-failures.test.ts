@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import * as z from 'zod'
 import { planOf } from '../../dashboard/model/plan.ts'
 import { Journal } from '../../dashboard/recorder/journal.ts'
-import { listed } from '../../dashboard/views/key-list.tsx'
+import { listKeys } from '../../dashboard/views/key-list.tsx'
 import { explained } from '../../ops/shardctl/restore.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { openStartCounts, STARTS_FILE } from '../../server/node/start-counts.ts'
@@ -62,7 +62,7 @@ test('the dashboard names a lost shard above the keys of the others', async () =
   )
   const connections = new Connections({ perNode: 1 })
   const asker = { connections, view: { config: null, nodes: [] }, keyNodes: [node.url], token: 't' }
-  const { keys, problem } = await listed(new URLSearchParams(), asker, '')
+  const { keys, problem } = await listKeys(new URLSearchParams(), asker, '')
   await Promise.all([connections.close(), node.close()])
   assert.equal([keys.map(({ key }) => key), problem], [['kept'], 'shard-lost'])
 })

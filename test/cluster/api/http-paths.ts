@@ -1,6 +1,6 @@
 // The ways over plain HTTP, whose responses must also match openapi.json, and the dashboard's form.
 
-import { runKey } from '../../../dashboard/model/key-client.ts'
+import { runKeyOperation } from '../../../dashboard/model/key-client.ts'
 import { operationOf } from '../../../dashboard/model/key-form.ts'
 import type { Connections } from '../../../server/client/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
@@ -104,7 +104,7 @@ export function dashboardPath(url: string, connections: Connections): Path {
         return last
       }
       const view = { config: null, nodes: [] }
-      const shown = await runKey(operation, {
+      const shown = await runKeyOperation(operation, {
         connections: { exchange },
         view,
         keyNodes: [url],

@@ -6,7 +6,7 @@ import { change } from '../../../ops/shardctl/config.ts'
 import { add } from '../../../ops/shardctl/members.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
 import { WaitTimeout } from '../../../ops/shardctl/wait-timeout.ts'
-import { bytesComing } from '../../../ops/views/cluster-view.ts'
+import { incomingBytes } from '../../../ops/views/cluster-view.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusJson, statusWith } from '../../support/dashboard/node-views.ts'
 
@@ -36,7 +36,7 @@ test('parts of shards and of snapshots are progress, and what clients write is n
   const views = [{ machine: { shards } }, { snapshot: { bytes: 300 } }, null].map(status => {
     return { url: '', status: status && statusWith(status), error: null }
   })
-  assert.is(bytesComing(views), 320)
+  assert.is(incomingBytes(views), 320)
 })
 
 test('a move is waited for while its one shard comes in for ten minutes', async () => {

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { movesUnderWay, underWayText } from '../../../ops/views/active-moves.ts'
+import { activeMoves, activeMovesText } from '../../../ops/views/active-moves.ts'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
@@ -19,7 +19,7 @@ const shard = (number: number, phase: string, peer: number) => {
 }
 
 test('each side says what it waits for; followers and shards that serve say nothing', () => {
-  const moves = movesUnderWay([
+  const moves = activeMoves([
     view(2, 'leader', [shard(17, 'awaited', 1), shard(3, 'serving', 0)]),
     view(1, 'leader', [shard(17, 'leaving', 2), shard(9, 'releasing', 3), shard(4, 'leaving', 0)]),
     view(1, 'follower', [shard(17, 'leaving', 2)]),
@@ -28,14 +28,14 @@ test('each side says what it waits for; followers and shards that serve say noth
     view(3, 'leader', [{ ...shard(1, 'leaving', 2), shard: 'first' }]),
   ])
   assert.is(
-    underWayText(moves),
+    activeMovesText(moves),
     `handoff in progress: shard 4, configuration 5: group 1 keeps it frozen (3 keys, 2.00 KB): no group owns it
 handoff in progress: shard 9, configuration 5: group 1 is deleting what it sent to group 3 (3 keys, 2.00 KB left)
 handoff in progress: shard 17, configuration 5: group 1 has frozen it (3 keys, 2.00 KB) and waits until group 2 has it
 handoff in progress: shard 17, configuration 5: group 2 waits for it from group 1 (has 3 keys, 2.00 KB of it)
 `,
   )
-  assert.is(underWayText([]), '')
+  assert.is(activeMovesText([]), '')
 })
 
 test.run()

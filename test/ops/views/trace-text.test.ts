@@ -223,11 +223,11 @@ test('a request that changed keys in several groups shows what each of them did'
 })
 
 test('a picture of no length, or of far too many steps, is one all the same', () => {
-  const step = (atMicros: number) => ({ atMicros, sinceMicros: atMicros, who: 'x', text: 'y' })
-  assert.match(waterfall([step(5)], { isWhoShown: true }), /^0 µs {2}x {2}y {2}\|\* +\|$/)
+  const step = (atMicros: number) => ({ atMicros, sinceMicros: atMicros, actor: 'x', text: 'y' })
+  assert.match(waterfall([step(5)], { isActorShown: true }), /^0 µs {2}x {2}y {2}\|\* +\|$/)
   const many = waterfall(
     Array.from({ length: 1_000 }, (_, at) => step(at)),
-    { isWhoShown: false },
+    { isActorShown: false },
   )
   assert.is(many.split('\n').length, 401)
   assert.match(many, /… and 600 more$/)

@@ -1,6 +1,6 @@
 // DirectedShards in which a group can lose the end of its log and be recovered from what is left.
 
-import { shardFates } from '../../../ops/recovery/shard-outcomes.ts'
+import { shardOutcomes } from '../../../ops/recovery/shard-outcomes.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'
@@ -75,7 +75,7 @@ export class RecoveringShards extends DirectedShards {
   /** The preview's lists that are not empty. */
   forecast({ gid, status }, among = this.gids) {
     const leaders = among.filter(other => other !== gid).map(other => this.statusOf(other))
-    const { shards } = shardFates({ survivor: status, leaders, configs: this.configs })
+    const { shards } = shardOutcomes({ survivor: status, leaders, configs: this.configs })
     return Object.fromEntries(Object.entries(shards).filter(([, list]) => list.length > 0))
   }
 

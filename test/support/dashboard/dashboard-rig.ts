@@ -57,7 +57,7 @@ export class DashboardRig {
         ownToken: () => this.ownToken,
         onFault: error => void this.faults.push(error),
         loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
-        ask: this.cluster.ask,
+        source: this.cluster.source,
       })
     this.dashboard = this.create()
   }

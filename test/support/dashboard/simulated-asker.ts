@@ -1,6 +1,6 @@
 // What the nodes of a cluster of any size say of themselves, for the dashboard's pages without one.
 
-import type { Asker } from '../../../dashboard/model/cluster-reader.ts'
+import type { ClusterSource } from '../../../dashboard/model/cluster-reader.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
 import { type ConfigView, ShardglassError } from '../../../server/client/clerk.ts'
 import { type Gauges, simulatedScrape } from './simulated-metrics.ts'
@@ -14,7 +14,7 @@ export type Simulated = {
   /** By URL: series beside those that follow from the status. */
   readonly metrics: Map<string, Gauges>
   isMasterAway: boolean
-  readonly ask: Asker
+  readonly source: ClusterSource
 }
 
 export const MASTERS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3']
@@ -41,7 +41,7 @@ export function simulated(shards: number, groups: number): Simulated {
     statuses,
     metrics: new Map(),
     isMasterAway: false,
-    ask: askerOf(() => cluster),
+    source: sourceOf(() => cluster),
   }
   return cluster
 }
@@ -80,7 +80,7 @@ export function statusOf(gid: number, replica: number, shards: readonly HeldShar
   }
 }
 
-function askerOf(cluster: () => Simulated): Asker {
+function sourceOf(cluster: () => Simulated): ClusterSource {
   const latest = (): ConfigView => {
     const { isMasterAway, config } = cluster()
     if (!isMasterAway) return config
