@@ -1,4 +1,5 @@
-// `npm run reset`, `shardglass reset`: removes the data of the local cluster, and nothing else; not while it runs.
+// `npm run reset` and `shardglass reset`: removes the data of the stopped local cluster, and leaves
+// unrelated files.
 
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// shardctl: the command line of a cluster. Flags come from the environment too (SHARDGLASS_…);
-// without any, it finds the local cluster of the current folder.
+// shardctl: the command-line client of a cluster. Flags can also be set as SHARDGLASS_… variables.
+// Without any, it finds the local cluster of the current folder.
 
 import { Command, CommanderError, Option } from 'commander'
 import { SHARDS_MAX } from '../server/base/limits.ts'
@@ -71,7 +71,7 @@ const PIN_BALANCE = 'pin the moved shards, and those that need a group of their 
 let exitCode: number = CODE.ok
 const isJson = process.argv.includes('--json')
 
-// As most programs have it, an empty variable is none.
+// An empty variable counts as unset.
 for (const [name, value] of Object.entries(process.env)) {
   if (name.startsWith('SHARDGLASS_') && value === '') delete process.env[name]
 }
@@ -266,7 +266,10 @@ async function main(): Promise<void> {
   if (exitCode > EXIT_SIGNALLED) process.exit()
 }
 
-/** Commander hands over arguments, then flags, as they are declared beside each command. */
+/**
+ * Wraps a command as a commander action, with its session and exit code. `parts` are the command's
+ * declared arguments, then its flags.
+ */
 function run<Parts extends readonly unknown[]>(
   work: (session: Session, ...parts: Parts) => Promise<number>,
   offline?: Offline<Parts>,
@@ -298,7 +301,7 @@ function warn(text: string): void {
   else print()
 }
 
-/** Commander's words, with the way out. */
+/** Commander's error message in one line, with a hint on how to proceed. */
 function inFull(text: string): string {
   const words = text
     .trim()
@@ -356,7 +359,7 @@ function leave(gid: string) {
   return { op: 'leave', gid: wholeNumber(gid, 'GID', 1) } as const
 }
 
-/** One shard moves as the first release knows it. */
+/** A single shard without pinning uses the `move` operation, which the first release also knows. */
 function move(text: string, gidText: string, { pin, unpin }: PinFlags): Change {
   const gid = wholeNumber(gidText, 'GID', 1)
   const shards = shardsIn([text], SHARDS_MAX)

@@ -1,4 +1,5 @@
-// The archive of traces. Everything is configured by flags or environment variables: see --help.
+// The entry point of the trace archive. It is configured by flags or environment variables: see
+// --help.
 
 import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
@@ -18,10 +19,10 @@ import { followCluster } from './membership/follow-cluster.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000
-/** Batches under way are answered, ms. */
+/** Time at shutdown for the batches in flight. */
 const REQUESTS_MS = 500
 
-/** Where replicas run beside it, they come first: traces can wait, who asks for keys should not. */
+/** Replicas on the same machine take precedence: traces can wait, client requests should not. */
 function standBack({ log }: Life): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
@@ -30,7 +31,7 @@ function standBack({ log }: Life): void {
   }
 }
 
-/** SQLite's library lists a dozen places where it looked; people need the one thing to do. */
+/** Replaces the long error of a missing SQLite binding with the command that fixes it. */
 function explained(error: unknown): never {
   const text = describe(error)
   if (!/bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/.test(text)) throw error
@@ -41,7 +42,7 @@ function explained(error: unknown): never {
 }
 
 async function start(life: Life): Promise<Running> {
-  standBack(life) // before there are threads: they take it from this one
+  standBack(life) // before any thread starts: threads inherit the priority
   const options = archiveOptions(expandLocal(argv), text => life.log('warn', text))
   await startTls(options, { isPeer: true }, life)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
@@ -83,7 +84,7 @@ async function start(life: Life): Promise<Running> {
   const server = await startHttpServer({
     app,
     ...listen,
-    // No replica is here: messages between them have come to the wrong door.
+    // The archive is not a replica, so it rejects peer traffic.
     onPeerPost: async () => ({ status: 404, body: '' }),
     onUpgrade: (_request, socket) => socket.destroy(),
   }).catch(cause => {

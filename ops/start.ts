@@ -1,5 +1,5 @@
-// `npm start` and `shardglass start`: the local cluster from the Procfile. Checks folder and ports, runs
-// the Procfile under foreman, says what is up and what to try, and on Ctrl-C leaves no process behind.
+// `npm start` and `shardglass start`: runs the local cluster. Checks the folder and the ports, runs
+// the Procfile under foreman, prints the welcome screen, and stops every process on Ctrl-C.
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -16,7 +16,10 @@ import { unreadyNodes } from './local/ports.ts'
 import { ensureSecrets } from './local/setup.ts'
 import { applyLocalEnv } from './local/variables.ts'
 
-/** On a slow machine, or where a group does not start, the others need not wait longer. */
+/**
+ * The longest that the other processes wait for the first nodes, if these are slow or fail to
+ * start.
+ */
 const LOADING_MS_MAX = 20_000
 const LOADING_POLL_MS = 250
 
@@ -47,13 +50,15 @@ async function main(): Promise<void> {
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
   await firstServe(cluster, isOver)
   rmSync(cluster.loading, { force: true })
-  // Only now: it takes as long to load as a node.
+  // Imported late, because it takes as long to load as a node.
   const { announce } = await import('./local/announce.ts')
   await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND, isQuiet })])
   process.exitCode = await stopped
 }
 
-/** As variables for the processes. Whoever chooses a level or a format wants to see the logs. */
+/**
+ * The log settings as variables for the child processes. Setting any of them turns off quiet mode.
+ */
 function logSettingsOf(given: GivenFlags): NodeJS.ProcessEnv {
   const settings = {
     SHARDGLASS_LOG_LEVEL: given.get('logLevel')?.text,
@@ -75,9 +80,9 @@ function printer({ log }: LocalCluster, isQuiet: boolean): (line: OutputLine) =>
 }
 
 /**
- * Until the shardmasters and the groups that join by themselves have a replica that is ready. A dozen
- * processes that load at once on a few cores all take the same time, and hold up elections; keys need
- * these alone.
+ * Waits until the shardmasters and each auto-joining group have a ready replica. Only these are
+ * needed to serve keys, so the other processes load afterwards: a dozen that load at once on a few
+ * cores would delay the elections.
  */
 async function firstServe({ nodes }: LocalCluster, isOver: () => boolean): Promise<void> {
   const gids = [0, ...JOINING]

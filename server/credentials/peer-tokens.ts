@@ -1,16 +1,19 @@
-// The nodes' own credential, as its file has it. While it is changed the file holds two, one a line: a node
-// speaks with the first, and lets in who has either. So each replica can be told by itself, and none is
-// cut off from the others meanwhile.
+// Reads and reloads the peer token, with which nodes authenticate to each other. During a rotation
+// the file holds two tokens, one per line: a node sends the first and accepts both. Replicas can
+// therefore be updated one by one without being cut off.
 
 import type { PeerTokens } from '../network/transport.ts'
 import { describe, type Life } from '../process/lifecycle.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 
-/** What a header can hold. Anything longer than two lines is another file, such as a key. */
+/**
+ * One or two tokens of characters that fit in a header. More lines indicate another file, such as a
+ * key.
+ */
 const TOKENS = /^[\x21-\x7e]+(?:\s*\n\s*[\x21-\x7e]+)?$/
 
-/** What HTTP routes accept. Channels take more, so a cluster with another token must keep starting. */
+/** What HTTP routes accept. Peer channels accept more, so other tokens only cause a warning. */
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/=-]{1,512}$/
 const NOT_BEARER =
   'the peer token will not work for --join or the archive: use up to 512 letters, digits and -._~+/='
@@ -18,7 +21,10 @@ const NOT_BEARER =
 const REPLACED = 'the peer token file has none of the tokens in use: send SIGHUP to apply it'
 const POLL_MS = 1_000
 
-/** Throws a sentence at first; from then on a file that cannot be used leaves the former tokens. */
+/**
+ * Throws if the file cannot be used now. A failed reload keeps the previous tokens. `stopSignal`
+ * ends the polling.
+ */
 export function followPeerTokens(
   path: string,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,

@@ -15,7 +15,7 @@ import {
 import { accessProblem, isExposed } from '../process/file-access.ts'
 import { readTextFile } from '../process/text-file.ts'
 
-/** What a secret's file holds, without white space around it; throws when others can read it. */
+/** Returns the file's trimmed contents. Throws if other users can read the file. */
 export function readSecret(path: string): string {
   refuseIfExposed(path)
   const problem = accessProblem(path, constants.R_OK)
@@ -25,7 +25,9 @@ export function readSecret(path: string): string {
   return secret
 }
 
-/** The content of the file, made by `make` if there was none; the same for all who ask. */
+/**
+ * Returns the file's contents, created by `make` if it is missing. Concurrent callers get the same.
+ */
 export function createOnce(path: string, make: () => string): string {
   const known = readIfThere(path)
   if (known !== null) return known
@@ -67,7 +69,7 @@ function refuseIfExposed(path: string): void {
   throw new Error(`${path} can be read by other users; ${advice}`)
 }
 
-/** Whether an error of the file system has this code. */
+/** Whether a file system error has this code. */
 export function isCode(error: unknown, code: string): boolean {
   return error instanceof Error && 'code' in error && error.code === code
 }

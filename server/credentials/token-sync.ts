@@ -7,7 +7,7 @@ import { ROLES, TOKEN_HASH, TOKEN_NAME, TOKEN_PREFIX_LENGTH_MAX } from '../base/
 export const SYNC_PATH = '/v1/tokens/sync'
 /** A shardmaster responds after this long even if nothing has changed. */
 export const SYNC_HOLD_MS = 15_000
-/** Of a longer tokens file, only this many can be listed and revoked through the cluster. */
+/** At most this many tokens of a tokens file can be listed and revoked through the cluster. */
 export const REPORTED_TOKENS_MAX = 2_000
 
 export const TOKEN_RECORD = z.strictObject({

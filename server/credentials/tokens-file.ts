@@ -1,5 +1,5 @@
-// The file of clients' tokens, of which a running cluster takes note: nodes read it again when it
-// changes, and the dashboard changes it. A file that cannot be read or is wrong changes nothing.
+// Reads, watches and rewrites the file of client tokens. Nodes reload it when it changes, and the
+// dashboard edits it. An unreadable or invalid file leaves the previous tokens in effect.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -19,11 +19,14 @@ import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 import { TOKEN_RECORD } from './token-sync.ts'
 
-/** Where no notice of changes comes (network file systems), it is looked at this often. */
+/** The polling interval, for file systems without change notifications, such as network ones. */
 const LOOK_MS = 10_000
 const SHAPE = '[{"name": "…", "role": "reader", "hash": "SHA-256 of the token in hex"}]'
 
-/** Keeps `auth` at what the file says, also since it was read for `auth`, until it is stopped. */
+/**
+ * Keeps `auth` in sync with the file until stopped, including changes since the caller first read
+ * it.
+ */
 export function followTokens(
   path: string,
   auth: { replaceTokens(tokens: readonly TokenRecord[]): void },
@@ -50,7 +53,7 @@ export function followTokens(
     read(!isFirst)
   }
   const watcher = watching(path, look)
-  look() // what changed before the watch began has no notice
+  look() // a change before the watch began causes no notification
   const timer = setInterval(look, LOOK_MS)
   timer.unref()
   onReread(() => {
@@ -65,7 +68,10 @@ export function followTokens(
   }
 }
 
-/** Throws an error that names the file and its mistake. `warn` hears of what is valid but ambiguous. */
+/**
+ * Throws an error that names the file and its mistake. `warn` is called for valid but ambiguous
+ * entries.
+ */
 export function readTokens(path: string, warn?: (text: string) => void): readonly TokenRecord[] {
   const text = readSecret(path)
   try {
@@ -108,8 +114,8 @@ function* warningsAbout(tokens: readonly TokenRecord[], text: string): Iterable<
 }
 
 /**
- * Reads, changes and replaces the file, whole or not at all. One at a time: two dashboards over one
- * file must not change it in the same moment.
+ * Reads, changes and atomically replaces the file. There is no lock: two dashboards that share a
+ * file must not change it at the same time.
  */
 export function changeTokens(
   path: string,
@@ -117,7 +123,7 @@ export function changeTokens(
 ): void {
   const next = change(readTokens(path))
   const text = `${JSON.stringify(next, null, 2)}\n`
-  decodeTokens(text) // what could not be read back is not written
+  decodeTokens(text) // throws rather than write a file that cannot be read back
   const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
   const file = openSync(aside, 'wx', 0o600)
   try {
@@ -135,15 +141,15 @@ export function changeTokens(
   }
 }
 
-/** The folder, not the file: it is replaced, which ends a watch of the file itself. */
+/** Watches the folder, because replacing the file would end a watch on the file itself. */
 function watching(path: string, look: () => void): FSWatcher | null {
   try {
     const watcher = watch(dirname(path), { persistent: false }, (_, name) => {
       if (name === null || name === basename(path)) look()
     })
-    watcher.on('error', () => watcher.close()) // the timer goes on looking
+    watcher.on('error', () => watcher.close()) // polling continues
     return watcher
   } catch {
-    return null // no notices here (out of watches): the timer looks
+    return null // for example out of watches: polling continues
   }
 }

@@ -8,7 +8,7 @@ const origins = listKind('a list of origins such as https://app.example.org, or 
   item === '*' || (URL.canParse(item) && new URL(item).origin === item) ? item : null,
 )
 
-/** Flags of every program that serves HTTP. */
+/** The flags of every program that serves HTTP. */
 export const SERVER_FLAGS = {
   listen: flag('<host:port>', 'address to listen on', hostPort),
   data: flag('<dir>', 'data directory, created if missing (mode 0700)', path),
@@ -16,7 +16,7 @@ export const SERVER_FLAGS = {
   ...TLS_FLAGS,
 }
 
-/** Flags of the nodes and the archive. */
+/** The flags of nodes and the archive. */
 export const API_SERVER_FLAGS = {
   // The entry points expand it before flags are parsed; it is here for --help.
   local: repeated('refused', {

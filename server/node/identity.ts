@@ -1,6 +1,6 @@
-// Whose data a directory holds. A directory that was emptied and filled again is another life of its
-// replica, with another incarnation: it must not vote under the old one, whose promises it has lost.
-// So the identity is written once, durably, before anything else, and never guessed again.
+// Opens a data directory and checks which replica it belongs to. An emptied directory starts a new
+// incarnation of its replica, which must not vote as the old one, whose promises it has lost. The
+// identity is therefore written once, durably, before anything else, and is never inferred.
 
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -21,7 +21,10 @@ import { lockFolder } from './identity-lock.ts'
 import { openStartCounts, STARTS_FILE } from './start-counts.ts'
 import { VOTES_FILE } from './vote-file.ts'
 
-/** What a data directory was made for. `incarnation`: 16 hex digits, new for each directory. */
+/**
+ * The replica that a data directory belongs to. `incarnation`: 16 hex digits, new for each
+ * directory.
+ */
 export type Identity = {
   readonly cluster: string
   readonly gid: number
@@ -32,20 +35,20 @@ export type Identity = {
 
 export type DataDirectoryOptions = Omit<Identity, 'incarnation'> & {
   readonly dir: string
-  /** What it holds is taken up by another life of the replica. */
+  /** Keeps the data, but under a new incarnation, as a forced recovery requires. */
   readonly isOtherLife?: boolean
 }
 
 /** An open data directory: locked, and its identity checked. */
 export type DataDirectory = {
   readonly identity: Identity
-  /** It was made just now. */
+  /** Whether the directory had no identity before. */
   readonly isNew: boolean
-  /** Folders for the log and the store; they are there. */
+  /** The folders of the log and the store. Both exist. */
   readonly logDir: string
   readonly storeDir: string
   readonly startCounts: StartCounts
-  /** Lets go of the lock; log and store must be closed by then. */
+  /** Releases the lock. The log and the store must be closed by then. */
   release(): Promise<void>
 }
 
@@ -57,10 +60,13 @@ export class DataDirectoryError extends Error {
 const FORMAT = 1
 const FILE = 'identity.json'
 const FOLDERS = ['log', 'store'] as const
-/** All that one life of a replica has written. */
+/** The files and folders that belong to one incarnation. */
 export const OF_A_LIFE: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
 
-/** Opens the data directory, making it (mode 0700) if it is not there or empty. */
+/**
+ * Opens the data directory. Creates it (mode 0700) if it is missing, and gives an empty one an
+ * identity.
+ */
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {
   const { dir } = options
   await makePrivate(dir)
@@ -75,7 +81,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     if (logDir === undefined || storeDir === undefined) throw new Error('two folders')
     for (const folder of [logDir, storeDir]) {
       fs.mkdirSync(folder, { recursive: true, mode: 0o700 })
-      // A copy may have left it open, and the directory above no longer keeps others out.
+      // A copy may have made it world-readable, and the parent directory need not be private.
       if ((fs.statSync(folder).mode & 0o007) !== 0) fs.chmodSync(folder, 0o700)
     }
     await syncDirectory(dir)
@@ -87,7 +93,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   }
 }
 
-/** Others may look at the names in it; what it holds is in folders and files of its own. */
+/** Other users may list the directory: its data is in private files and subfolders. */
 async function makePrivate(dir: string): Promise<void> {
   const made = makeFolder(dir)
   if (made !== undefined) await syncDirectory(path.dirname(made))
@@ -100,7 +106,7 @@ async function makePrivate(dir: string): Promise<void> {
   )
 }
 
-/** The topmost folder that had to be made for it, if any. */
+/** Returns the topmost folder that had to be created, if any. */
 function makeFolder(dir: string): string | undefined {
   try {
     return fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
@@ -114,7 +120,7 @@ function refuseShared(dir: string): void {
   if (!isWritableByOthers(found)) return
   const isGroupOnly = (found.mode & 0o002) === 0
   if (isGroupOnly && found.uid === ownAccount().uid) {
-    // Volumes of containers give their group this right again at each mount.
+    // Container volumes are made group-writable again at each mount.
     fs.chmodSync(dir, found.mode & 0o7755)
     return
   }

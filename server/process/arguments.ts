@@ -1,12 +1,12 @@
-// Helpers on a process's raw arguments. Node turns a byte that is no UTF-8 into U+FFFD, so two different
-// names become the same one: such an argument is refused before anything is done with it.
+// Helpers for a process's raw arguments. Node turns invalid UTF-8 into U+FFFD, so two different
+// names could become the same. Such an argument is therefore rejected before it is used.
 
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 
 const REPLACEMENT = '\ufffd'
 
-/** The first argument that is not UTF-8, as it can be shown; null when all are. */
+/** The first argument that is not valid UTF-8, as Node decoded it; null if all are valid. */
 export function brokenArgument(
   argv: readonly string[] = process.argv.slice(2),
   commandLine: Buffer | null = ownCommandLine(),
@@ -14,7 +14,7 @@ export function brokenArgument(
   const raw = commandLine === null ? null : lastArguments(commandLine, argv.length)
   const broken = argv.find((text, at) => {
     const bytes = raw?.[at]
-    // Without the bytes a replacement character is taken for what it most often is.
+    // Without the raw bytes, assume that a replacement character stands for invalid input.
     return bytes === undefined ? text.includes(REPLACEMENT) : !isUtf8(bytes)
   })
   return broken ?? null
@@ -37,7 +37,9 @@ function lastArguments(commandLine: Buffer, count: number): readonly Buffer[] {
   return count === 0 ? [] : found.slice(-count)
 }
 
-/** Linux alone has it. Behind npx it is of no use: that has read the arguments, and passes on its text. */
+/**
+ * Only Linux has the raw bytes. Under npx they are useless, because npx has already decoded them.
+ */
 function ownCommandLine(): Buffer | null {
   if (process.env.npm_command !== undefined) return null
   try {

@@ -1,5 +1,5 @@
-// Mistakes on a command line that commander passes over: a flag that is given twice, and a flag whose
-// value is missing, so that it takes the next flag instead. Used by every program.
+// Finds mistakes on a command line that commander ignores: a flag that is given twice, and a flag
+// whose value is missing, so that it takes the next flag instead. Used by every program.
 
 import type { Command, Option } from 'commander'
 

@@ -85,13 +85,13 @@ export function accessProblem(file: string, rights = fs.constants.R_OK | fs.cons
 }
 
 /**
- * The first file that this process cannot use, in a folder and those directly below it: what is left
- * of a start under another user.
+ * Describes the first file that this process cannot use, in a folder and its direct subfolders.
+ * Such files are left by a start under another user.
  */
 export function foreignFile(folder: string): string | null {
   const below = fs.readdirSync(folder, { withFileTypes: true })
   for (const entry of below) {
-    // Root's, at the top of every ext4 volume.
+    // Owned by root, at the top of every ext4 volume.
     if (entry.name === 'lost+found') continue
     const file = path.join(folder, entry.name)
     const problem = accessProblem(file)

@@ -82,7 +82,9 @@ export function parseList<Item>(
   return items.every(item => item !== null) ? items : null
 }
 
-/** A list whose error names the item at fault, in `params.item`. `isValid` judges the list as a whole. */
+/**
+ * A list whose error names the faulty item, in `params.item`. `isValid` checks the list as a whole.
+ */
 export function listKind<Item>(
   expected: string,
   parseItem: (text: string) => Item | null,

@@ -18,7 +18,7 @@ export type Flag<Value = unknown> = {
   /** Parses the text, or `undefined` if there is none. */
   readonly schema: z.ZodType<Value>
   readonly hasVariable: boolean
-  /** Absent: `last`. */
+  /** The default is `last`. */
   readonly repetition?: Repetition
 }
 
@@ -29,7 +29,7 @@ export type OptionsOf<Table extends FlagTable> = {
   readonly [Name in keyof Table]: z.output<Table[Name]['schema']>
 }
 
-/** By entry: its text, and the flag or variable that it came from. */
+/** By table key: the text, and the flag or variable that it came from. */
 export type GivenFlags = ReadonlyMap<string, { readonly source: string; readonly text: string }>
 
 /** A flag with a value. */
@@ -41,7 +41,7 @@ export function flag<Value>(
   return { placeholder, help, schema, hasVariable: true }
 }
 
-/** The same flag, with another meaning of being given twice. */
+/** Sets what it means to give a flag more than once. */
 export function repeated<Value>(repetition: Repetition, one: Flag<Value>): Flag<Value> {
   return { ...one, repetition }
 }
@@ -51,7 +51,7 @@ export function toggle(help: string): Flag<boolean> {
   return flag('', help, boolean.default(false))
 }
 
-/** Every process has them. They are only validated here: log.ts has read them already. */
+/** The flags of every process. They are only validated here: log.ts has already read them. */
 const LOG_FLAGS = {
   logLevel: flag('<level>', `${LEVELS.join(', ')} (default: info)`, oneOf(LEVELS).optional()),
   logFormat: flag('<format>', 'text or json (default: text)', oneOf(LOG_FORMATS).optional()),
@@ -109,7 +109,7 @@ export function checkFlags<Table extends FlagTable>(
   return options as OptionsOf<Table>
 }
 
-/** Of all flags of the table that have one, the log flags included. */
+/** The environment variables of a table's flags and of the log flags. */
 export function variableNames(table: FlagTable): readonly string[] {
   const entries = Object.entries({ ...table, ...LOG_FLAGS })
   return entries.filter(([, { hasVariable }]) => hasVariable).map(([name]) => variableName(name))

@@ -1,5 +1,6 @@
-// The life of one process: it starts or refuses in one sentence, stops once however often it is
-// told to, and ends with a code that says which of these it was. Nothing unexpected is survived.
+// The lifecycle of a process. It either starts or logs one line on why it cannot, stops once
+// however many signals arrive, and exits with a code that tells these cases apart. Any unexpected
+// error ends it.
 
 import { closeSync, openSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,40 +8,43 @@ import { isatty } from 'node:tty'
 import { InvariantError } from '../base/assert.ts'
 import { createLogs, type Log } from './log.ts'
 
-/** Exit codes; the supervisor and people rely on them. */
+/** Exit codes. Supervisors and operators rely on them. */
 export const EXIT = {
-  /** Stopped because it was told to. */
+  /** Stopped on request. */
   stopped: 0,
-  /** A broken invariant, a failing disk, a fault of the program. */
+  /** A broken invariant, a failing disk, or a bug. */
   failed: 70,
-  /** It does not start like this: flags, a foreign or damaged data directory, a port in use. */
+  /** Cannot start: wrong flags, a foreign or damaged data directory, or a port in use. */
   refused: 78,
 } as const
 
-/** Why a process does not start; the message is a sentence for people. */
+/** A refusal to start. The message explains the cause to the operator. */
 export class Refusal extends Error {
   override readonly name = 'Refusal'
 }
 
+/** What a process offers to the service that runs in it. */
 export type Life = {
   readonly log: Log
-  /** Ends the process at once: what it holds in memory is not to be trusted. */
+  /** Ends the process at once, because its state in memory can no longer be trusted. */
   readonly onFatal: (error: unknown) => void
-  /** For whoever holds what a file says: at SIGHUP it reads that again, and says so. */
+  /** Registers a function that reloads a file at SIGHUP. */
   readonly onReread: (read: () => void) => void
-  /** For a part of the start that takes long, and may be cut anywhere: who is told to stop meanwhile ends at once. */
+  /**
+   * Wraps a slow step of the start that is safe to abandon: a stop signal during it exits at once.
+   */
   readonly unlessStopped: <T>(work: Promise<T>) => Promise<T>
 }
 
 export type Running = {
-  /** Must settle; at STOP_MS_MAX it is over anyway. */
+  /** The process exits after STOP_MS_MAX even if this has not settled. */
   stop(): Promise<void>
 }
 
-/** Something that a node does beside serving. */
+/** Work that a node does in the background while it serves. */
 export type Duty = { stop(): void }
 
-/** They end before the node does. */
+/** Returns the node with a `stop` that stops the tasks first. */
 export function withDuties<Node extends Running>(node: Node, duties: readonly Duty[]): Node {
   const stop = async (): Promise<void> => {
     for (const duty of duties) duty.stop()
@@ -49,14 +53,16 @@ export function withDuties<Node extends Running>(node: Node, duties: readonly Du
   return { ...node, stop }
 }
 
-/** Foremen send KILL after 5 s, the supervisor after 4. */
+/**
+ * Below the time after which SIGKILL follows: 5 s under foreman, 4 s under the local supervisor.
+ */
 const STOP_MS_MAX = 3_000
-/** How long a process may outlive those above it; every look is a wakeup. */
+/** How often the parent processes are checked. Each check wakes an idle process. */
 const WATCH_MS = 2_000
-/** A terminal that closes says so before it is gone. */
+/** A closing terminal sends SIGHUP shortly before it disappears. */
 const HANGUP_MS = 200
 
-/** Runs `start`; never returns before the process is up, and keeps it up until a signal. */
+/** Runs `start`, keeps the service up until a stop is requested, stops it and exits. */
 export async function live(name: string, start: (life: Life) => Promise<Running>): Promise<void> {
   const { log, always } = createLogs(name)
   const onFatal = (error: unknown): void => {
@@ -98,9 +104,9 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
 }
 
 /**
- * Resolves with the reason at the first signal that ends a process, or when the processes above this one
- * are gone. SIGHUP asks to read again, as daemons have it; but it also comes from a terminal that was
- * closed, and what was started by hand in one ends with it.
+ * Resolves with the reason at the first stop signal, or when a parent process is gone. SIGHUP
+ * requests a reload, as is usual for daemons. A closing terminal also sends SIGHUP, and a process
+ * that was started in it then stops.
  */
 function onceTold(log: Log, reread: () => void): Promise<string> {
   return new Promise(resolve => {
@@ -111,7 +117,7 @@ function onceTold(log: Log, reread: () => void): Promise<string> {
       if (isByHand && !hasTerminal()) resolve('its terminal was closed')
       else reread()
     })
-    process.stdout.on('error', () => undefined) // its reader may be gone: nothing more to say
+    process.stdout.on('error', () => undefined) // the reader may be gone
     const watched = [process.env.SHARDGLASS_SUPERVISOR, process.env.SHARDGLASS_STARTER]
       .map(Number)
       .filter(pid => Number.isInteger(pid) && pid > 0)
@@ -145,7 +151,7 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** An error in one line, with its causes, and its stack only where it is a fault of the program. */
+/** An error in one line, with its causes. The stack is included only for bugs. */
 export function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const cause = error.cause === undefined ? '' : ` (because: ${describe(error.cause)})`

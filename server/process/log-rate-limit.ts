@@ -1,7 +1,8 @@
-// Keeps a burst of lines from filling a disk or hiding what else happens: so many of each level in ten
-// seconds, then a count of what was left out. Errors are not pushed out by moves of shards.
+// Keeps a burst of log lines from filling a disk or hiding other lines. Each level may log
+// LINES_MAX lines in ten seconds, followed by a count of the dropped ones. Levels are limited
+// separately, so a burst of info lines cannot displace errors.
 
-/** Moving half of 64 shards away and back is told whole. */
+/** Enough to log in full a move of half of 64 shards, and their move back. */
 export const LINES_MAX = 200
 const WINDOW_MS = 10_000
 
@@ -14,7 +15,7 @@ export class LineBound<Kind extends string> {
   private since = Number.NEGATIVE_INFINITY
   private timer: NodeJS.Timeout | null = null
 
-  /** `tell` is called once for each kind of which lines were left out, when the ten seconds are over. */
+  /** `onDropped` is called at the end of a window, once for each kind that had lines dropped. */
   constructor(
     tell: (kind: Kind, leftOut: number, seconds: number) => void,
     nowMs = () => performance.now(),

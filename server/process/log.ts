@@ -1,23 +1,23 @@
-// One line per thing that happened: time, name, level, text, fields; as text for people, or as JSON
-// (docs/on-call/logs.md). Signs that terminals and editors obey are escaped, so that no value can forge a line
-// or change a terminal. What comes in a burst is left out beyond a bound, and counted.
+// The logger. Each line has a time, name, level, text and fields, as plain text or JSON
+// (docs/on-call/logs.md). Control characters are escaped, so that no value can forge a line or
+// control a terminal. Bursts are rate-limited (log-rate-limit.ts).
 
 import { lastValue } from './arguments.ts'
 import { LineBound } from './log-rate-limit.ts'
 
-/** From what must be looked at to what only a search for a fault needs. */
+/** From the most to the least severe. */
 export const LEVELS = ['error', 'warn', 'info', 'debug'] as const
 export type Level = (typeof LEVELS)[number]
 export const LOG_FORMATS = ['text', 'json'] as const
 export type Fields = Readonly<Record<string, string | number | boolean | null>>
 export type Log = (level: Level, text: string, fields?: Fields) => void
 
-/** Characters of one text or value: errors from outside may quote whole pages. */
+/** The longest text or value: errors from other programs may quote whole pages. */
 const VALUE_CHARS_MAX = 2_000
 
 export type Logs = {
   readonly log: Log
-  /** For the few lines on a process's start and end, which no burst may push out. */
+  /** Bypasses the rate limit, for the few lines about a process's start and exit. */
   readonly always: Log
 }
 
@@ -26,14 +26,14 @@ export function createLog(name: string, env: NodeJS.ProcessEnv = process.env): L
   return createLogs(name, env).log
 }
 
-/** Flags are read here as well as with all others: the first line may say that those are wrong. */
+/** Reads the log flags ahead of the flag parser, whose errors must already be logged with them. */
 export function createLogs(
   name: string,
   env: NodeJS.ProcessEnv = process.env,
   argv: readonly string[] = process.argv.slice(2),
 ): Logs {
   const level = given('level', LEVELS, env, argv) ?? 'info'
-  const isJson = env.SHARDGLASS_LOG === 'json' // its name before there were levels
+  const isJson = env.SHARDGLASS_LOG === 'json' // the variable of earlier releases
   const format = given('format', LOG_FORMATS, env, argv) ?? (isJson ? 'json' : 'text')
   const toText = format === 'json' ? jsonLine : plainLine
   const isShown = (wanted: Level) => LEVELS.indexOf(wanted) <= LEVELS.indexOf(level)
@@ -69,7 +69,7 @@ type Line = {
   readonly fields: Fields
 }
 
-/** No field takes the place of what every line has. */
+/** A field cannot override the time, name, level or text. */
 function jsonLine({ fields, ...head }: Line): string {
   const cutFields = Object.entries(fields).map(([key, value]) => [
     key,
@@ -79,7 +79,7 @@ function jsonLine({ fields, ...head }: Line): string {
   return escaped(JSON.stringify({ ...line, ...Object.fromEntries(cutFields), ...line }))
 }
 
-/** `event` is for programs: people have the text. */
+/** Omits the field `event`, which repeats the text for programs. */
 function plainLine({ time, name, level, text, fields }: Line): string {
   const shown = Object.entries(fields).filter(([key]) => key !== 'event')
   const pairs = shown.map(([key, value]) => ` ${key}=${escaped(cut(String(value)))}`)
@@ -90,7 +90,7 @@ function cut(text: string): string {
   return text.length <= VALUE_CHARS_MAX ? text : `${text.slice(0, VALUE_CHARS_MAX)} …`
 }
 
-/** Control and direction characters, which terminals would obey, as escapes that JSON knows, too. */
+/** Replaces control and text-direction characters with \u escapes, which are also valid JSON. */
 export function escaped(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\p{Cs}\u2028\u2029]/gu, bad => {
     const units = Array.from({ length: bad.length }, (_, at) => bad.charCodeAt(at))

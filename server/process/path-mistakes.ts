@@ -1,4 +1,4 @@
-// Texts that would silently name a local file, although their author means another place.
+// Detects arguments that would be taken for a local path although the user means something else.
 
 import { existsSync } from 'node:fs'
 
@@ -7,12 +7,15 @@ const REMOTE = /^(?:[a-z][a-z\d+.-]*:\/\/|[\w.-]+@[\w.-]+:)/i
 /** No shell expands these inside quotes or in a settings file, nor a ~ after `--flag=`. */
 const UNEXPANDED = /^~(?:\/|$)|^\$\{?\w/
 
-/** What the text should be instead; null if it is a path. One that exists is always taken as it is. */
+/**
+ * What the text should be instead, or null if it is a plausible path. An existing path always
+ * passes.
+ */
 export function expectedPath(text: string): string | null {
   return REMOTE.test(text) && !existsSync(text) ? 'a path on this machine' : expectedSpelling(text)
 }
 
-/** The same for callers that have their own advice on remote places. */
+/** Like `expectedPath`, for callers that have their own advice on remote locations. */
 export function expectedSpelling(text: string): string | null {
   if (text.trim() === '') return 'a path'
   return UNEXPANDED.test(text) && !existsSync(text)

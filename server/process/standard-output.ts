@@ -23,7 +23,7 @@ export class OutputClosed extends Error {
 let report: (detail: string) => void = () => undefined
 let hasFailed = false
 let mustBeWhole = false
-/** Messages that would have landed in the data. */
+/** Messages held back from standard error, because they would have been mixed into the data. */
 let held = ''
 
 /**
@@ -36,7 +36,7 @@ export function guardOutput(onFailure: (detail: string) => void): void {
   // Pipes and terminals are sockets, which complete their short writes.
   if (!(stdout instanceof Socket)) process.stdout._write = writeWhole
   stdout.on('error', noteFailure)
-  process.stderr.on('error', () => undefined) // the exit code still tells
+  process.stderr.on('error', () => undefined) // the exit code still reports it
   process.on('exit', onExit)
   if (process.pid !== 1) return
   for (const signal of FATAL_SIGNALS) {

@@ -1,5 +1,7 @@
-// `shardctl recover`: the majority of a group's disks is lost for good, and this replica is to go on with what it has
-// (server/paxos/forced-recovery.ts). It does so at its next start, for which it ends: so nothing of what it was takes part.
+// The node's side of `shardctl recover`: a majority of the group's disks is lost for good, and this
+// replica is to continue with its own data (server/paxos/forced-recovery.ts). The route writes a
+// marker file and ends the process. Recovery runs at the next start, so no state in memory can take
+// part in it.
 
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
@@ -14,7 +16,11 @@ import { writeWhole } from '../storage/atomic-file.ts'
 import { askLeader, type Masters } from './discovery/ask-shardmasters.ts'
 import { requestRecovery } from './recovery-request.ts'
 
-/** In the data directory, until the replica leads. Lines: the log's name; with a ticket, its four fields. */
+/**
+ * The marker of a pending recovery, kept in the data directory until the replica wins an election.
+ * Its lines are the formation (the id of the group's log), then the four fields of the ticket, if
+ * any.
+ */
 const FILE = 'goes-on-alone'
 
 export function isToGoOnAlone(dir: string): boolean {
@@ -47,14 +53,14 @@ export function hasGoneOn(dir: string): void {
 }
 
 export type RecoveryOptions = {
-  /** Data directory; undefined: it keeps nothing. */
+  /** The data directory; undefined with storage in memory. */
   readonly dir: string | undefined
   readonly status: () => NodeStatus
-  /** Voters of its group that it reaches. */
+  /** The ids of the group's voters that this replica is connected to. */
   readonly reached: () => readonly number[]
-  /** For one request; the caller closes it. */
+  /** Opens a transport for one request. The caller closes it. */
   readonly openMasters: () => Masters
-  /** Ends the process; whoever keeps it up starts it again. */
+  /** Ends the process, which its supervisor then restarts. */
   readonly end: (why: string) => void
 }
 
@@ -138,5 +144,5 @@ const UNREACHED =
   'minority side of a partition. If the shardmasters are lost too, recover them first'
 const UNCONFIRMED =
   'the shardmasters may have decided the recovery, and did not respond: repeat the command'
-/** For the answer to leave. */
+/** Time for the response to be sent before the process exits. */
 const ANSWER_MS = 200

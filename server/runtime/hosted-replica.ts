@@ -100,7 +100,7 @@ export class HostedReplica<Request, Reply> {
     this.host.onDurable(upTo)
   }
 
-  /** What the process's listener serves for this replica. */
+  /** The handlers that the process serves on its ports for this replica. */
   service(): Service {
     const { transport, donor } = this
     const registry = this.createRegistry()
@@ -301,7 +301,7 @@ export class HostedReplica<Request, Reply> {
     return recoveryRoute({
       reached: () => {
         const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
-        // One that has come back with an empty directory is connected, and has no vote.
+        // A peer that returned with an empty directory is connected, but is not a voter.
         const voters = host
           .status()
           .members.filter(({ incarnation }) => own.some(peer => peer.incarnation === incarnation))
@@ -330,7 +330,10 @@ export class HostedReplica<Request, Reply> {
     return sinks.filter(sink => sink !== undefined)
   }
 
-  /** What others hold is right: nothing of this state may be read, led with or passed on. */
+  /**
+   * Acts on the events that concern the data directory. A state that differs from the group's must
+   * not be served, led with or copied, so it is quarantined and the process ends.
+   */
   private endIfWrong(): EventSink {
     const { storage } = this
     const { data } = this.parts.options
@@ -361,7 +364,7 @@ export class HostedReplica<Request, Reply> {
     return this.core.urlOf(address)
   }
 
-  /** A handler failed: a broken invariant ends the process, anything else concerns one request. */
+  /** A broken invariant in a handler ends the process. Other errors affect only their request. */
   private onFault(error: unknown): void {
     if (error instanceof InvariantError) this.host.fail(error)
     else this.process.life.log('error', 'a request failed unexpectedly', { error: describe(error) })

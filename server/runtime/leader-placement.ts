@@ -1,5 +1,6 @@
-// Where leadership rests. A draining replica passes it on whenever it wins an election, and a
-// group's preferred replica asks for it once it has been healthy for a while. Neither affects safety.
+// Decides which replica should lead. A draining replica transfers leadership whenever it wins an
+// election, and a group's preferred replica requests it once it has been healthy for a while.
+// Neither affects safety.
 
 import type { ReplicaStatus } from '../base/contract.ts'
 import { canLead, TRANSFER_VERSION } from '../http/routes/leader-routes.ts'
@@ -17,11 +18,11 @@ export type PlacementOptions = {
 
 export const PLACEMENT_CHECK_MS = 2_000
 const HEALTHY_MS = 30_000
-/** A replica that lost leadership may be sick, or an operator wanted it elsewhere. */
+/** A replica that lost leadership may be unhealthy, or an operator may have moved the leader. */
 const AFTER_LEADING_MS = 600_000
 
 export class LeaderPlacement {
-  /** Until it is undone or the process restarts. */
+  /** Lasts until an operator undoes it or the process restarts. */
   isDraining = false
   private readonly options: PlacementOptions
   private claimAt: number

@@ -1,4 +1,4 @@
-// A node's HTTP server, or the sentence why there is none.
+// Starts a node's HTTP server, and turns a failure into a Refusal that names the address.
 
 import { type HttpServer, type HttpServerOptions, startHttpServer } from '../http/server.ts'
 import { Refusal } from '../process/lifecycle.ts'

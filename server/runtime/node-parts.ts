@@ -1,4 +1,5 @@
-// What differs between a shardmaster and a shardkv node. Their entry points pass it to `startNode`.
+// What differs between a shardmaster and a shardkv node. shardmaster-node.ts and shardkv-node.ts
+// pass it to `startNode`.
 
 import type { Backend } from '../base/backend.ts'
 import type { GroupReply, Machine } from '../base/machine.ts'
@@ -14,7 +15,7 @@ import type { EventSink } from '../telemetry/telemetry.ts'
 import type { Addresses } from './discovery/addresses.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 
-/** What the routes of a node stand on. */
+/** What a node's routes are built from. */
 export type AppParts<Request, Reply> = AppOptions &
   StatusRoutesOptions & {
     readonly gatewayOptions: GatewayOptions<Request, Reply>
@@ -31,17 +32,17 @@ export type NodeParts<Request, Reply> = {
   readonly calls: CallSchema<Request, Reply | GroupReply>
   readonly overloaded: Reply
   readonly addresses: Addresses
-  /** It was started with `--join`. */
+  /** Whether the node was started with `--join`. */
   readonly isJoining: boolean
-  /** Where the cluster knows this replica, if it joins at another address. */
+  /** The replica's address in the configuration, if it joins at a different one. */
   readonly formerUrl?: string | null
   readonly createApp: (parts: AppParts<Request, Reply | GroupReply>) => HttpApp
-  /** The metrics that this kind of node alone has. */
+  /** The metrics that only this kind of node has. */
   readonly ownMetrics: (counted: Counted) => OwnSources
-  /** Routes of this kind of node beside its API. */
+  /** Routes that this kind of node serves in addition to its API. */
   readonly moreRoutes?: readonly Route[]
-  /** Once its data is read: why it must not run like this; null when it may. */
+  /** Why the flags contradict the stored data, or null. Checked once the data is loaded. */
   readonly misfit?: () => string | null
-  /** Who else is told what happens. */
+  /** An additional receiver of the core's events. */
   readonly onEvents?: EventSink
 }

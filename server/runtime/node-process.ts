@@ -56,7 +56,9 @@ export class NodeProcess {
     this.telemetry = new NodeTelemetry(parts.gid)
   }
 
-  /** Call it once the data directory is locked. Resolves after a first attempt to fetch them. */
+  /**
+   * Call it once the data directory is locked. Resolves after a first attempt to fetch the tokens.
+   */
   followClusterTokens(): Promise<void> {
     const { gid, options, addresses } = this.parts
     if (options.storage === 'disk' && options.data !== undefined) this.tokens.keepIn(options.data)

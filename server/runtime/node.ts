@@ -1,5 +1,5 @@
-// Starts a node, which is a process (node-process.ts) with one replica (hosted-replica.ts), and stops
-// it, each in the right order. Ports open last.
+// Starts and stops a node: its credentials, telemetry and ports (node-process.ts), and its one
+// replica (hosted-replica.ts). The ports open last.
 
 import type { PeerCaller } from '../base/backend.ts'
 import type { CopiedFrom, ReplicaStatus } from '../base/contract.ts'
@@ -25,7 +25,7 @@ export type StartedNode<Request, Reply> = Running & {
   readonly incarnation: string
   readonly status: () => ReplicaStatus
   readonly peerTokens: PeerTokens
-  /** Says what is to be said of peers, for all who speak to some. */
+  /** Logs changes in the state of peers. Shared by all transports of the node. */
   readonly peerLines: PeerLines
   readonly port: number
 }
@@ -79,7 +79,7 @@ export async function startNode<Request, Reply>(
   }
 }
 
-/** Before the data directory is opened, which would record the wrong id. */
+/** Runs before the data directory is opened, because opening it would record the wrong id. */
 async function waitIfDuplicate<Request, Reply>(
   { kind, gid, options, formerUrl: url = null }: NodeParts<Request, Reply>,
   { auth, peerTokens, life: { log, onFatal } }: NodeProcess,
@@ -93,7 +93,10 @@ async function waitIfDuplicate<Request, Reply>(
   await anteroom.close()
 }
 
-/** A node that joins with an empty directory takes a large store as a file. Null: it has not. */
+/**
+ * A node that joins with an empty directory copies a large store as a file. Null if nothing was
+ * copied.
+ */
 async function copyIfNew<Request, Reply>(
   { options, addresses, isJoining }: NodeParts<Request, Reply>,
   directory: DataDirectory | null,

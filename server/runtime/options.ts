@@ -169,7 +169,10 @@ export type ShardkvOptions = Checked<OptionsOf<typeof SHARDKV_FLAGS>>
 export type JoinOptions = OptionsOf<typeof JOIN_FLAGS>
 type Checked<T> = T & { readonly name: string; readonly advertise: string }
 
-/** A node parses its flags again with those that it has discovered; `joinOptions` comes first, and warns. */
+/**
+ * A node parses its flags again after discovery. `joinOptions` has run first and has logged the
+ * warnings.
+ */
 const warnedAlready: Warn = () => {}
 
 export function shardmasterOptions(argv: readonly string[]): ShardmasterOptions {

@@ -6,12 +6,12 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { OF_A_LIFE } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
 
-/** More of them would fill the disk. */
+/** How many quarantined copies are kept. More could fill the disk. */
 const KEPT = 2
-/** Twice within this time is no accident: a disk, memory or a build is at fault. */
+/** Two divergences within this time point to a faulty disk, memory or build. */
 const AGAIN_MS = 3_600_000
 
-/** Its name is the present one with the time. */
+/** Renames the store's folder by appending the time, and removes the oldest such folders. */
 export function setAside(storeDir: string, nowMs = Date.now()): void {
   const older = keptAside(storeDir)
   renameSync(storeDir, `${storeDir}${MARK}${nowMs}`)
@@ -64,7 +64,9 @@ function moveData(dir: string, kept: string): void {
 const OLD = 'old-'
 const LOST_WRITES = 'lost-writes-'
 
-/** Whoever differed twice within an hour stays out until somebody has looked. */
+/**
+ * A replica that diverged twice within an hour must not start until an operator has examined it.
+ */
 export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
   const [newest, before] = keptAside(storeDir)
   if (newest === undefined || before === undefined) return
@@ -77,7 +79,10 @@ export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
   )
 }
 
-/** Tells when the newest quarantined store that still exists was set aside. Each one restarts the process. */
+/**
+ * Returns a function that gives the time of the newest quarantined store that still exists. The
+ * folder is listed only once, because each quarantine restarts the process.
+ */
 export function watchQuarantine(storeDir: string): () => number | null {
   const kept = keptAside(storeDir).filter(({ at }) => Number.isFinite(at))
   return () => kept.find(({ path }) => existsSync(path))?.at ?? null

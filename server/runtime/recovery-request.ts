@@ -1,5 +1,6 @@
-// Whether this replica may continue without its group. It checks what it can see itself, then has the shardmasters
-// decide. No clock and no I/O of its own: the simulation runs it too.
+// Decides whether this replica may continue without its group. The replica first checks for signs
+// of a live majority, then has the shardmasters decide. This file uses no clock or I/O, so that the
+// simulation can run it.
 
 import type { ReplicaStatus } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
@@ -15,9 +16,9 @@ export type AskShardmasters = (request: ShardmasterRequest) => Promise<Shardmast
 
 export type RecoveryRequest = {
   readonly status: ReplicaStatus
-  /** Other voters of its group that it is connected to. */
+  /** The other voters of the group that this replica is connected to. */
   readonly reached: readonly number[]
-  /** The log that the operator means. */
+  /** The id of the group's log as the operator saw it, which makes retries safe. */
   readonly formation: string
   readonly isDryRun: boolean
   readonly actor: string
@@ -34,7 +35,7 @@ export type RecoveryDecision =
   /** `isDefinite`: nothing was decided. */
   | { readonly type: 'unreachable'; readonly isDefinite: boolean }
 
-/** A leader that is only late is no reason. */
+/** A leader that was in contact within this time still counts as alive. */
 const SILENT_MICROS = 5_000_000
 const WITHOUT_TICKET = { type: 'granted', ticket: null } as const
 
@@ -83,7 +84,7 @@ function signOfLife({ status, reached }: RecoveryRequest): string | null {
   return isLed ? 'its group has a leader' : null
 }
 
-/** No log can record the recovery: the operator's word has to do. */
+/** Where no shardmaster log can record the recovery, the operator's request alone authorizes it. */
 function undecided({ rules }: ReplicaStatus): RecoveryDecision {
   if (rules.current > 0) return WITHOUT_TICKET
   const detail = 'its group is at cluster version 0, which does not support membership changes'

@@ -94,7 +94,7 @@ export async function startShardkv(
   return withDuties(node, dutiesOf({ ...known, hasMoves: () => machine.hasMoves() }))
 }
 
-/** What it tells the shardmasters by itself, until they know it. */
+/** Starts polling for addresses and, as the flags require, auto-join and address registration. */
 function dutiesOf(of: {
   readonly node: Omit<StartedNode<never, never>, 'host' | 'peers'>
   readonly options: ShardkvOptions
@@ -116,7 +116,7 @@ function dutiesOf(of: {
   const masters = openMasters({ ...node, options, urlOf })
   const duties: Duty[] = [hearing, { stop: () => masters.close() }]
   if (options.autoJoin) {
-    // A group that was found is in the configuration, whatever this replica has on its disk.
+    // A group that --join found is in the configuration, whatever this replica has on its disk.
     const isIn = hasJoined || found !== null
     duties.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
   }

@@ -20,7 +20,7 @@ import { startNode } from './node.ts'
 import type { ShardmasterOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
 
-/** Of a new cluster, unless it is told otherwise. */
+/** The default number of shards of a new cluster. */
 const SHARDS = 64
 
 /** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
@@ -101,7 +101,7 @@ export async function startShardmaster(
   return withDuties(node, [...duties, startTellingAddress(telling)])
 }
 
-/** What was fixed when the cluster was created is not to be passed over in silence. */
+/** Why the flags contradict what was fixed when the cluster was created; null if they do not. */
 function misfitOf(
   config: Config | null,
   { shards, partitioner }: ShardmasterOptions,
@@ -115,7 +115,7 @@ function misfitOf(
   return `--partitioner ${partitioner}: this cluster was created with ${config.partitioner} and keeps it; start it with that, or without`
 }
 
-/** A replica that is new may learn the configuration only now. */
+/** For use after each step: calls `onKnown` once, as a new replica learns its configuration late. */
 function untilKnown(config: () => Config | null, onKnown: () => void): () => void {
   let isKnown = false
   return () => {

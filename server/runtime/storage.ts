@@ -1,5 +1,5 @@
-// The durable side of a node: its data directory with identity, log and store; or, with
-// `--storage memory`, nothing that lasts and a new incarnation at each start.
+// The durable side of a node: its data directory with identity, log and store. With `--storage
+// memory` nothing is kept, and each start is a new incarnation.
 
 import { randomBytes } from 'node:crypto'
 import { dirname } from 'node:path'
@@ -26,15 +26,15 @@ import {
 export type Storage = {
   readonly incarnation: string
   readonly store: DurableStore
-  /** The same; null with storage in memory, as is the log. */
+  /** The same object as `store`. Null with storage in memory, as is `wal`. */
   readonly onDisk: LmdbStore | null
   readonly wal: Wal | null
-  /** What the log held, oldest first. */
+  /** The log's records at startup, oldest first. */
   readonly records: readonly LogRecord[]
-  /** The state is wrong: the next start is without it. */
+  /** Moves a diverged store aside, so that the next start is without it. */
   setStateAside(): void
   readonly startCounts: StartCounts
-  /** The rest of its group is given up: see recovery.ts. */
+  /** Whether this start is a forced recovery (forced-recovery.ts). */
   readonly isAlone: boolean
   /** The next start is with an empty directory. Returns where the data is kept; null with storage in memory. */
   quarantine(cause: QuarantineCause): string | null
@@ -42,7 +42,7 @@ export type Storage = {
   release(): void | Promise<void>
 }
 
-/** Whose storage it is. */
+/** The node that the storage belongs to. */
 export type StorageOwner = {
   readonly node: ShardmasterOptions | ShardkvOptions
   readonly kind: 'shardmaster' | 'shardkv'
@@ -55,14 +55,11 @@ export type StorageOptions = {
   readonly onDurable: (upTo: number) => void
   readonly metrics: StorageMetrics
   readonly lines: StorageLines
-  /** Log or store are dead: the process must stop. */
+  /** The log or the store has failed, and the process must stop. */
   readonly onFailure: (error: Error) => void
 }
 
-/**
- * Null with storage in memory. Rejects with a sentence where the directory belongs to another node, or
- * is in use.
- */
+/** Null with storage in memory. Rejects if the directory belongs to another node or is in use. */
 export async function openDirectory({
   node,
   kind,
@@ -74,7 +71,7 @@ export async function openDirectory({
   return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isOtherLife })
 }
 
-/** Rejects with a sentence where the log or the store is damaged. */
+/** Rejects if the log or the store is damaged. */
 export async function openStorage(
   directory: DataDirectory | null,
   { header, onDurable, onFailure, metrics, lines }: StorageOptions,
@@ -85,7 +82,7 @@ export async function openStorage(
   metrics.folder = dir
   metrics.quarantinedAt = watchQuarantine(storeDir)
   refuseIfAgain(storeDir)
-  // The store first: its thread begins at once, and opens it while this one reads the log.
+  // The store comes first: its own thread opens it while this thread reads the log.
   const [store, { wal, recovered }] = await Promise.all([
     openLmdbStore(storeDir, {
       onFailure,
@@ -100,7 +97,7 @@ export async function openStorage(
     }),
     openWal({
       dir: logDir,
-      // On a scarce disk the log takes its space while there is some.
+      // On a nearly full disk the log allocates its full size while there is still space.
       startsSmall: hasAmpleSpace(dir),
       header,
       onDurable,
@@ -122,7 +119,6 @@ export async function openStorage(
   }
 }
 
-/** Nothing lasts, and each start is another life. */
 function inMemory(): Storage {
   const nothing = (): void => undefined
   return {

@@ -1,20 +1,20 @@
-// Reading and writing sockets past Node's streams, whose queues, request objects and callbacks cost a small
-// answer a fifth of what the system's own call does, and a small request a tenth of its time. What that
-// rests on is not documented, and a version of Node may do it otherwise. So it is off until a trial with
-// real sockets of this very process has gone well (trial.ts); and should it ever throw later, it costs that
-// connection, and is off again.
+// The socket fast path: reads and writes that bypass Node's streams. Their queues, request objects
+// and callbacks add a fifth to the system call of a small response, and a tenth to the time of a
+// small request. The fast path relies on undocumented internals that a version of Node may change.
+// It is therefore off until a self-test with real sockets has passed in this process (trial.ts). If
+// it ever throws later, that connection is closed and the fast path is turned off.
 
 import { Socket, type SocketConstructorOpts } from 'node:net'
 import type { Writable } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 
-/** `off`: sockets are only used as Node documents it. */
+/** With this variable set to `off`, only Node's documented interfaces are used. */
 export const SWITCH = 'SHARDGLASS_DIRECT_SOCKETS'
 
-/** Of the whole process; for connections that begin from now on. */
+/** Process-wide. A change applies to new connections. */
 export const trust = { isGiven: false }
 
-/** What is found by looking at Node's insides; null: they are otherwise, or threw. */
+/** Runs an inspection of Node's internals. Null if they are not as expected, or if it throws. */
 function found<T>(look: () => T | null): T | null {
   try {
     return look()
@@ -23,22 +23,26 @@ function found<T>(look: () => T | null): T | null {
   }
 }
 
-/** Nobody knows how much was read or written by what threw: the connection ends, and its client asks anew. */
+/**
+ * After an exception it is unknown how much was read or written, so the connection is closed and
+ * its client retries.
+ */
 function distrust(socket: Socket | Writable, error: unknown): void {
   if (trust.isGiven) process.emitWarning(`disabled the socket fast path: ${error}`)
   trust.isGiven = false
   socket.destroy()
 }
 
-/** A socket as libuv has it. */
+/** The libuv handle behind a socket. */
 type Handle = {
   /**
-   * Returns an error's number, or 0. What cannot be sent at once is copied and queued, with `rest` to stand
-   * for it. From Node 26 on `rest` is null, and what stands for it is returned when there is one.
+   * Returns an error number, or 0. Bytes that cannot be sent at once are copied and queued, tracked
+   * by the write request `request`. From Node 26 on, `request` is null, and Node returns a write
+   * request of its own if it queues bytes.
    */
   writeLatin1String(rest: object | null, text: string): unknown
   readonly writeQueueSize: number
-  /** Called when something came, with no word of how much, and at the end or an error. */
+  /** Called when bytes arrive (without their count), at the end of the stream, and on errors. */
   onread: (...given: unknown[]) => unknown
   readonly bytesRead: number
   useUserBuffer(buffer: Buffer): void
@@ -47,7 +51,7 @@ type Handle = {
 const METHODS = ['writeLatin1String', 'onread', 'useUserBuffer']
 const NUMBERS = ['writeQueueSize', 'bytesRead']
 
-/** Null where it is otherwise than known. */
+/** Null if the handle does not have the expected shape. */
 function handleOf(socket: Writable): Handle | null {
   // A TLS handle has the same methods, but takes only one write at a time.
   if (socket instanceof TLSSocket) return null
@@ -61,7 +65,10 @@ function isHandle(handle: unknown): handle is Handle {
   return hasMethods && NUMBERS.every(name => typeof Reflect.get(handle, name) === 'number')
 }
 
-/** Makes what stands for the rest of a write, or null where Node does; null itself: neither is known. */
+/**
+ * Creates a write request, or returns null where Node creates its own. Itself null if Node does
+ * neither.
+ */
 const makeRest = found(findRest)
 
 function findRest(): (() => object | null) | null {
@@ -81,36 +88,36 @@ function findRest(): (() => object | null) | null {
 }
 
 /**
- * Writes texts to one socket: where nothing waits in the stream, to what is behind it, as the stream would.
- * What is written to the stream meanwhile keeps its place. Whatever does not simply go well is the stream's.
+ * Writes strings to one socket, directly to its handle while the stream has nothing queued. Order
+ * with writes to the stream is preserved. Errors are left to the stream.
  */
 export class DirectWriter {
   private readonly socket: Writable
-  /** Null: only the stream can write. */
+  /** Null if only the stream can be used. */
   private readonly handle: Handle | null
-  /** For all writes until one leaves something. */
+  /** Reused for all writes, until one is partial and Node keeps it. */
   private rest: object | null = null
-  /** The last write left something: it may be on its way yet. */
+  /** Whether the last write was partial, so that bytes may still be queued. */
   private hasLeft = false
 
-  /** `isTrusted`: by a trial, or for it. */
+  /** `isTrusted`: the self-test has passed, or is the caller. */
   constructor(socket: Writable, isTrusted = trust.isGiven) {
     this.socket = socket
     this.handle = isTrusted && makeRest !== null ? found(() => handleOf(socket)) : null
     if (this.handle !== null) this.rest = makeRest?.() ?? null
   }
 
-  /** False: all is written to the stream. */
+  /** False if all writes go through the stream. */
   get isDirect(): boolean {
     return this.handle !== null
   }
 
-  /** False: it was closed, or will be when what it has is sent. */
+  /** False once the socket is closed, or will close after sending its queue. */
   get isOpen(): boolean {
     return this.socket.writable
   }
 
-  /** It has bytes that were not sent yet. */
+  /** Whether the socket has unsent bytes. */
   get isBehind(): boolean {
     // TLS reports a completed write one turn late, often after the client's next request has come.
     if (this.socket instanceof TLSSocket) return this.socket.writableNeedDrain
@@ -119,7 +126,8 @@ export class DirectWriter {
   }
 
   /**
-   * `text`: characters of bytes (latin1). False: some of it was not sent yet. Only while the socket is open.
+   * Writes `text` as latin1, one byte per character. Returns false if some bytes are still unsent.
+   * The socket must be open.
    */
   write(text: string): boolean {
     const { socket, handle } = this
@@ -135,7 +143,7 @@ export class DirectWriter {
   private writeTo(handle: Handle, text: string): boolean {
     const { socket, rest } = this
     const said = handle.writeLatin1String(rest, text)
-    // The stream will meet the same error, and knows what follows from it.
+    // The stream will get the same error, and handles it.
     if (typeof said === 'number' && said !== 0) return this.writeToStream(text)
     if (handle.writeQueueSize === 0) return true
     this.hasLeft = true
@@ -155,13 +163,16 @@ export class DirectWriter {
   }
 }
 
-/** As much as Node reads at once. */
+/** The size of Node's own reads. */
 const BYTES = 64 * 1024
-/** So many lengths have a view of their own. */
+/** Views of the shared buffer are cached for lengths below this. */
 const VIEWS = 4 * 1024
 const shared = Buffer.allocUnsafeSlow(BYTES)
 
-/** Length → the buffer up to there: a view costs more to make than a small request to look through. */
+/**
+ * Length → the buffer's prefix of that length. Creating a view costs more than parsing a small
+ * request.
+ */
 const views: (Buffer | undefined)[] = new Array(VIEWS).fill(undefined)
 
 function upTo(length: number): Buffer {
@@ -189,20 +200,21 @@ function findNames(): Names | null {
 }
 
 /**
- * Reads many sockets into one buffer: for each read Node makes 64 KiB and gives back all but what came.
- * `net.Socket` can be told to use a buffer of its owner's (`onread`), but not by a server for the connections
- * it accepts. So what that option sets is set on them here, as found on a socket that was made with it.
+ * Reads the socket into a buffer that all sockets share. By default Node allocates 64 KiB per read.
+ * `net.Socket` can use its owner's buffer (the option `onread`), but a server cannot set that for
+ * accepted connections. This function sets the same internal fields, found on a socket that was
+ * created with the option.
  *
- * Calls `onBytes` with all that comes, in place of `data` events; the bytes are there until it returns.
- * Returns what makes them events again; until then the socket's own timeout sees nothing come.
- * Where that cannot be had, nothing is changed. `isTrusted`: by a trial, or for it.
+ * Calls `onBytes` in place of `data` events. The bytes are valid only until it returns, and the
+ * socket's timeout sees no activity. Returns a function that restores `data` events. Changes
+ * nothing if the fast path is unavailable. `isTrusted`: the self-test has passed, or is the caller.
  */
 export function readShared(
   socket: Socket,
   onBytes: (bytes: Buffer) => void,
   isTrusted = trust.isGiven,
 ): () => void {
-  // The trial is made without encryption.
+  // The self-test does not cover TLS.
   if (!isTrusted || socket instanceof TLSSocket) return unchanged
   try {
     const handle = handleOf(socket)

@@ -1,6 +1,6 @@
-// The trial that sockets are given past Node's streams after (direct.ts): a real connection of this process
-// with itself, read and written as those of clients will be. What goes out must come back, byte by byte:
-// small, large, and while the other end does not read; then Node's own parser must be able to take over.
+// The self-test that enables the socket fast path (direct.ts). The process connects to itself, and
+// echoes bytes through the fast path: small writes, large ones, and writes under backpressure.
+// Every byte must come back, and Node's HTTP parser must then be able to take over the connection.
 
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
@@ -8,18 +8,24 @@ import { type AddressInfo, createServer, Socket, type SocketConstructorOpts } fr
 import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
 import { DirectWriter, readShared, SWITCH, trust } from './direct.ts'
 
-/** `off`: not wanted. `undecided`: it timed out, which a stalled machine causes as well as a fault. */
+/**
+ * `off`: disabled by the operator. `undecided`: timed out, which may be a fault or just a stalled
+ * machine.
+ */
 export type Verdict =
   | { readonly type: 'trusted' | 'off' | 'undecided' }
   | { readonly type: 'failed'; why: string }
 
-/** It takes 10 ms; many processes that start at once share a processor. */
+/** The test takes 10 ms, but many processes that start at once may share a processor. */
 const TRIAL_MS = 5_000
 /** Doubles with each trial that times out. */
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 3_600_000
 const LENGTHS = [1, 300, 5_000, 100_000]
-/** No system holds so many times as much for somebody who does not read. */
+/**
+ * Writes of this size are repeated until backpressure shows. No system buffers LARGE_WRITES_MAX of
+ * them.
+ */
 const MUCH = 1024 * 1024
 const MUCH_TIMES = 1_000
 const ANSWER = /^HTTP\/1.1 200 .*\r\n\r\n\/trial$/s
@@ -68,7 +74,7 @@ export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
 
 type Fail = (why: Error) => void
 
-/** Listeners must not throw: nobody would catch it. */
+/** Listeners report errors through `fail`, because nothing would catch an exception. */
 async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
   const near = new Client(fail)
   const far = await connected(near, open, fail)
@@ -85,7 +91,8 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
   near.socket.pause()
   for (let count = 0; writer.write(near.next(MUCH).toString('latin1')); count++) {
     if (count === MUCH_TIMES) throw new Error('backpressure is not detected')
-    // One that does not notice would use something of Node's again, for which that ends the process.
+    // A writer that missed a partial write would reuse a pending write request, and Node would
+    // abort.
     writer = new DirectWriter(far, true)
   }
   writer.write(near.next(1).toString('latin1'))
@@ -106,7 +113,7 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
   if (!ANSWER.test(near.answer)) throw new Error('Node cannot take over')
 }
 
-/** Looks whether what is sent comes back: a row of bytes that begins anew after `PERIOD`. */
+/** The test's client. Sends a byte pattern that repeats after `PERIOD`, and checks the echo. */
 class Client {
   readonly socket: Socket
   isAsking = false
@@ -157,7 +164,7 @@ function giveToNode(socket: Socket): void {
   server.emit('connection', socket)
 }
 
-/** The other end. */
+/** Connects the client over loopback, and returns the server's end. */
 async function connected(near: Client, open: Socket[], fail: Fail): Promise<Socket> {
   const { socket } = near
   const onClose = (): void => {

@@ -16,7 +16,7 @@ export function processTls(): TlsContext | null {
   return current
 }
 
-/** The flags with URLs, of whichever program has them. '' stands for a removed replica. */
+/** The flags that contain URLs. Each program has some of them. '' stands for a removed replica. */
 type GivenUrls = {
   readonly join?: readonly string[] | undefined
   readonly peers?: readonly string[]

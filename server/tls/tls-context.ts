@@ -24,9 +24,9 @@ import { handshakeWithSelf } from './self-handshake.ts'
 import { checkTlsFlags, requiresTls, type TlsOptions } from './tls-flags.ts'
 
 export type TlsRole = {
-  /** It authenticates to other processes of the cluster, or they to it. */
+  /** Whether the process uses mutual TLS with other processes of the cluster. */
   readonly isPeer: boolean
-  /** The name at which others reach it, if that is known. */
+  /** The host name at which others reach the process, if known. */
   readonly host?: string | undefined
 }
 
@@ -35,7 +35,9 @@ type Loaded = {
   readonly fingerprints: readonly string[]
   /** Null without a certificate. */
   readonly own: X509Certificate | null
-  /** In ms since 1970: of its own certificate, and of the CA above it that expires first. */
+  /**
+   * In ms since 1970, for the process's certificate and for the first CA in its chain to expire.
+   */
   readonly expiry: { readonly own?: number; readonly ca?: number }
 }
 
@@ -67,7 +69,7 @@ export class TlsContext implements TlsConnector {
 
   /** Resolves to whether the files have changed. If it rejects, the previous ones stay in use. */
   reload(): Promise<boolean> {
-    // One at a time: an earlier reading must not overtake a later one.
+    // One at a time, so that an earlier reload cannot overwrite a later one.
     const result = this.reloading.then(() => this.replace())
     this.reloading = result.catch(() => undefined)
     return result
@@ -128,7 +130,7 @@ async function faultOf(
   const bare = host?.replace(/^\[|\]$/g, '')
   const { asServer, asClient, isForHost } = await handshakeWithSelf(pem, bare)
   if (!isForHost) return `is for ${own.subjectAltName ?? own.subject}, not for ${bare}`
-  // A certificate for browsers alone may be from a CA that this process does not know.
+  // A certificate that only browsers see may be from a CA that this process does not know.
   if (expiry.ca === undefined) return usageFault(own, 'serverAuth')
   if (asServer !== null) return rejection(own, 'serverAuth', asServer)
   return isPeer && asClient !== null ? rejection(own, 'clientAuth', asClient) : null

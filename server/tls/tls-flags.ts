@@ -28,7 +28,7 @@ export function requiresTls({ tlsCert, tlsMode }: TlsOptions): boolean {
   return tlsCert !== undefined && tlsMode !== 'allow'
 }
 
-/** Of the URL that a process advertises by default. */
+/** The scheme of the URL that a process advertises by default. */
 export function schemeOf(options: TlsOptions): 'http' | 'https' {
   return requiresTls(options) ? 'https' : 'http'
 }

@@ -111,7 +111,7 @@ export class AcceptedTokens {
   }
 }
 
-/** Throws if the copy is unreadable: starting without it would accept revoked tokens. */
+/** A damaged copy stops the start, because running without it would accept revoked tokens. */
 function readCopy(path: string): z.infer<typeof COPY> {
   const text = readFileSync(path, 'utf8')
   try {

@@ -1,5 +1,19 @@
-// Where the replicas of the cluster are, as one node knows it: as the configuration says of those that have
-// moved, and otherwise as the node was told when it was started.
+// One node's view of where the replicas of the cluster are. Start here to read this folder.
+//
+// A group's addresses come from three sources. The first that has them wins:
+//
+// 1. Another node's report, if it rests on a newer configuration (address-poller.ts, through
+// fetch-members.ts). A group needs a leader to adopt a configuration, so replicas that have lost
+// each other could not learn their new addresses from their own log.
+// 2. This replica's own configuration, which lists the groups whose members or addresses changed.
+// 3. The flags --peers and --shardmasters. With --join, join.ts discovers them at startup.
+//
+// There is one exception: a shardmaster that does not respond at the address from 1 or 2, but does
+// at the one from 3, is reached there (fallback-addresses.ts).
+//
+// Addresses enter the configuration through the shardmasters: auto-join.ts adds a new group, and
+// register-address.ts records that a replica has moved. duplicate-replica.ts and join-hosts.ts
+// guard against wrong ones. `GET /v1/members` (below) and targets-route.ts publish the result.
 
 import type { Address } from '../../base/contract.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
@@ -7,41 +21,46 @@ import { type Config, placesOf } from '../../shardmaster/config.ts'
 
 export type AddressSources = {
   readonly cluster: string
-  /** Its own group. */
+  /** This node's group. */
   readonly gid: number
-  /** Base URLs by replica id, '' where there is none: so are all lists here. */
+  /** Base URLs by replica id, with '' for an unused id, as in all lists of this file. */
   readonly peers: readonly string[]
   readonly shardmasters: readonly string[]
-  /** Its replica id, if it is a shardmaster. */
+  /** This node's replica id, if it is a shardmaster. */
   readonly shardmaster?: number
-  /** The newest that it has; null before the first. */
+  /** This replica's newest configuration; null before the first. */
   readonly config: () => Config | null
 }
 
-/** Of all groups, by the configuration of this number; −1: as somebody was told when it was started. */
+/**
+ * The addresses of all groups as of configuration `config`. At −1 they come from a node's flags.
+ */
 export type Places = {
   readonly config: number
   readonly groups: Config['groups']
-  /** Those of which a replica has moved, come or gone. Others are found as before, perhaps not where clients find them. */
+  /**
+   * The groups in which a replica has moved, joined or left. Nodes keep reaching the other groups
+   * at the addresses in their flags, which may differ from those that clients use.
+   */
   readonly moved: Config['groups']
-  /** The replica id of the node that said so, if it is a shardmaster. */
+  /** The replica id of the reporting node, if it is a shardmaster. */
   readonly shardmaster?: number
 }
 
-/** Its base URL by the configuration, and by this node's flags. */
+/** A shardmaster whose base URL in the configuration differs from the one in this node's flags. */
 export type MovedShardmaster = {
   readonly id: number
   readonly configured: string
   readonly given: string
 }
 
-/** Ids of the replicas that there are. */
+/** The ids of the replicas that exist. */
 export function idsIn(urls: readonly string[] | null): readonly number[] {
   return [...(urls ?? []).keys()].filter(id => urls?.[id] !== '')
 }
 
 export class Addresses {
-  /** Those that respond only at their given address: fallback-addresses.ts. */
+  /** The shardmasters that respond only at their address in the flags (fallback-addresses.ts). */
   fallbacks: readonly MovedShardmaster[] = []
   private readonly sources: AddressSources
   private heard: Places | null = null
@@ -50,7 +69,10 @@ export class Addresses {
     this.sources = sources
   }
 
-  /** Of its own group, and of the shardmasters; null: of others the replica itself knows. */
+  /**
+   * The base URLs of a group. Null for another shardkv group, unless it was reported to have moved:
+   * the core resolves those from its configuration.
+   */
   of(gid: number): readonly string[] | null {
     const urls = this.configured(gid)
     if (gid !== 0 || urls === null || this.fallbacks.length === 0) return urls
@@ -71,28 +93,33 @@ export class Addresses {
     return this.movedSince(this.config, gid) ?? this.known(gid)
   }
 
-  /** By what was heard; null: that is no newer than this configuration, or the group has not moved. */
+  /**
+   * A group's reported addresses; null unless the report is newer than `config` and the group has
+   * moved.
+   */
   movedSince(config: number, gid: number): readonly string[] | null {
     const { heard } = this
     return heard !== null && heard.config > config ? (heard.moved[gid] ?? null) : null
   }
 
-  /** Of a shardmaster that is to go, by this node's flags: it goes on voting until its successors do, which may be never. */
+  /**
+   * The address in the flags of a shardmaster that is being removed. It keeps voting until its
+   * successors do, which may be never.
+   */
   leaverUrl({ gid, replica }: Address): string | null {
     const isOtherGroup = gid === 0 && this.sources.gid !== 0
     return (isOtherGroup && this.sources.shardmasters[replica]) || null
   }
 
-  /**
-   * What others know. A group adopts a configuration when its shards allow it, which needs a leader, and so replicas
-   * that find each other: they must not have to wait for that.
-   * One who lags does not take back what another has told.
-   */
+  /** Records another node's report. A report from a lagging node does not replace a newer one. */
   hear(places: Places): void {
     if (this.heard === null || places.config >= this.heard.config) this.heard = places
   }
 
-  /** By its own configuration: what it only heard, whoever asks hears from the same ones. */
+  /**
+   * All groups, by this replica's own configuration. Reports are not passed on: the requester can
+   * poll their sources itself.
+   */
   all(): Places {
     const { gid, config } = this.sources
     const own = { [String(gid)]: this.known(gid) ?? [] }
@@ -104,7 +131,7 @@ export class Addresses {
     return { config: this.config, groups, moved: known?.addresses ?? {} }
   }
 
-  /** For others like this one (ask-members.ts), and for clients whose shardmasters have all moved. */
+  /** Serves other nodes (fetch-members.ts), and clients whose shardmasters have all moved. */
   route(): Route {
     const texts = { type: 'array', items: { type: 'string' } }
     const properties = {
@@ -130,7 +157,7 @@ export class Addresses {
       role: 'monitor',
       isForBackups: true,
       isForPeers: true,
-      // Whoever may ask for any key has to find its group.
+      // A client with access to any key must be able to find that key's group.
       scope: 'key',
       doc: {
         operationId: 'members',
@@ -142,7 +169,7 @@ export class Addresses {
     }
   }
 
-  /** False: it has nothing but its flags, which may be older than the shardmasters of today. */
+  /** False while the node has only its flags, which may name shardmasters that have since moved. */
   get isInformed(): boolean {
     return Math.max(this.config, this.heard?.config ?? -1) >= 0
   }

@@ -1,4 +1,5 @@
-// What other nodes say of where all replicas of the cluster are: `GET /v1/members`, which addresses.ts answers.
+// Fetches other nodes' view of all replica addresses: the client of `GET /v1/members`
+// (addresses.ts).
 
 import { isRecord } from '../../base/json.ts'
 import { callNode, jsonOf } from '../../client/call-node.ts'
@@ -12,12 +13,12 @@ import type { Places } from './addresses.ts'
 export type Asker = { readonly cluster: string; readonly peerTokenFile: string }
 
 const ATTEMPT_MS = 2_000
-/** A node may lag behind, so that several are asked; not all of a large cluster. */
+/** Several nodes are queried because one may lag, but not all nodes of a large cluster. */
 const AT_ONCE = 8
 
 /**
- * The newest that any of the first few knows, or else any of the next ones. Null: nobody does.
- * `reasons`: URL → why it was of no help.
+ * Queries the URLs in batches, and returns the newest view from the first batch that yields one;
+ * null if none does. Fills `reasons` with why each URL failed.
  */
 export async function askMembers(
   urls: readonly string[],
@@ -46,7 +47,9 @@ export async function askMembers(
   return null
 }
 
-/** Or why there are none: somebody else may be there by now. */
+/**
+ * Returns the addresses, or why the response is useless: another program may have that URL by now.
+ */
 function placesIn(answer: Answer, cluster: string): Places | string {
   if (answer.type === 'failed') {
     return `is unreachable${answer.cause instanceof TlsError ? ` (${answer.cause.message})` : ''}`

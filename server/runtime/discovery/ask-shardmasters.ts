@@ -1,4 +1,4 @@
-// How a group's replica asks the shardmasters as a client of theirs, with its own credential.
+// How a group's replica sends requests to the shardmasters, authenticated by the peer token.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GroupReply } from '../../base/machine.ts'
@@ -25,7 +25,10 @@ const LEADER_MS = 4_000
 const RETRY_MS = 100
 const RETRIED: ReadonlySet<string> = new Set(['notLeader', 'overloaded', 'unknown'])
 
-/** Asks all at once, so that a silent one costs no time. Null: no leader responded. The request must be safe to repeat. */
+/**
+ * Calls all shardmasters at once, so that an unresponsive one costs no time. Null if no leader
+ * responded. The request must be safe to repeat.
+ */
 export async function askLeader(
   masters: Pick<Masters, 'call'>,
   request: ShardmasterRequest,
@@ -59,7 +62,7 @@ export function openMasters({
     mode: 'post',
     calls: shardmasterCalls,
     resolve: address => urlOf(address.replica),
-    onMessage: () => undefined, // it only asks
+    onMessage: () => undefined, // this transport only sends requests
     onCall: () => undefined,
     onNote: peerLines.onNote,
   })

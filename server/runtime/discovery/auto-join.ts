@@ -1,5 +1,6 @@
-// A new group joins by itself. Every replica asks, with one request number for all, so the change is
-// made once; a group that is in the configuration already, or ever left it, is left alone.
+// --auto-join: a new group adds itself to the cluster. Every replica sends the same request with
+// the same session and number, so the change is made once. A group that is in the configuration, or
+// has ever left it, is not added.
 
 import type { Log } from '../../process/log.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
@@ -13,15 +14,17 @@ export type AutoJoinOptions = {
   readonly addresses: Addresses
   readonly masters: Pick<Masters, 'call'>
   readonly log: Log
-  /** It is in a configuration: it only looks whether these are its shardmasters. Where these have lost their
-   * data, they are not to begin another history with it. */
+  /**
+   * Whether the group is already in a configuration. It then only queries the shardmasters: if they
+   * have lost their data, a join would start a second history of configurations.
+   */
   readonly hasJoined: boolean
 }
 
 const RETRY_MS = 500
 const ATTEMPT_MS = 2_000
 
-/** Asks until it is answered for good. */
+/** Retries until a shardmaster gives a final response. */
 export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
   const { gid, peers, name } = join.options
   const change: ShardmasterRequest = {
@@ -39,7 +42,7 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
     isStopped = true
     if (timer !== null) clearTimeout(timer)
   }
-  // Anew each time: shardmasters come and go, and their ids have gaps then.
+  // Read for each attempt: shardmasters are added and removed, which leaves gaps in their ids.
   const ids = () => idsIn(join.addresses.of(0))
   const askFirst = (): void => void ask(ids()[0] ?? 0)
   const ask = async (master: number): Promise<void> => {

@@ -1,6 +1,6 @@
 // `--join` with `--replica N` takes the place of replica N at a new address. If that replica still
-// runs, the id is most likely a typo, and two processes would push each other off their peers'
-// connections. So the newcomer stays out, and says why, until the other one is gone.
+// runs, the id is most likely a typo, and the two processes would displace each other's peer
+// connections. So the new node waits, and reports why, until the old one is gone.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Connections } from '../../client/connections.ts'
@@ -9,17 +9,17 @@ import type { Log } from '../../process/log.ts'
 
 export type Claim = {
   readonly identity: Pick<Identity, 'cluster' | 'gid' | 'replica'>
-  /** Where the cluster knows this replica. */
+  /** The replica's address in the configuration. */
   readonly url: string
   readonly token: () => string
   readonly log: Log
-  /** Called once, if it has to wait. */
+  /** Called once, if the node has to wait. */
   readonly onConflict: (problem: string) => Promise<void>
 }
 
 const PROBE_MS = 3_000
 const PAUSE_MS = 1_000
-/** In a row: a replica that is only restarting keeps its place. */
+/** Consecutive failed probes, so that a replica that is only restarting keeps its id. */
 const MISSED_PROBES = 5
 
 /** Must be called before this node listens: `url` may be another name of its own address. */

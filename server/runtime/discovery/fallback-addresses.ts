@@ -1,5 +1,5 @@
-// Wrong addresses are corrected through the shardmasters, so theirs must not be able to cut them
-// off. A shardmaster that is not where the configuration says is looked for where the flags say.
+// Wrong addresses are corrected through the shardmasters, so a wrong address of a shardmaster must
+// not cut it off. One that is not at its configured address is tried at the address in the flags.
 
 import type { Addresses, MovedShardmaster } from './addresses.ts'
 import { type Asker, askMembers } from './ask-members.ts'
@@ -14,7 +14,7 @@ export class FallbackAddresses {
     this.asker = asker
   }
 
-  /** Unless `isDue`, it asks only after a change of addresses, and while a fallback is in use. */
+  /** Unless `isDue`, probes only after a change of addresses, and while a fallback is in use. */
   async check(isDue: boolean): Promise<void> {
     const moved = this.addresses.movedShardmasters()
     const current = JSON.stringify(moved)

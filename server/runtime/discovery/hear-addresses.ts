@@ -1,7 +1,10 @@
-// Every node asks others where all replicas are, now and then, and often while its group does not lead it: it may
-// look for the others where they are no more, and they for it. Often, too, while its shards move: a group may adopt no
-// configuration for minutes then, and so miss those that say where the other end of a move is. That question goes
-// to one shardmaster: each costs both ends a new connection, and clients would wait behind dozens of them.
+// Polls other nodes for the addresses of all replicas (see addresses.ts).
+//
+// A node polls several others every 30 s, and every 2 s while it is not ready or has no
+// configuration, because its peers may have moved. It also polls every 2 s during handoffs: a group
+// may then adopt no configuration for minutes, and so miss that the other side has moved. That poll
+// goes to one shardmaster only, since each poll costs both ends a new connection, and dozens of
+// them would delay clients.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { Duty } from '../../process/lifecycle.ts'
@@ -18,7 +21,7 @@ export type HearingOptions = {
 
 const LOOK_MS = 2_000
 const ASK_MS = 30_000
-/** Either way: nodes that were started together would ask together for ever. */
+/** Intervals vary by this share in both directions, so that nodes do not poll in step. */
 const SPREAD = 0.2
 
 export function startHearingAddresses(options: HearingOptions): Duty {
@@ -37,7 +40,7 @@ export function startHearingAddresses(options: HearingOptions): Duty {
   }
 }
 
-/** Whom a node asks, and when. */
+/** Decides which nodes to poll, and when. */
 export class Hearing {
   private readonly options: HearingOptions
   private readonly fallbacks: FallbackAddresses
@@ -50,7 +53,7 @@ export class Hearing {
     this.askManyAt = nowMs + about(ASK_MS)
   }
 
-  /** Asks whoever is due. Never rejects. */
+  /** Sends the requests that are due. Never rejects. */
   async look(nowMs: number): Promise<void> {
     const isDue = !this.options.status().isReady || nowMs >= this.askManyAt
     const checking = this.fallbacks.check(isDue).catch(() => null)
@@ -67,7 +70,9 @@ export class Hearing {
     return (await this.askOne()) ?? (await this.askMany(nowMs))
   }
 
-  /** Each in its turn: one that is cut off from the others answers, and knows nothing new. */
+  /**
+   * Round robin: a shardmaster that is cut off from the others responds, but with old addresses.
+   */
   private askOne(): Promise<Places | null> {
     const { addresses, asker } = this.options
     const masters = (addresses.of(0) ?? []).filter(url => url !== '')
@@ -86,7 +91,7 @@ function about(ms: number): number {
   return ms * (1 + SPREAD * (2 * Math.random() - 1))
 }
 
-/** The shardmasters, and then all others, each time from another one on. */
+/** The shardmasters first, then all nodes from a random starting point. */
 function whoMayKnow(addresses: Addresses): readonly string[] {
   const others = Object.values(addresses.all().groups).flat()
   const start = Math.floor(Math.random() * others.length)

@@ -1,6 +1,6 @@
-// The hosts on which replicas may be: nodes send requests there, with their credential. They come with the flag, or
-// from a file that it names as `@FILE`, which may change while the cluster runs; and where replicas are already,
-// others may be, too.
+// The hosts on which replicas are allowed. The list matters because nodes send the peer token to
+// every replica. It consists of --join-hosts, which may name a reloadable file as `@FILE`, and of
+// the hosts that already have a replica.
 
 import { isIPv6 } from 'node:net'
 import { describe, type Life, Refusal } from '../../process/lifecycle.ts'
@@ -9,14 +9,14 @@ import { readTextFile } from '../../process/text-file.ts'
 import { type Config, nodesOf } from '../../shardmaster/config.ts'
 
 type Sources = {
-  /** As `--join-hosts` has them. */
+  /** The items of `--join-hosts`. */
   readonly given: readonly string[]
   /** Base URLs of the shardmasters. */
   readonly masters: () => readonly string[]
   readonly config: () => Config | null
 }
 
-/** Throws Refusal at first; from then on a file that cannot be read leaves the former hosts. */
+/** Throws a Refusal if the file cannot be read now. A failed reload keeps the previous hosts. */
 export function followHosts(
   { given, masters, config }: Sources,
   { log, onReread }: Pick<Life, 'log' | 'onReread'>,

@@ -1,6 +1,7 @@
-// A node that is started with `--join URL` is told there where its group and the shardmasters are. It keeps that
-// beside its data: the next start may find that node gone. When it votes, it tells the shardmasters where it is
-// itself (tell-address.ts): so a machine takes another one's place.
+// `--join URL`: at startup, a node fetches the addresses of its group and of the shardmasters from
+// that URL. It saves them in its data directory, because the URL may be dead at the next start.
+// Once the node votes, it registers its own address (register-address.ts), which lets one machine
+// replace another.
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,30 +18,30 @@ import { askMembers } from './ask-members.ts'
 
 type Groups = Config['groups']
 
-/** Beside the folders of a data directory. */
+/** In the data directory. */
 const FILE = 'members.json'
 const FORMAT = 1
 const PAUSE_MS = 500
-/** Others may be starting, too. */
+/** How long a first start waits: the other nodes may be starting too. */
 const PATIENCE_MS = 60_000
 
 export type Found = {
-  /** In the place of flags that would have said it. */
+  /** The discovered values of --replica, --peers and --shardmasters, as arguments. */
   readonly flags: readonly string[]
-  /** As others know them. */
+  /** The addresses as the cluster knows them. */
   readonly groups: Groups
-  /** Where they know this replica, if that is not its own address. */
+  /** This replica's address in the cluster's view, if that differs from its actual one. */
   readonly formerUrl: string | null
 }
 
-/** Asks until somebody knows. Throws Refusal. */
+/** Polls until a node lists this replica, or the timeout passes. Throws a Refusal. */
 export async function findGroup(gid: number, options: JoinOptions, log: Log): Promise<Found> {
   const { data } = options
   const url = advertised(options)
   const kept = data === undefined ? null : readKept(data)
   const known = Object.values(kept ?? {}).flat()
   const urls = [...new Set([...options.join, ...known])]
-  /** URL → why it is of no help. */
+  /** URL → why the request to it failed. */
   const reasons = new Map<string, string>()
   const ask = async () => (await askMembers(urls, options, reasons))?.groups ?? null
   const patienceMs = kept === null ? PATIENCE_MS : 0
@@ -81,7 +82,10 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
   }
 }
 
-/** As flags have it. By their order alone, those behind one that was removed would be taken for others. */
+/**
+ * Formats a list for a flag. Without explicit ids, the replicas after a removed one would be
+ * misnumbered.
+ */
 function withIds(urls: readonly string[]): string {
   return idsIn(urls)
     .map(id => `${id}=${urls[id]}`)
@@ -92,13 +96,15 @@ function isSamePlace(one: string, other: string): boolean {
   return one !== '' && parseBaseUrl(one)?.identity === parseBaseUrl(other)?.identity
 }
 
-/** The id of the one at this address, or the one given; null: the group has no such replica. */
+/**
+ * The given id, or else the id of the replica at this URL; null if the group has no such replica.
+ */
 function placeOf(servers: readonly string[] = [], url: string, given?: number): number | null {
   const replica = given ?? servers.findIndex(other => isSamePlace(other, url))
   return servers[replica] ? replica : null
 }
 
-/** For the next start. */
+/** Saves the addresses for the next start. */
 export function keepMembers(data: string | undefined, groups: Groups): void {
   if (data === undefined) return
   const file = join(data, FILE)
@@ -107,7 +113,7 @@ export function keepMembers(data: string | undefined, groups: Groups): void {
   renameSync(`${file}.new`, file)
 }
 
-/** Null: there is none, or none that is understood. Nothing depends on it where others answer. */
+/** Null if the file is missing or unreadable. It is needed only when no node responds. */
 function readKept(data: string): Groups | null {
   try {
     const value: unknown = JSON.parse(readFileSync(join(data, FILE), 'utf8'))
@@ -119,12 +125,12 @@ function readKept(data: string): Groups | null {
 
 type Wait = {
   readonly ask: () => Promise<Groups | null>
-  /** One round is enough where something is known. */
+  /** 0 for a single attempt, when saved addresses can be used instead. */
   readonly patienceMs: number
   readonly isEnough: (groups: Groups) => boolean
 }
 
-/** `onWait`: told once for each thing that is waited for. */
+/** Calls `onWait` once when no node responds, and once when a response is not sufficient. */
 async function untilKnown(
   { ask, patienceMs, isEnough }: Wait,
   onWait: (isKnown: boolean) => void,

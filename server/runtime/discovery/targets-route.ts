@@ -1,6 +1,6 @@
-// `GET /v1/targets` on every node: whom Prometheus is to scrape, in the form of its http_sd. It follows
-// joins and leaves by itself. What this replica has applied is told, whoever leads: discovery must
-// not end with a quorum.
+// `GET /v1/targets` on every node: the nodes that Prometheus should scrape, in its http_sd format.
+// The list follows joins and leaves. It comes from this replica's applied state, without the
+// leader, so that discovery keeps working when a quorum is lost.
 
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
@@ -20,7 +20,7 @@ const TARGET_GROUP = {
   },
 }
 
-/** Number of the configuration from which a list is: of several shardmasters the newest is right. */
+/** The number of the configuration behind the list, so that a reader can pick the newest. */
 export const CONFIG_HEADER = 'Shardglass-Config'
 
 export type TargetOptions = {
@@ -29,7 +29,7 @@ export type TargetOptions = {
   readonly shardmasters: () => readonly string[]
   /** The latest configuration; null before the first. */
   readonly config: () => Config | null
-  /** Groups that have left it and still hold shards. */
+  /** Groups that have left the configuration but still hold shards. */
   readonly leavers: () => Config['groups']
 }
 

@@ -1,5 +1,6 @@
-// A replica that was started with `--join` may be where nobody looks for it: it has the shardmasters tell all
-// others. It does so when it votes: what only learns is no help to anybody, and may be a mistake.
+// A replica that was started with `--join` may be at an address that no other node knows, so it has
+// the shardmasters record that address in a configuration. It waits until it is a voter: the group
+// does not depend on a learner, which may also have been started by mistake.
 
 import type { PeerCaller } from '../../base/backend.ts'
 import type { ReplicaStatus } from '../../base/contract.ts'
@@ -26,7 +27,7 @@ const LOOK_MS = 200
 const REFUSED_MS = 10_000
 const ATTEMPT_MS = 2_000
 
-/** Asks until it is told, or known anyway. */
+/** Retries until the configuration has this replica's address. */
 export function startTellingAddress(telling: TellingOptions): { stop(): void } {
   const { gid, log, options, node, found } = telling
   keepMembers(options.data, found.groups)
@@ -68,7 +69,7 @@ function isVoter({ role }: Pick<ReplicaStatus, 'role'>): boolean {
 
 type Told = ShardmasterReply | GroupReply | { readonly type: 'known' }
 
-/** Null: there is no answer yet. */
+/** Null if no leader responded. `acked`: how many earlier requests have had a response. */
 async function tell(telling: TellingOptions, asked: number): Promise<Told | null> {
   const { gid, node, found, options } = telling
   const { replica, advertise: url } = options
@@ -76,7 +77,7 @@ async function tell(telling: TellingOptions, asked: number): Promise<Told | null
   if (latest?.type !== 'config') return null
   const { config } = latest
   const servers = placesOf(config, gid) ?? found.groups[String(gid)] ?? []
-  // Who was removed does not bring itself back.
+  // A replica that was removed must not add itself back.
   if (!servers[replica] || servers[replica] === url) return { type: 'known' }
   return await ask(telling, {
     type: 'change',
@@ -88,7 +89,7 @@ async function tell(telling: TellingOptions, asked: number): Promise<Told | null
   })
 }
 
-/** The first shardmaster that leads; null: none did. */
+/** Tries each shardmaster in turn, and returns the leader's reply; null if none leads. */
 async function ask(
   { masters, addresses }: TellingOptions,
   request: ShardmasterRequest,

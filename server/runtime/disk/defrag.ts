@@ -9,7 +9,7 @@ import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
 
 const MIB = 1024 * 1024
-/** For the changes that arrive during the copy. */
+/** Extra space for the changes that arrive during the copy. */
 const MARGIN_BYTES = 4 * MIB
 
 type Parts = { readonly store: LmdbStore; readonly monitor: DiskMonitor; readonly log: Log }
@@ -22,13 +22,13 @@ export class Defrag {
     this.parts = parts
   }
 
-  /** Of the latest run since the process started. */
+  /** The status of the latest run since the process started. */
   status(): DefragStatus | null {
     if (this.last?.state !== 'running') return this.last
     return { ...this.last, copiedBytes: this.parts.store.defragmentedBytes ?? 0 }
   }
 
-  /** Null: it is running, since now or earlier. */
+  /** Returns null if a run has started or was already in progress. */
   start(): Problem | null {
     const { store, monitor } = this.parts
     if (this.last?.state === 'running') return null

@@ -15,9 +15,14 @@ import { SpaceGauge } from './space-gauge.ts'
 const MIB = 1024 * 1024
 /** The default, or a quarter of a smaller file system. Covers what is in flight when writes stop. */
 const RESERVE_BYTES = 256 * MIB
-/** Sizes of the reserve file: whole, with one more log segment left, and with enough for restarts. */
+/**
+ * Sizes of the reserve file: full, reduced to one log segment, and reduced to what restarts need.
+ */
 const FILE_BYTES = { whole: 48 * MIB, segment: 17 * MIB, restarts: MIB }
-/** On an ample disk the file is no larger than this many times the log, which starts small. */
+/**
+ * With ample free space, the file is at most this many times the size of the log, which starts
+ * small.
+ */
 const FILE_PER_LOG = 1.5
 const GROW_BYTES = 2 * MIB
 /** With less free space, the disk is measured often and the reserve file is written at once. */
@@ -31,7 +36,7 @@ const REPLICATION: ReadonlySet<Message['type']> = new Set(['accept', 'entries', 
 
 export type DiskMonitorOptions = {
   readonly dir: string
-  /** Undefined: the default. */
+  /** Undefined for the default. */
   readonly reserveMib: number | undefined
   readonly store: LmdbStore
   readonly wal: Wal
@@ -61,7 +66,7 @@ export class DiskMonitor {
     this.options = options
   }
 
-  /** Measures now, and from then on. */
+  /** Measures now, and then periodically. */
   start(): void {
     let intervalMs = INTERVAL_MS.ample
     try {
@@ -84,7 +89,7 @@ export class DiskMonitor {
     return { isFull, availableBytes, reserveBytes, reclaimableBytes }
   }
 
-  /** Frees as much as a copy of this size needs. Returns how many bytes are still missing. */
+  /** Frees the space that a copy of this size needs. Returns how many bytes are still missing. */
   makeSpaceFor(bytes: number): number {
     const { dir } = this.options
     const { bavail, bsize } = statfsSync(dir)
@@ -120,7 +125,7 @@ export class DiskMonitor {
   private checkWal(): boolean {
     const { wal, flushedSlot } = this.options
     const { isFull, waiting, writes } = wal.stats()
-    // Without the slots that are kept for lagging peers, two segments are enough to go on.
+    // Without the slots that are kept for lagging peers, two segments are enough to continue.
     if (isFull) wal.trimBelow(flushedSlot() + 1)
     const isBlocked = isFull && waiting > 0 && writes === this.walWrites
     this.walWrites = waiting > 0 ? writes : -1
@@ -150,7 +155,7 @@ export class DiskMonitor {
     const now = performance.now()
     if (isBlocked) this.growAt = now + GROW_DELAY_MS
     if (freeBytes < FILE_BYTES.segment && shrinkReserve(dir, FILE_BYTES.segment)) return true
-    // Not offered to the store in advance: it goes to whichever part retries first.
+    // The space is not earmarked: it goes to the log or the store, whichever retries first.
     if (isBlocked) shrinkReserve(dir, FILE_BYTES.restarts)
     const wanted = Math.min(FILE_BYTES.whole, this.reserveBytes)
     const isAmple = freeBytes >= AMPLE_BYTES

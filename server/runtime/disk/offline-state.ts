@@ -1,4 +1,4 @@
-// The keys in the data directory of a replica that is not running: its store, with the rest of its log
+// Reads the keys in the data directory of a stopped replica: its store, with the rest of its log
 // applied in memory. Neither is changed.
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -22,12 +22,15 @@ import { readPayloads } from '../../storage/log/log-writer.ts'
 export type OfflineKey = {
   readonly key: ByteString
   readonly value: Uint8Array
-  /** What was left at the last logged time; null: it does not expire. */
+  /** The TTL that remained at the last logged time; null if the key does not expire. */
   readonly ttlMs: number | null
 }
 
 export class OfflineState {
-  /** Applied although this replica had not recorded them as decided. They may have been acknowledged. */
+  /**
+   * Slots that were applied although this replica had not recorded them as decided. Their writes
+   * may have been acknowledged.
+   */
   readonly undecidedSlots: number
   private readonly store: ReadOnlyStore
   private readonly state = new GroupState(0)
@@ -67,7 +70,7 @@ export class OfflineState {
     }
   }
 
-  /** By unfinished transactions, whose writes are not applied. */
+  /** How many keys are locked by unfinished transactions, whose writes are not applied. */
   get lockedKeys(): number {
     return this.completeShards().flatMap(shard => [...this.store.range(lockRange(shard))]).length
   }
@@ -91,7 +94,7 @@ function replay(store: ReadOnlyStore, gid: number, records: readonly LogRecord[]
     .acceptedFrom(log.decided + 1)
     .filter(({ slot }, index) => slot === log.decided + 1 + index)
     .map(({ slot, value }): LogRecord => ({ type: 'learn', slot, value }))
-  // A new replica applies what its log has decided. This one never takes a step.
+  // Creating a replica applies the decided slots of its log. This replica never takes a step.
   createReplica({
     gid,
     self: { replica: 0, incarnation: '' },

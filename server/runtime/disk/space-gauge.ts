@@ -4,7 +4,7 @@
 import type { StoreSpace } from '../../storage/lmdb/lmdb-store.ts'
 
 export type Measurement = StoreSpace & {
-  /** Free in the file system, the reserve file included. */
+  /** Free space in the file system, plus the size of the reserve file. */
   readonly freeBytes: number
   readonly reserveBytes: number
   /** The log or the store cannot write. */

@@ -1,8 +1,9 @@
-// Keeps the vote histories of a replica's group (network/vote-history.ts), and judges a peer at each
-// handshake. A rolled-back peer is rejected if that is still in time. If the group has already
-// continued with its votes, it has two logs: this replica's is the one that has to go, and it may hold
-// acknowledged writes that the other lacks. Handshakes carry all known histories, so a returning replica
-// finds that out from whichever peer it meets first.
+// Keeps the vote histories of a replica's group (network/vote-history.ts), and checks at each
+// handshake whether the peer's disk was rolled back. A rolled-back peer that has not voted since is
+// rejected. If the group has already continued with its votes, two logs exist. This replica's log
+// is then the one to be given up, although it may hold acknowledged writes that the other lacks.
+// Handshakes carry all known histories, so a returning replica learns this from whichever peer it
+// meets first.
 
 import { randomInt } from 'node:crypto'
 import type { Sender } from '../../base/contract.ts'
@@ -21,15 +22,18 @@ const REPORT_MS = 100
 
 export type VoteWitnessOptions = {
   readonly self: Pick<Sender, 'replica' | 'incarnation'>
-  /** Of this start. */
+  /** The start count of this run. */
   readonly count: number
-  /** In the log at this start. */
+  /** The number of records in the log at this start. */
   readonly records: number
   readonly file: Pick<VoteFile, 'read' | 'write'>
   readonly send: (replicas: readonly number[], message: VotedMessage) => void
   /** Whether this replica is up to date in a group that has a leader. */
   readonly isReady: () => boolean
-  /** The group has continued with this rolled-back replica. The own one must not take another step. */
+  /**
+   * The group has continued with the given rolled-back replica. The local replica must not take
+   * another step.
+   */
   readonly onLostWrites: (replica: number) => void
 }
 
@@ -52,17 +56,18 @@ export class VoteWitness {
     if (before !== null) for (const peer of peers) this.peers.set(peer.replica, peer)
     const earlier = before?.starts.filter(start => start.count < count) ?? []
     const starts = [...earlier, { count, id: this.start, records }].slice(-STARTS_KEPT)
-    // What was read at the start may have come from the page cache, and need not be durable.
+    // The records that were read at startup may have come from the page cache, and need not be
+    // durable.
     this.own = { ...self, starts, records: 0, votedIn: before?.votedIn ?? 0 }
     this.save()
   }
 
-  /** For a handshake: the own history, then the others. */
+  /** For a handshake: this replica's history, then those of its peers. */
   histories(): string {
     return JSON.stringify([this.own, ...this.peers.values()])
   }
 
-  /** False: the sender was rolled back. */
+  /** False if the sender was rolled back. */
   admits(from: Sender, histories: string | undefined): boolean {
     const { isReady, onLostWrites } = this.options
     const all = parseHistories(histories)
@@ -89,7 +94,7 @@ export class VoteWitness {
     if (known?.starts.at(-1)?.id === start) this.remember({ ...known, records, votedIn })
   }
 
-  /** This many records are durable in the own log. */
+  /** This many records are durable in the local log. */
   onDurable(records: number): void {
     this.own = { ...this.own, records }
     if (this.timer === null) this.report()

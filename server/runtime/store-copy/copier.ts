@@ -1,5 +1,5 @@
-// The new replica's side of a copy (protocol.ts): before anything is opened in its directory, it fetches the file of
-// another replica's store. Whatever goes wrong, it starts without.
+// The new replica's side of a store copy (protocol.ts). Before anything is opened in its directory,
+// it fetches another replica's store file. After any failure it starts with an empty store.
 
 import { statfsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -18,21 +18,21 @@ import { youngCollector } from './young-garbage.ts'
 
 export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
   readonly folders: Folders
-  /** Of its group, by replica. */
+  /** The base URLs of the group, by replica id. */
   readonly urls: readonly string[]
   readonly peerTokens: PeerTokens
   readonly log: Log
-  /** Told before the first piece, and after each. */
+  /** Called before the first chunk, and after each chunk. */
   readonly onProgress: (progress: Progress) => Promise<void> | void
 }
 
-/** `total`: bytes of the whole file. */
+/** `from`: the donor's replica id. `total`: the size of the whole file. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
 const COLLECT_PIECES = 4
 const WITHOUT = 'cannot copy the store of another replica: falling back to a snapshot'
 
-/** Null: the store is as it was. */
+/** Returns null if nothing was copied, in which case the store is unchanged. */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
   const { cluster, gid, replica, folders, log } = options
   if (!isUnused(folders)) return null
@@ -89,7 +89,7 @@ async function copyFrom(
     for (let piece = await pieceAt(0); piece !== null; await tell()) {
       const askedAt = performance.now()
       const { bytes, isBusy } = piece
-      // The next one comes while this one is written.
+      // Fetch the next chunk while this one is written.
       const [next] = await Promise.all([pieceAt(part.bytes + bytes.length), part.append(bytes)])
       piece = next
       chunks += 1
@@ -104,7 +104,7 @@ async function copyFrom(
   }
 }
 
-/** A snapshot has no free pages, and may fit. */
+/** The fallback, a snapshot, contains no free pages and may still fit. */
 function refuseWithoutRoom({ storeDir }: Folders, { bytes }: Loan): void {
   const { bavail, bsize } = statfsSync(storeDir)
   if (bavail * bsize < bytes) throw new Error(`not enough free disk space for ${bytes} bytes`)

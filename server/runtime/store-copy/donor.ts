@@ -1,5 +1,5 @@
-// The giver's side of a copy (protocol.ts): keeps its file as of one commit for each replica that copies it, and has
-// the core keep the log from there on, until all is sent or nobody asks any more.
+// The donor's side of a store copy (protocol.ts). For each copying replica it pins the store file
+// at one commit, and has the core retain the log from there on, until the copy ends or falls idle.
 
 import { randomUUID } from 'node:crypto'
 import type { Copied, Replica, ReplicaStatus } from '../../base/contract.ts'
@@ -37,33 +37,35 @@ export type LenderOptions = {
   readonly core: Pick<Replica<never, unknown>, 'marked' | 'durableState'>
   readonly host: {
     status(): Pick<ReplicaStatus, 'gid' | 'role' | 'isReady' | 'slots'>
-    /** Resolves when the core keeps its log. */
+    /** Resolves once the core retains its log for this replica. */
     lend(replica: number, copied?: Copied): Promise<void>
     readonly counters: Pick<HostCounters, 'requests' | 'records'>
   }
-  /** Another one than COPY_IDLE_MS, for tests. */
+  /** Overrides COPY_IDLE_MS in tests. */
   readonly idleMs?: number
 }
 
 type Lent = {
   readonly id: string
   readonly startedAt: number
-  /** For all pieces: one for each would have the whole heap collected twice a second. */
+  /**
+   * Reused for all chunks: a buffer per chunk would cause two full garbage collections a second.
+   */
   readonly buffer: Buffer
   readonly keeping: NodeJS.Timeout
   readonly idle: NodeJS.Timeout
-  /** Null until the store has given it. */
+  /** Null until the store has pinned its file. */
   image: FileImage | null
-  /** What is being done with the image; never rejects. */
+  /** The operation in progress on the image. Never rejects. */
   work: Promise<unknown> | null
   chunks: number
-  /** `served` at the last piece. */
+  /** The value of `served` at the previous chunk. */
   served: number
 }
 
 export class Lender {
   private readonly options: LenderOptions
-  /** replica → what it copies. */
+  /** By the id of the copying replica. */
   private readonly loans = new Map<number, Lent>()
   private ending: Promise<unknown> = Promise.resolve()
   private isClosed = false
@@ -72,14 +74,14 @@ export class Lender {
     this.options = options
   }
 
-  /** Null: the message is for somebody else. */
+  /** Null if the request is not part of a store copy. */
   answer(type: string, body: Buffer): Promise<PeerResponse> | null {
     return [OFFER, BEGIN, PIECE, END].includes(type)
       ? this.serve(type, parsed(wishSchema, body))
       : null
   }
 
-  /** Before the store is closed. */
+  /** Call it before the store is closed. */
   async close(): Promise<void> {
     this.isClosed = true
     for (const replica of [...this.loans.keys()]) this.end(replica)
@@ -121,18 +123,19 @@ export class Lender {
     const { store, core, host } = this.options
     const lent = this.open(replica)
     const image = await this.working(lent, async () => {
-      // In this order: the file then has all that lies before the log which is kept.
+      // The log is retained first, so that no slot falls between the file and the retained log.
       await host.lend(replica)
       lent.image = await store.image()
       return lent.image
     })
-    // Once more: newer rules may have begun meanwhile, and be in the file.
+    // Check again: the cluster version may have been raised meanwhile, and the file may reflect
+    // that.
     const { unfit } = this.isClosed ? { unfit: 'it is stopping' } : this.offer(wish)
     if (unfit !== null) {
       if (this.loans.get(replica) === lent) this.end(replica)
       return refusal(409, unfit)
     }
-    // What this replica has promised is its own affair.
+    // A promise belongs to this acceptor alone, and is not copied.
     const records = core.durableState().filter(({ type }) => type !== 'promise')
     const encoded = records.map(record => Buffer.from(encodeRecord(record)).toString('base64'))
     return json({ loan: lent.id, bytes: image.bytes, records: encoded })
@@ -173,7 +176,7 @@ export class Lender {
     return { decided: host.status().slots.decided }
   }
 
-  /** Grows while there are clients: a follower knows of them by its records. */
+  /** Grows while clients are active. A follower sees their activity only as log records. */
   private get served(): number {
     const { requests, records } = this.options.host.counters
     return requests + records

@@ -1,5 +1,6 @@
-// A store's file while it is being copied: under another name, until all of it is durable, and the log that belongs
-// to it. What is then in the directory is what a crash leaves right behind a snapshot.
+// The store file during a copy. It has a temporary name until all of it, and the log that goes with
+// it, is durable. The directory then looks as it would after a crash that directly follows a
+// snapshot.
 
 import fs from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -13,15 +14,15 @@ import { openWal } from '../../storage/log/log-writer.ts'
 export type Folders = Pick<DataDirectory, 'logDir' | 'storeDir'>
 
 const PART = 'copy.part'
-/** For two small records: segments of the usual size take seconds to make. */
+/** Enough for two small records. A segment of the usual size takes seconds to create. */
 const SEGMENT_BYTES = 64 * 1024
 
-/** What a process left that ended while it copied. */
+/** Removes the file of an unfinished copy. */
 export function dropPart({ storeDir }: Folders): void {
   fs.rmSync(join(storeDir, PART), { force: true })
 }
 
-/** Whether the replica has never kept anything here: it has promised nothing, and accepted nothing. */
+/** Whether the replica has never stored anything here, and so has promised and accepted nothing. */
 export function isUnused({ logDir, storeDir }: Folders): boolean {
   return fs.readdirSync(logDir).length === 0 && !fs.existsSync(join(storeDir, DATA_FILE))
 }
@@ -41,7 +42,9 @@ export class PartFile {
     return new PartFile(folders, await open(join(folders.storeDir, PART), 'w', 0o600))
   }
 
-  /** Synced at once: logs on the same disk wait behind all that is not. */
+  /**
+   * Syncs each chunk: other logs on the same disk would have to wait for a large unsynced backlog.
+   */
   async append(piece: Buffer): Promise<void> {
     for (let done = 0; done < piece.length; ) {
       const { bytesWritten } = await this.file.write(piece, done, null, this.bytes + done)
@@ -51,7 +54,10 @@ export class PartFile {
     this.bytes += piece.length
   }
 
-  /** The records first: a release that does not know the rules of the store is kept out by them (paxos/version-marker.ts). */
+  /**
+   * Writes the log first: its records keep out a release that does not know the store's cluster
+   * version (paxos/version-marker.ts).
+   */
   async install(records: readonly Uint8Array[]): Promise<void> {
     const { logDir, storeDir } = this.folders
     await this.file.close()
@@ -60,7 +66,7 @@ export class PartFile {
     await syncDirectory(storeDir)
   }
 
-  /** What is not installed is dropped. */
+  /** Removes the file unless it was installed. */
   async close(): Promise<void> {
     await this.file.close()
     dropPart(this.folders)
@@ -76,7 +82,7 @@ async function beginLog(dir: string, records: readonly Uint8Array[]): Promise<vo
     onDurable: upTo => {
       durable = upTo
     },
-    onFailure: () => undefined, // nothing becomes durable then
+    onFailure: () => undefined, // detected below: no record becomes durable
   })
   for (const record of records) wal.append(record, 0)
   await wal.close()

@@ -1,24 +1,27 @@
-// What a new replica and another one of its group say to each other to copy that one's store as a file. A snapshot
-// (server/paxos/snapshot.ts) reads, sends and writes each key by itself, which takes the cores from
-// clients. The copy is only a short cut: whatever goes wrong with it, the replica learns by a snapshot.
-// All four are POSTs at the peers' door, with a `Wish`.
+// The protocol by which a new replica copies the store of a peer, the donor, as a file. A snapshot
+// (server/paxos/snapshot.ts) reads, sends and writes each key separately, which takes CPU from
+// clients. The copy is only an optimization: after any failure the replica falls back to a
+// snapshot.
+//
+// The requests are OFFER, BEGIN, CHUNK (repeated) and END: POSTs to the peer endpoint, each with a
+// `CopyRequest`.
 
 import { crc32 } from 'node:zlib'
 import * as z from 'zod'
 import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
 
-/** Would it help? Answered with an `Offer`, by each replica that is ready. */
+/** Asks whether a copy is worthwhile. Each replica that is ready responds with an `Offer`. */
 export const OFFER = 'storeOffer'
-/** The file as it is now is kept for the asker, and the log behind it. Answered with a `Loan`. */
+/** The donor pins its file and retains the log after it. It responds with a `CopyGrant`. */
 export const BEGIN = 'storeBegin'
-/** Answered with the bytes from `at` on. */
+/** The donor responds with the bytes from offset `at` on. */
 export const PIECE = 'storePiece'
-/** All has come. Answered with an `End`. */
+/** The copy is complete. The donor responds with an `End`. */
 export const END = 'storeEnd'
 
-/** Headers of a piece. */
+/** The header with a chunk's checksum. */
 export const SUM_HEADER = 'shardglass-sum'
-/** There: the giver has worked for clients since the last piece. */
+/** Present if the donor has served clients since the previous chunk. */
 export const BUSY_HEADER = 'shardglass-busy'
 
 const count = z.int().nonnegative()
@@ -27,25 +30,25 @@ export const wishSchema = z.object({
   cluster: z.string(),
   gid: count,
   replica: count.lt(GROUP_SERVERS_MAX),
-  /** Of the files that it can open, and the newest rules that it knows. */
+  /** The file format that the requester can open, and the newest cluster version that it knows. */
   form: z.string(),
   rules: count,
-  /** From the first piece on. */
+  /** The id of the copy session, in CHUNK and END. */
   loan: z.string().optional(),
   at: count.optional(),
 })
 
-/** `unfit`: why a snapshot is better; null: it is not. */
+/** `unfit`: why a snapshot is better than a copy, or null. */
 export const offerSchema = z.object({
   unfit: z.string().nullable(),
   isLarge: z.boolean(),
   isLeader: z.boolean(),
 })
 
-/** `records`: what the log of the new replica begins with, in base64. */
+/** `loan`: the id of the copy session. `records`: the start of the new replica's log, in base64. */
 export const loanSchema = z.object({ loan: z.string(), bytes: count, records: z.array(z.string()) })
 
-/** `decided`: how far the log goes that is kept. */
+/** `decided`: the last slot of the retained log. */
 export const endSchema = z.object({ decided: count })
 
 export type End = z.infer<typeof endSchema>
@@ -53,7 +56,7 @@ export type Wish = z.infer<typeof wishSchema>
 export type Offer = z.infer<typeof offerSchema>
 export type Loan = z.infer<typeof loanSchema>
 
-/** Null: it is no such thing. */
+/** Null if the body does not match the schema. */
 export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
   try {
     return schema.parse(JSON.parse(body.toString()))
@@ -62,7 +65,7 @@ export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
   }
 }
 
-/** Of a piece in its place. */
+/** Covers the offset too, so that a chunk from the wrong position is detected. */
 export function sumOf(piece: Uint8Array, at: number): string {
   return String(crc32(piece, crc32(String(at))))
 }

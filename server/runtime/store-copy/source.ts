@@ -1,4 +1,4 @@
-// The others of its group, as a new replica asks them for a store (protocol.ts).
+// The client with which a new replica chooses a donor and fetches its store (protocol.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../base/json.ts'
@@ -26,21 +26,21 @@ import {
 export type Giver = { readonly replica: number; readonly url: string; readonly offer: Offer }
 export type Piece = { readonly bytes: Buffer; readonly isBusy: boolean }
 
-/** The copy does not go on; the message says why. */
+/** The copy cannot continue. The message says why. */
 export class SourceError extends Error {
   override readonly name = 'SourceError'
 }
 
 const OFFER_MS = 2_000
-/** The machine that is replaced may have led until a moment ago. */
+/** Time for an election: the replica that is being replaced may have been the leader. */
 const ELECTION_MS = 2_000
-/** A piece that is not begun to be answered within this is asked for again, … */
+/** A chunk is requested again after this long without a byte of the response. */
 const SILENCE_MS = 10_000
-/** … so often, with this pause. */
+/** Attempts per chunk. */
 const PIECE_TRIES = 3
 const PAUSE_MS = 200
 const PIECE_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
-/** Another release may send larger pieces. */
+/** Another release may send larger chunks. */
 const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
 
 export class Source {
@@ -53,7 +53,9 @@ export class Source {
     this.peerTokens = peerTokens
   }
 
-  /** `urls`: by replica; the asker's own, and empty ones, are left out. Null: none of them is ready. */
+  /**
+   * `urls` is indexed by replica id. Skips this replica and unused ids. Null if no peer is ready.
+   */
   async giverAmong(urls: readonly string[]): Promise<Giver | null> {
     const giveUpAt = performance.now() + ELECTION_MS
     for (;;) {
@@ -63,7 +65,10 @@ export class Source {
     }
   }
 
-  /** The leader, which the log comes from anyway. But one that is to go is not among these any longer. */
+  /**
+   * Prefers the leader, which sends the log anyway. A leader that is being removed is no longer in
+   * `urls`, so any other offer is the fallback.
+   */
   private async bestOffer(urls: readonly string[]): Promise<Giver | null> {
     const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
     const offers = asked.map(async ([replica, url]) => {
@@ -85,7 +90,7 @@ export class Source {
       .catch(() => null)
   }
 
-  /** Rejects with SourceError. */
+  /** Rejects with DonorError. */
   async begin({ url }: Giver): Promise<Loan> {
     const loan = parsed(
       loanSchema,
@@ -95,7 +100,7 @@ export class Source {
     return loan
   }
 
-  /** At least one byte, and none beyond the end. Rejects with SourceError. */
+  /** Returns at least one byte, and none beyond the end. Rejects with DonorError. */
   async piece({ url }: Giver, { loan, bytes }: Loan, at: number): Promise<Piece> {
     for (let tries = 1; ; tries++) {
       const answer = await this.ask(url, PIECE, { loan, at }, PIECE_LIMITS)
@@ -110,7 +115,9 @@ export class Source {
     }
   }
 
-  /** It need not keep the file any more. Gives the slot up to which it has the log, 0 where it does not say. */
+  /**
+   * Lets the donor unpin its file. Returns the donor's last decided slot, or 0 if that is unknown.
+   */
   async finish({ url }: Giver, { loan }: Loan): Promise<number> {
     const answer = await this.ask(url, END, { loan }, { timeoutMs: SILENCE_MS })
     return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
@@ -138,7 +145,7 @@ function bodyOf(answer: Answer): Buffer {
   throw new SourceError(faultOf(answer) ?? '')
 }
 
-/** Null: it was answered well. */
+/** Null for a successful response. */
 function faultOf(answer: Answer): string | null {
   if (answer.type === 'failed') return `it is unreachable: ${answer.cause.message}`
   if (answer.status === 200) return null
@@ -146,7 +153,7 @@ function faultOf(answer: Answer): string | null {
     const value: unknown = JSON.parse(answer.body.toString())
     if (isRecord(value) && typeof value.detail === 'string') return value.detail
   } catch {
-    // a proxy's page
+    // Not JSON, such as a proxy's error page.
   }
   return `it responded with status ${answer.status}`
 }

@@ -1,5 +1,6 @@
-// What answers at a node's address while it copies a store or waits for its id, and has no replica yet: that it lives, and how far it
-// is. All else is told to go elsewhere; a 404 would be taken for a key that is not there.
+// The HTTP server of a node that has no replica yet, because it is copying a store or waiting for
+// its id. It serves health, status and metrics. All other requests get `not-ready`, since a client
+// would take a 404 for a missing key.
 
 import type { NodeStatus } from '../../base/backend.ts'
 import { RULES } from '../../base/rules.ts'
@@ -31,7 +32,7 @@ export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
 const WHY = "this node is copying its group's data: try another node"
 const STATUS_DOC = { operationId: 'status', summary: 'Progress of the store copy' }
 
-/** It listens from when there is something to show. */
+/** Starts listening when it first has something to report. */
 export class Anteroom {
   private readonly options: AnteroomOptions
   private progress: Progress = { from: 0, bytes: 0, total: 0 }
@@ -41,13 +42,16 @@ export class Anteroom {
     this.options = options
   }
 
-  /** Rejects with Refusal. */
+  /** Rejects with a Refusal if it cannot listen. */
   async show(progress: Progress): Promise<void> {
     this.progress = progress
     this.running ??= await open(this.options, WHY, () => ({ snapshot: this.progress }))
   }
 
-  /** It cannot start until an operator acts. Rejects with Refusal. */
+  /**
+   * Reports that the node cannot start until an operator acts. Rejects with a Refusal if it cannot
+   * listen.
+   */
   async refuse(why: string): Promise<void> {
     this.running ??= await open(this.options, why, () => ({ machine: { problem: why } }))
   }
@@ -93,7 +97,7 @@ async function open(
   }
 }
 
-/** Before its gate, which would refuse what it does not know as the client's mistake. */
+/** Intercepts unknown paths before the app, which would reject them as the client's mistake. */
 function orElsewhere(app: HttpApp, why: string): HttpApp {
   const listener: HttpApp['listener'] = (incoming, outgoing) => {
     const { path } = splitTarget(incoming.url ?? '')
@@ -105,7 +109,7 @@ function orElsewhere(app: HttpApp, why: string): HttpApp {
   return { ...app, listener, router: null }
 }
 
-/** As a replica has it that knows nothing yet. */
+/** The status of a learner that has received nothing yet. */
 function statusOf(identity: Identity): NodeStatus {
   return {
     ...{ ...identity, version, commit, uptimeSeconds: process.uptime(), storage: 'disk' },

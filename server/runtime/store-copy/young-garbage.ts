@@ -1,10 +1,11 @@
-// Buffers that came from a socket lie outside the heap, and V8 looks through all of the heap for each 64 MB of them:
-// several times a second in a copy, for a quarter of its processor time. Collected while young they cost nearly nothing.
+// Socket buffers live outside the heap, and V8 runs a full collection for every 64 MB of them.
+// During a store copy that is several times a second, and a quarter of the CPU time. Collecting
+// them while they are young costs almost nothing.
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** Gives what collects the young generation now. */
+/** Returns a function that collects the young generation. */
 export function youngCollector(): () => void {
   setFlagsFromString('--expose-gc')
   const collect: (how: { readonly type: 'minor' }) => void = runInNewContext('gc')
