@@ -8,7 +8,13 @@ import { readSecret } from '../server/credentials/secrets.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
-import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
+import {
+  describe,
+  type Lifecycle,
+  Refusal,
+  type Running,
+  runProcess,
+} from '../server/process/lifecycle.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { createDashboard } from './assembly.ts'
 import { LoginLink } from './auth/login-link.ts'
@@ -18,25 +24,25 @@ const argv = process.argv.slice(2)
 /** How long requests in flight may take to finish at shutdown. */
 const REQUESTS_MS = 500
 
-async function start(life: Life): Promise<Running> {
-  const options = dashboardOptions(argv, text => life.log('warn', text))
+async function start(lifecycle: Lifecycle): Promise<Running> {
+  const options = dashboardOptions(argv, text => lifecycle.log('warn', text))
   await startTls(
     options,
     { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined },
-    life,
+    lifecycle,
   )
   const { peerTokenFile, readerTokenFile } = options
-  const tokens = new AcceptedTokens(options.tokensFile, () => [], life)
-  const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, life)
+  const tokens = new AcceptedTokens(options.tokensFile, () => [], lifecycle)
+  const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, lifecycle)
   if (peerTokens === null) {
-    life.log(
+    lifecycle.log(
       'warn',
       'without --peer-token-file, token changes arrive only while an admin is logged in',
     )
   }
   let following: Following | null = null
   const onFault = (error: unknown): void => {
-    life.log('error', 'a request failed unexpectedly', { error: describe(error) })
+    lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
   }
   const dashboard = createDashboard({
     ...options,
@@ -44,8 +50,8 @@ async function start(life: Life): Promise<Running> {
     ownToken:
       readerTokenFile === null
         ? () => peerTokens && dashboardToken(peerTokens()[0])
-        : followReaderToken(readerTokenFile, life),
-    log: life.log,
+        : followReaderToken(readerTokenFile, lifecycle),
+    log: lifecycle.log,
     currentShardmasters: () => following?.shardmasters() ?? options.shardmasters,
     onFault,
     nowMs: Date.now,
@@ -63,14 +69,14 @@ async function start(life: Life): Promise<Running> {
     shardmasters: options.shardmasters,
     nodes: options.nodes.map(({ url }) => url),
     credential: () => peerTokens?.()[0] ?? dashboard.sessions.readingToken('admin'),
-    log: life.log,
+    log: lifecycle.log,
   })
   const server = await startHttpServer({ ...options.listen, ...dashboard.http }).catch(cause => {
     const { host, port } = options.listen
     throw new Refusal(`cannot listen on ${host}:${port}`, { cause })
   })
   dashboard.services.reader.start()
-  life.log('info', 'serving', { url: options.advertise })
+  lifecycle.log('info', 'serving', { url: options.advertise })
   return {
     stop: async () => {
       following?.stop()
@@ -81,7 +87,7 @@ async function start(life: Life): Promise<Running> {
 }
 
 /** Throws if the file is invalid at startup; on a reload, keeps the previous token instead. */
-function followReaderToken(path: string, { log }: Life): () => string {
+function followReaderToken(path: string, { log }: Lifecycle): () => string {
   const read = (): string => {
     const text = readSecret(path)
     if (/^[\w.~+/=-]{1,512}$/.test(text)) return text
@@ -94,4 +100,4 @@ function followReaderToken(path: string, { log }: Life): () => string {
   })
 }
 
-await live('dashboard', start)
+await runProcess('dashboard', start)

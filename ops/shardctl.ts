@@ -99,7 +99,7 @@ const program = new Command('shardctl')
   .option('--json', 'print results and errors as JSON')
   .addHelpText('after', HELP)
   .configureOutput({
-    outputError: text => sayFailure({ code: 'usage', detail: inFull(text) }, isJson),
+    outputError: text => sayFailure({ code: 'usage', detail: usageMessage(text) }, isJson),
   })
   .exitOverride()
 
@@ -302,7 +302,7 @@ function warn(text: string): void {
 }
 
 /** Commander's error message in one line, with a hint on how to proceed. */
-function inFull(text: string): string {
+function usageMessage(text: string): string {
   const words = text
     .trim()
     .replace(/^error: /, '')

@@ -5,7 +5,13 @@ import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
-import { describe, type Life, live, Refusal, type Running } from '../server/process/lifecycle.ts'
+import {
+  describe,
+  type Lifecycle,
+  Refusal,
+  type Running,
+  runProcess,
+} from '../server/process/lifecycle.ts'
 import { version } from '../server/process/version.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
@@ -23,7 +29,7 @@ const DAY_MS = 86_400_000
 const REQUESTS_MS = 500
 
 /** Replicas on the same machine take precedence: traces can wait, client requests should not. */
-function standBack({ log }: Life): void {
+function lowerPriority({ log }: Lifecycle): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
   } catch (error) {
@@ -32,7 +38,7 @@ function standBack({ log }: Life): void {
 }
 
 /** Replaces the long error of a missing SQLite binding with the command that fixes it. */
-function explained(error: unknown): never {
+function explainSqliteError(error: unknown): never {
   const text = describe(error)
   if (!/bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/.test(text)) throw error
   const first = 'npm 12 wants "npm approve-scripts better-sqlite3" first'
@@ -41,34 +47,35 @@ function explained(error: unknown): never {
   )
 }
 
-async function start(life: Life): Promise<Running> {
-  standBack(life) // before any thread starts: threads inherit the priority
-  const options = archiveOptions(expandLocal(argv), text => life.log('warn', text))
-  await startTls(options, { isPeer: true }, life)
+async function start(lifecycle: Lifecycle): Promise<Running> {
+  lowerPriority(lifecycle) // before any thread starts: threads inherit the priority
+  const options = archiveOptions(expandLocal(argv), text => lifecycle.log('warn', text))
+  await startTls(options, { isPeer: true }, lifecycle)
   const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
-  const peerTokens = peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, life)
+  const peerTokens =
+    peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, lifecycle)
   if (options.shardmasters.length > 0 && peerTokenFile === undefined) {
     throw new Refusal('--shardmasters needs --peer-token-file')
   }
-  const tokens = new AcceptedTokens(options.tokensFile, peerTokens, life)
+  const tokens = new AcceptedTokens(options.tokensFile, peerTokens, lifecycle)
   const archive = await Archive.start({
     ...{ folder: data, sync, bytesMax: keepBytes, bodyBytesMax: bodyBytes },
     ageMsMax: keepDays * DAY_MS,
     version,
-    onNote: text => life.log('warn', text),
-    log: life.log,
-    onFatal: life.onFatal,
+    onNote: text => lifecycle.log('warn', text),
+    log: lifecycle.log,
+    onFatal: lifecycle.onFatal,
     onWritten: seconds => metrics.onWritten(seconds),
-  }).catch(explained)
+  }).catch(explainSqliteError)
   const metrics = new ArchiveMetrics(archive, version)
   const onFault = (error: unknown): void =>
-    life.log('error', 'a request failed unexpectedly', { error: describe(error) })
+    lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
   const following = await followCluster('archive', tokens, {
     folder: data,
     shardmasters: options.shardmasters,
     nodes: [],
     credential: () => peerTokens()[0] ?? null,
-    log: life.log,
+    log: lifecycle.log,
   })
   const app = createArchiveApp({
     archive,
@@ -90,7 +97,7 @@ async function start(life: Life): Promise<Running> {
   }).catch(cause => {
     throw new Refusal(`cannot listen on ${listen.host}:${listen.port}`, { cause })
   })
-  life.log('info', 'serving', { port: server.port, spans: archive.status().spans })
+  lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })
   return {
     stop: async () => {
       following.stop()
@@ -101,4 +108,4 @@ async function start(life: Life): Promise<Running> {
   }
 }
 
-await live(nameOf(argv, 'archive'), start)
+await runProcess(nameOf(argv, 'archive'), start)

@@ -1,6 +1,6 @@
 // One shardmaster. Everything is configured by flags or environment variables: see --help.
 
-import { live } from '../server/process/lifecycle.ts'
+import { runProcess } from '../server/process/lifecycle.ts'
 import { nameOf, shardmasterOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardmaster } from '../server/runtime/shardmaster-node.ts'
@@ -8,7 +8,7 @@ import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
-await live(nameOf(argv, 'shardmaster'), async life => {
-  const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), life)
-  return await startShardmaster(setup, life)
+await runProcess(nameOf(argv, 'shardmaster'), async lifecycle => {
+  const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), lifecycle)
+  return await startShardmaster(setup, lifecycle)
 })

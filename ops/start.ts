@@ -48,7 +48,7 @@ async function main(): Promise<void> {
   const foreman = startForeman(ROOT, variables, printer(cluster, isQuiet))
   const stopped = stopOnSignal(foreman)
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
-  await firstServe(cluster, isOver)
+  await untilFirstNodesReady(cluster, isOver)
   rmSync(cluster.loading, { force: true })
   // Imported late, because it takes as long to load as a node.
   const { announce } = await import('./local/announce.ts')
@@ -84,7 +84,7 @@ function printer({ log }: LocalCluster, isQuiet: boolean): (line: OutputLine) =>
  * needed to serve keys, so the other processes load afterwards: a dozen that load at once on a few
  * cores would delay the elections.
  */
-async function firstServe({ nodes }: LocalCluster, isOver: () => boolean): Promise<void> {
+async function untilFirstNodesReady({ nodes }: LocalCluster, isOver: () => boolean): Promise<void> {
   const gids = [0, ...JOINING]
   const first = nodes.filter(({ gid }) => gids.includes(gid))
   while (!isOver() && performance.now() < LOADING_MS_MAX) {

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import { writeWhole } from '../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { Auditor, type SavedAudit, savedAudit } from './auditor.ts'
 import type { Evidence } from './evidence.ts'
 import type { AuditReport, Violation } from './report.ts'
@@ -82,7 +82,7 @@ export class AuditService {
   private save(): void {
     if (!this.isDirty) return
     try {
-      writeWhole(this.folder, FILE, JSON.stringify(this.auditor.save()))
+      writeFileAtomically(this.folder, FILE, JSON.stringify(this.auditor.save()))
       this.isDirty = false
       this.saveProblem = null
     } catch (error) {

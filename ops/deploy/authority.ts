@@ -6,7 +6,7 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { writeWhole } from '../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { issuersOf, readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { createCa, type Issued } from './openssl.ts'
 
@@ -29,8 +29,8 @@ export function readBundle(admin: string): string {
 export function addNextCa(admin: string): void {
   if (existsSync(join(admin, NEXT_KEY))) return
   const { cert, key } = createCa()
-  writeWhole(admin, 'ca.crt', readBundle(admin) + cert)
-  writeWhole(admin, NEXT_KEY, key)
+  writeFileAtomically(admin, 'ca.crt', readBundle(admin) + cert)
+  writeFileAtomically(admin, NEXT_KEY, key)
 }
 
 export function switchToNextCa(admin: string): void {
@@ -50,5 +50,5 @@ export function dropOldCas(admin: string, issued: readonly string[]): void {
     existsSync(path) && issuersOf(readCertificates(path), [new X509Certificate(cert)]) === null
   const old = issued.find(isOld)
   if (old !== undefined) throw new Refusal(`${old} is signed by the old CA: run renew first`)
-  writeWhole(admin, 'ca.crt', cert)
+  writeFileAtomically(admin, 'ca.crt', cert)
 }

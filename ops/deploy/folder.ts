@@ -9,7 +9,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
-import { writeWhole } from '../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
@@ -131,7 +131,7 @@ export class DeploymentFolder {
   private offer(path: string, text: string): void {
     if (!path.startsWith('admin/') || this.read(`${path}.new`) === text) return
     const file = join(this.path, path)
-    writeWhole(dirname(file), `${basename(file)}.new`, text)
+    writeFileAtomically(dirname(file), `${basename(file)}.new`, text)
     chmodSync(`${file}.new`, 0o644)
     this.warnings.add(
       `${file} was edited, or written by an earlier release: compare it with ${basename(file)}.new`,
@@ -149,7 +149,7 @@ export class DeploymentFolder {
     if (stored !== undefined) this.changed.push(path)
     const file = join(this.path, path)
     mkdirSync(dirname(file), { recursive: true, mode: 0o755 })
-    writeWhole(dirname(file), basename(file), text)
+    writeFileAtomically(dirname(file), basename(file), text)
     if (!SECRET.test(path)) chmodSync(file, 0o644)
   }
 }

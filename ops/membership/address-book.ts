@@ -8,7 +8,7 @@ import * as z from 'zod'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import { writeWhole } from '../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 
 export type AddressBookOptions = {
   readonly folder: string
@@ -100,7 +100,7 @@ export class AddressBook {
     const { folder, shardmasters: flags, log } = this.options
     this.members = members
     try {
-      writeWhole(folder, FILE, `${JSON.stringify({ flags, members })}\n`)
+      writeFileAtomically(folder, FILE, `${JSON.stringify({ flags, members })}\n`)
     } catch (error) {
       log('warn', "failed to save the nodes' addresses", { error: describe(error) })
     }

@@ -6,7 +6,12 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readSecret } from '../../server/credentials/secrets.ts'
-import { type Life, live, Refusal, type Running } from '../../server/process/lifecycle.ts'
+import {
+  type Lifecycle,
+  Refusal,
+  type Running,
+  runProcess,
+} from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 import { ensureSecrets } from '../local/setup.ts'
 import { applyLocalEnv } from '../local/variables.ts'
@@ -27,7 +32,7 @@ const ABSENT = 'Prometheus is not installed (Debian: apt-get install prometheus)
 const ALERT_PAGES = ['/alerts', '/classic/alerts', '/']
 const READY_MS_MAX = 60_000
 
-async function start({ log, onFatal }: Life): Promise<Running> {
+async function start({ log, onFatal }: Lifecycle): Promise<Running> {
   if (spawnSync('prometheus', ['--version']).status !== 0) {
     if (process.env.SHARDGLASS_SUPERVISOR === undefined) throw new Refusal(ABSENT)
     log('warn', `${ABSENT}: the cluster runs without it`)
@@ -111,4 +116,4 @@ function startPrometheus({ config, data }: Paths, address: string): ChildProcess
   return spawn('prometheus', args, { stdio: ['ignore', 'inherit', 'inherit'] })
 }
 
-await live('prometheus', start)
+await runProcess('prometheus', start)

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { lstat, mkdtemp, open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
-import { dieOf } from '../../server/process/standard-output.ts'
+import { exitBySignal } from '../../server/process/standard-output.ts'
 import { syncDirectory } from '../backup/sink.ts'
 import { refuseRemote } from './local-path.ts'
 import { UsageError } from './session.ts'
@@ -26,7 +26,7 @@ export async function buildFile<T extends object>(
   }
   const onSignal = (signal: NodeJS.Signals): void => {
     cleanUp()
-    dieOf(signal)
+    exitBySignal(signal)
   }
   for (const signal of SIGNALS) process.on(signal, onSignal)
   try {

@@ -3,7 +3,7 @@
 // therefore be updated one by one without being cut off.
 
 import type { PeerTokens } from '../network/transport.ts'
-import { describe, type Life } from '../process/lifecycle.ts'
+import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 
@@ -27,7 +27,7 @@ const POLL_MS = 1_000
  */
 export function followPeerTokens(
   path: string,
-  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+  { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
   stopSignal?: AbortSignal,
 ): PeerTokens {
   const read = (): ReturnType<PeerTokens> => {
@@ -54,7 +54,7 @@ export function followPeerTokens(
       })
     }
   }
-  onReread(() => reload(true))
+  onReload(() => reload(true))
   const timer = setInterval(() => stampOf(path) !== stamp && reload(false), POLL_MS).unref()
   stopSignal?.addEventListener('abort', () => clearInterval(timer))
   return () => tokens

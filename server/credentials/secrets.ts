@@ -31,8 +31,8 @@ export function readSecret(path: string): string {
 export function createOnce(path: string, make: () => string): string {
   const known = readIfThere(path)
   if (known !== null) return known
-  const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
-  const file = openSync(aside, 'wx', 0o600)
+  const temporary = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
+  const file = openSync(temporary, 'wx', 0o600)
   try {
     writeFileSync(file, `${make()}\n`)
     fsyncSync(file)
@@ -40,11 +40,11 @@ export function createOnce(path: string, make: () => string): string {
     closeSync(file)
   }
   try {
-    linkSync(aside, path)
+    linkSync(temporary, path)
   } catch (error) {
     if (!isCode(error, 'EEXIST')) throw error // otherwise another process was first
   } finally {
-    unlinkSync(aside)
+    unlinkSync(temporary)
   }
   return readSecret(path)
 }

@@ -14,13 +14,13 @@ import {
 import { basename, dirname } from 'node:path'
 import * as z from 'zod'
 import { hasJobRole, type TokenRecord } from '../base/tokens.ts'
-import { describe, type Life } from '../process/lifecycle.ts'
+import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 import { TOKEN_RECORD } from './token-sync.ts'
 
 /** The polling interval, for file systems without change notifications, such as network ones. */
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 const SHAPE = '[{"name": "…", "role": "reader", "hash": "SHA-256 of the token in hex"}]'
 
 /**
@@ -30,14 +30,14 @@ const SHAPE = '[{"name": "…", "role": "reader", "hash": "SHA-256 of the token 
 export function followTokens(
   path: string,
   auth: { replaceTokens(tokens: readonly TokenRecord[]): void },
-  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+  { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
 ): { stop(): void } {
   let known: string | null = null
-  const read = (isTold: boolean): void => {
+  const read = (isLogged: boolean): void => {
     try {
       const tokens = readTokens(path, warning => log('warn', warning, { path }))
       auth.replaceTokens(tokens)
-      if (isTold) log('info', 'reloaded tokens', { event: 'tokensRead', tokens: tokens.length })
+      if (isLogged) log('info', 'reloaded tokens', { event: 'tokensRead', tokens: tokens.length })
     } catch (error) {
       log('error', 'failed to reload the tokens file: keeping the previous tokens', {
         event: 'tokensUnreadable',
@@ -45,18 +45,18 @@ export function followTokens(
       })
     }
   }
-  const look = (): void => {
+  const poll = (): void => {
     const stamp = stampOf(path)
     if (stamp === known) return
     const isFirst = known === null
     known = stamp
     read(!isFirst)
   }
-  const watcher = watching(path, look)
-  look() // a change before the watch began causes no notification
-  const timer = setInterval(look, LOOK_MS)
+  const watcher = watchFolder(path, poll)
+  poll() // a change before the watch began causes no notification
+  const timer = setInterval(poll, POLL_MS)
   timer.unref()
-  onReread(() => {
+  onReload(() => {
     known = stampOf(path)
     read(true)
   })
@@ -124,15 +124,15 @@ export function changeTokens(
   const next = change(readTokens(path))
   const text = `${JSON.stringify(next, null, 2)}\n`
   decodeTokens(text) // throws rather than write a file that cannot be read back
-  const aside = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
-  const file = openSync(aside, 'wx', 0o600)
+  const temporary = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
+  const file = openSync(temporary, 'wx', 0o600)
   try {
     writeFileSync(file, text)
     fsyncSync(file)
   } finally {
     closeSync(file)
   }
-  renameSync(aside, path)
+  renameSync(temporary, path)
   const folder = openSync(dirname(path), 'r')
   try {
     fsyncSync(folder)
@@ -142,10 +142,10 @@ export function changeTokens(
 }
 
 /** Watches the folder, because replacing the file would end a watch on the file itself. */
-function watching(path: string, look: () => void): FSWatcher | null {
+function watchFolder(path: string, poll: () => void): FSWatcher | null {
   try {
     const watcher = watch(dirname(path), { persistent: false }, (_, name) => {
-      if (name === null || name === basename(path)) look()
+      if (name === null || name === basename(path)) poll()
     })
     watcher.on('error', () => watcher.close()) // polling continues
     return watcher

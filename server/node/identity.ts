@@ -15,7 +15,7 @@ import {
   shownMode,
   whyNotMade,
 } from '../process/file-access.ts'
-import { writeWhole } from '../storage/atomic-file.ts'
+import { writeFileAtomically } from '../storage/atomic-file.ts'
 import { syncDirectory } from '../storage/log/files.ts'
 import { lockFolder } from './identity-lock.ts'
 import { openStartCounts, STARTS_FILE } from './start-counts.ts'
@@ -36,7 +36,7 @@ export type Identity = {
 export type DataDirectoryOptions = Omit<Identity, 'incarnation'> & {
   readonly dir: string
   /** Keeps the data, but under a new incarnation, as a forced recovery requires. */
-  readonly isOtherLife?: boolean
+  readonly isNewIncarnation?: boolean
 }
 
 /** An open data directory: locked, and its identity checked. */
@@ -61,7 +61,7 @@ const FORMAT = 1
 const FILE = 'identity.json'
 const FOLDERS = ['log', 'store'] as const
 /** The files and folders that belong to one incarnation. */
-export const OF_A_LIFE: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
+export const INCARNATION_FILES: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
 
 /**
  * Opens the data directory. Creates it (mode 0700) if it is missing, and gives an empty one an
@@ -75,7 +75,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   try {
     const found = readIdentity(dir)
     if (found !== null) compare(dir, found, options)
-    const isKept = found !== null && options.isOtherLife !== true
+    const isKept = found !== null && options.isNewIncarnation !== true
     const identity = isKept ? found : writeIdentity(options)
     const [logDir, storeDir] = FOLDERS.map(name => path.join(dir, name))
     if (logDir === undefined || storeDir === undefined) throw new Error('two folders')
@@ -173,7 +173,7 @@ function writeIdentity(options: DataDirectoryOptions): Identity {
   const { dir, cluster, gid, replica, kind } = options
   const incarnation = randomBytes(8).toString('hex')
   const identity: Identity = { cluster, gid, replica, kind, incarnation }
-  writeWhole(dir, FILE, `${JSON.stringify({ format: FORMAT, ...identity }, null, 2)}\n`)
+  writeFileAtomically(dir, FILE, `${JSON.stringify({ format: FORMAT, ...identity }, null, 2)}\n`)
   return identity
 }
 

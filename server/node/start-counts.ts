@@ -7,7 +7,7 @@ import path from 'node:path'
 import { isRecord } from '../base/json.ts'
 import { isCode } from '../credentials/secrets.ts'
 import type { KnownStart, StartCounts } from '../network/transport.ts'
-import { writeWhole } from '../storage/atomic-file.ts'
+import { writeFileAtomically } from '../storage/atomic-file.ts'
 
 const FORMAT = 1
 export const STARTS_FILE = 'starts.json'
@@ -18,7 +18,7 @@ export function openStartCounts(dir: string): StartCounts {
   const count = before + 1
   const save = () => {
     const value = { format: FORMAT, count, peers: Object.fromEntries(peers) }
-    writeWhole(dir, STARTS_FILE, `${JSON.stringify(value, null, 2)}\n`)
+    writeFileAtomically(dir, STARTS_FILE, `${JSON.stringify(value, null, 2)}\n`)
   }
   save()
   return {

@@ -6,7 +6,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 
 /** Owner, group and mode of a file, as `stat` gives them. */
-export type Holding = { readonly uid: number; readonly gid: number; readonly mode: number }
+export type Permissions = { readonly uid: number; readonly gid: number; readonly mode: number }
 
 /** The user that the process runs as, and all its groups. */
 export type Account = { readonly uid: number; readonly groups: readonly number[] }
@@ -21,27 +21,31 @@ export function ownAccount(): Account {
 }
 
 /** Whether users other than root and this one can read a secret, or change it. */
-export function isExposed(secret: Holding, self = ownAccount()): boolean {
-  return mayOthers(ANY, secret, self)
+export function isExposed(secret: Permissions, self = ownAccount()): boolean {
+  return isGrantedToOthers(ANY, secret, self)
 }
 
 /** Whether users other than root and this one can make or replace files in a folder. */
-export function isWritableByOthers(folder: Holding, self = ownAccount()): boolean {
-  return mayOthers(WRITE, folder, self)
+export function isWritableByOthers(folder: Permissions, self = ownAccount()): boolean {
+  return isGrantedToOthers(WRITE, folder, self)
 }
 
 /**
  * Group permissions are harmless if root owns the file and the group is root's or one of this
  * process's.
  */
-function mayOthers(rights: number, { uid, gid, mode }: Holding, self: Account): boolean {
+function isGrantedToOthers(
+  rights: number,
+  { uid, gid, mode }: Permissions,
+  self: Account,
+): boolean {
   if ((mode & rights) !== 0) return true
   if ((mode & (rights << 3)) === 0) return false
   return uid !== ROOT || !(gid === ROOT || self.groups.includes(gid))
 }
 
 /** The mode as people write it: `0755`. */
-export function shownMode({ mode }: Holding): string {
+export function shownMode({ mode }: Permissions): string {
   return (mode & 0o7777).toString(8).padStart(4, '0')
 }
 

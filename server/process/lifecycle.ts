@@ -24,12 +24,12 @@ export class Refusal extends Error {
 }
 
 /** What a process offers to the service that runs in it. */
-export type Life = {
+export type Lifecycle = {
   readonly log: Log
   /** Ends the process at once, because its state in memory can no longer be trusted. */
   readonly onFatal: (error: unknown) => void
   /** Registers a function that reloads a file at SIGHUP. */
-  readonly onReread: (read: () => void) => void
+  readonly onReload: (read: () => void) => void
   /**
    * Wraps a slow step of the start that is safe to abandon: a stop signal during it exits at once.
    */
@@ -42,12 +42,15 @@ export type Running = {
 }
 
 /** Work that a node does in the background while it serves. */
-export type Duty = { stop(): void }
+export type BackgroundTask = { stop(): void }
 
 /** Returns the node with a `stop` that stops the tasks first. */
-export function withDuties<Node extends Running>(node: Node, duties: readonly Duty[]): Node {
+export function withTasks<Node extends Running>(
+  node: Node,
+  tasks: readonly BackgroundTask[],
+): Node {
   const stop = async (): Promise<void> => {
-    for (const duty of duties) duty.stop()
+    for (const task of tasks) task.stop()
     await node.stop()
   }
   return { ...node, stop }
@@ -63,7 +66,10 @@ const WATCH_MS = 2_000
 const HANGUP_MS = 200
 
 /** Runs `start`, keeps the service up until a stop is requested, stops it and exits. */
-export async function live(name: string, start: (life: Life) => Promise<Running>): Promise<void> {
+export async function runProcess(
+  name: string,
+  start: (lifecycle: Lifecycle) => Promise<Running>,
+): Promise<void> {
   const { log, always } = createLogs(name)
   const onFatal = (error: unknown): void => {
     always('error', 'exiting after a fatal error', {
@@ -74,8 +80,8 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
   process.on('uncaughtException', onFatal)
   process.on('unhandledRejection', onFatal)
   const readers: (() => void)[] = []
-  const onReread = (read: () => void): void => void readers.push(read)
-  const stopping = onceTold(always, () => {
+  const onReload = (read: () => void): void => void readers.push(read)
+  const stopping = untilStopRequested(always, () => {
     for (const read of readers) read()
   })
   const unlessStopped = async <T>(work: Promise<T>): Promise<T> => {
@@ -87,7 +93,7 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
   }
   let running: Running
   try {
-    running = await start({ log, onFatal, onReread, unlessStopped })
+    running = await start({ log, onFatal, onReload, unlessStopped })
   } catch (error) {
     always('error', 'refuses to start', { reason: describe(error) })
     process.exit(EXIT.refused)
@@ -108,14 +114,14 @@ export async function live(name: string, start: (life: Life) => Promise<Running>
  * requests a reload, as is usual for daemons. A closing terminal also sends SIGHUP, and a process
  * that was started in it then stops.
  */
-function onceTold(log: Log, reread: () => void): Promise<string> {
+function untilStopRequested(log: Log, reload: () => void): Promise<string> {
   return new Promise(resolve => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => resolve(signal))
-    const isByHand = [0, 1, 2].some(isatty) // nohup, services and supervisors leave no terminal there
+    const hadTerminal = [0, 1, 2].some(isatty) // nohup, services and supervisors leave no terminal there
     process.on('SIGHUP', async () => {
-      if (isByHand) await sleep(HANGUP_MS)
-      if (isByHand && !hasTerminal()) resolve('its terminal was closed')
-      else reread()
+      if (hadTerminal) await sleep(HANGUP_MS)
+      if (hadTerminal && !hasTerminal()) resolve('its terminal was closed')
+      else reload()
     })
     process.stdout.on('error', () => undefined) // the reader may be gone
     const watched = [process.env.SHARDGLASS_SUPERVISOR, process.env.SHARDGLASS_STARTER]

@@ -3,7 +3,7 @@
 // control a terminal. Bursts are rate-limited (log-rate-limit.ts).
 
 import { lastValue } from './arguments.ts'
-import { LineBound } from './log-rate-limit.ts'
+import { LogRateLimit } from './log-rate-limit.ts'
 
 /** From the most to the least severe. */
 export const LEVELS = ['error', 'warn', 'info', 'debug'] as const
@@ -32,25 +32,25 @@ export function createLogs(
   env: NodeJS.ProcessEnv = process.env,
   argv: readonly string[] = process.argv.slice(2),
 ): Logs {
-  const level = given('level', LEVELS, env, argv) ?? 'info'
+  const level = logSetting('level', LEVELS, env, argv) ?? 'info'
   const isJson = env.SHARDGLASS_LOG === 'json' // the variable of earlier releases
-  const format = given('format', LOG_FORMATS, env, argv) ?? (isJson ? 'json' : 'text')
+  const format = logSetting('format', LOG_FORMATS, env, argv) ?? (isJson ? 'json' : 'text')
   const toText = format === 'json' ? jsonLine : plainLine
   const isShown = (wanted: Level) => LEVELS.indexOf(wanted) <= LEVELS.indexOf(level)
   const always: Log = (of, text, fields = {}) => {
     const time = new Date().toISOString()
     if (isShown(of)) process.stdout.write(`${toText({ time, name, level: of, text, fields })}\n`)
   }
-  const bound = new LineBound<Level>((of, lines, seconds) => {
+  const rateLimit = new LogRateLimit<Level>((of, lines, seconds) => {
     always('warn', 'dropped log lines', { event: 'linesLeftOut', lines, of, seconds })
   })
   const log: Log = (of, text, fields) => {
-    if (isShown(of) && bound.admits(of)) always(of, text, fields)
+    if (isShown(of) && rateLimit.admits(of)) always(of, text, fields)
   }
   return { log, always }
 }
 
-function given<Choice extends string>(
+function logSetting<Choice extends string>(
   what: 'level' | 'format',
   choices: readonly Choice[],
   env: NodeJS.ProcessEnv,
@@ -71,22 +71,22 @@ type Line = {
 
 /** A field cannot override the time, name, level or text. */
 function jsonLine({ fields, ...head }: Line): string {
-  const cutFields = Object.entries(fields).map(([key, value]) => [
+  const truncatedFields = Object.entries(fields).map(([key, value]) => [
     key,
-    typeof value === 'string' ? cut(value) : value,
+    typeof value === 'string' ? truncated(value) : value,
   ])
-  const line = { ...head, text: cut(head.text) }
-  return escaped(JSON.stringify({ ...line, ...Object.fromEntries(cutFields), ...line }))
+  const line = { ...head, text: truncated(head.text) }
+  return escaped(JSON.stringify({ ...line, ...Object.fromEntries(truncatedFields), ...line }))
 }
 
 /** Omits the field `event`, which repeats the text for programs. */
 function plainLine({ time, name, level, text, fields }: Line): string {
   const shown = Object.entries(fields).filter(([key]) => key !== 'event')
-  const pairs = shown.map(([key, value]) => ` ${key}=${escaped(cut(String(value)))}`)
-  return `${time} ${name} ${level} ${escaped(cut(text))}${pairs.join('')}`
+  const pairs = shown.map(([key, value]) => ` ${key}=${escaped(truncated(String(value)))}`)
+  return `${time} ${name} ${level} ${escaped(truncated(text))}${pairs.join('')}`
 }
 
-function cut(text: string): string {
+function truncated(text: string): string {
   return text.length <= VALUE_CHARS_MAX ? text : `${text.slice(0, VALUE_CHARS_MAX)} …`
 }
 

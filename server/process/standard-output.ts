@@ -34,13 +34,13 @@ export function guardOutput(onFailure: (detail: string) => void): void {
   report = onFailure
   const stdout: NodeJS.WritableStream = process.stdout
   // Pipes and terminals are sockets, which complete their short writes.
-  if (!(stdout instanceof Socket)) process.stdout._write = writeWhole
+  if (!(stdout instanceof Socket)) process.stdout._write = writeFully
   stdout.on('error', noteFailure)
   process.stderr.on('error', () => undefined) // the exit code still reports it
   process.on('exit', onExit)
   if (process.pid !== 1) return
   for (const signal of FATAL_SIGNALS) {
-    process.on(signal, () => process.listenerCount(signal) === 1 && dieOf(signal))
+    process.on(signal, () => process.listenerCount(signal) === 1 && exitBySignal(signal))
   }
 }
 
@@ -86,13 +86,13 @@ export function streamAt(path: string): 'stdout' | 'stderr' | null {
 }
 
 /** Ends the process as the signal would have without a handler. */
-export function dieOf(signal: NodeJS.Signals): never {
+export function exitBySignal(signal: NodeJS.Signals): never {
   process.removeAllListeners(signal).kill(process.pid, signal)
   // Only PID 1 gets here: the kernel discards the signals that it does not handle.
   process.exit(EXIT_SIGNALLED + constants.signals[signal])
 }
 
-function writeWhole(chunk: Uint8Array, _: string, done: (error?: Error) => void): void {
+function writeFully(chunk: Uint8Array, _: string, done: (error?: Error) => void): void {
   try {
     writeFileSync(STDOUT, chunk)
   } catch (cause) {

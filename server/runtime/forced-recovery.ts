@@ -12,8 +12,8 @@ import type { Exchange, HttpResponse } from '../http/exchange.ts'
 import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
-import { writeWhole } from '../storage/atomic-file.ts'
-import { askLeader, type Masters } from './discovery/ask-shardmasters.ts'
+import { writeFileAtomically } from '../storage/atomic-file.ts'
+import { callLeader, type ShardmasterTransport } from './discovery/ask-shardmasters.ts'
 import { requestRecovery } from './recovery-request.ts'
 
 /**
@@ -23,12 +23,12 @@ import { requestRecovery } from './recovery-request.ts'
  */
 const FILE = 'goes-on-alone'
 
-export function isToGoOnAlone(dir: string): boolean {
+export function isRecoveryPending(dir: string): boolean {
   return existsSync(join(dir, FILE))
 }
 
 export function storedTicket(dir: string): RecoveryTicket | null {
-  if (!isToGoOnAlone(dir)) return null
+  if (!isRecoveryPending(dir)) return null
   const [, formation, rules, prelude, command] = readFileSync(join(dir, FILE), 'utf8').split('\n')
   if (!formation || !prelude || !command) return null
   return {
@@ -45,10 +45,10 @@ function store(dir: string, formation: string, ticket: RecoveryTicket | null): v
     ticket === null
       ? []
       : [ticket.formation, ticket.rules, base64(ticket.prelude), base64(ticket.command)]
-  writeWhole(dir, FILE, `${[formation, ...more].join('\n')}\n`)
+  writeFileAtomically(dir, FILE, `${[formation, ...more].join('\n')}\n`)
 }
 
-export function hasGoneOn(dir: string): void {
+export function clearPendingRecovery(dir: string): void {
   rmSync(join(dir, FILE), { force: true })
 }
 
@@ -59,7 +59,7 @@ export type RecoveryOptions = {
   /** The ids of the group's voters that this replica is connected to. */
   readonly reached: () => readonly number[]
   /** Opens a transport for one request. The caller closes it. */
-  readonly openMasters: () => Masters
+  readonly openShardmasters: () => ShardmasterTransport
   /** Ends the process, which its supervisor then restarts. */
   readonly end: (why: string) => void
 }
@@ -94,9 +94,9 @@ export function recoveryRoute(options: RecoveryOptions): Route {
       },
     },
     handle: exchange => {
-      const answer = last.then(() => recover(options, exchange))
-      last = answer.catch(() => undefined)
-      return answer
+      const response = last.then(() => recover(options, exchange))
+      last = response.catch(() => undefined)
+      return response
     },
   }
 }
@@ -116,12 +116,12 @@ async function recover(
     return problem('bad-request', `reason: at most ${REASON_LENGTH_MAX} characters`)
   if (dir === undefined)
     return problem('conflict', 'it keeps its data in memory, which a recovery would empty')
-  if (isToGoOnAlone(dir) && formation === status.formation) return jsonResponse({ formation })
+  if (isRecoveryPending(dir) && formation === status.formation) return jsonResponse({ formation })
   const isDryRun = dryRun === 'true'
-  const asker = { actor: grant?.name ?? '', reason, client: `recover-${randomUUID()}` }
-  const request = { status, reached: options.reached(), formation, isDryRun, ...asker }
-  const masters = options.openMasters()
-  const decision = await requestRecovery(request, asked => askLeader(masters, asked)).finally(() =>
+  const origin = { actor: grant?.name ?? '', reason, client: `recover-${randomUUID()}` }
+  const request = { status, reached: options.reached(), formation, isDryRun, ...origin }
+  const masters = options.openShardmasters()
+  const decision = await requestRecovery(request, sent => callLeader(masters, sent)).finally(() =>
     masters.close(),
   )
   if (decision.type === 'refused') {
@@ -134,7 +134,7 @@ async function recover(
   }
   if (!isDryRun) {
     store(dir, formation, decision.ticket)
-    setTimeout(options.end, ANSWER_MS, 'restarting for forced recovery')
+    setTimeout(options.end, RESPONSE_MS, 'restarting for forced recovery')
   }
   return jsonResponse({ formation })
 }
@@ -145,4 +145,4 @@ const UNREACHED =
 const UNCONFIRMED =
   'the shardmasters may have decided the recovery, and did not respond: repeat the command'
 /** Time for the response to be sent before the process exits. */
-const ANSWER_MS = 200
+const RESPONSE_MS = 200

@@ -23,19 +23,19 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
-import { openMasters } from './discovery/ask-shardmasters.ts'
+import { openShardmasters } from './discovery/ask-shardmasters.ts'
 import { defragRoute } from './disk/defrag.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
-import { hasGoneOn, recoveryRoute, storedTicket } from './forced-recovery.ts'
+import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
 import type { Storage } from './storage.ts'
-import { Lender } from './store-copy/donor.ts'
+import { Donor } from './store-copy/donor.ts'
 
 /** Time for the leadership transfer at shutdown. */
-const HAND_OVER_MS = 1_500
+const TRANSFER_MS = 1_500
 
 export class HostedReplica<Request, Reply> {
   readonly host: Host<Request, Reply | GroupReply>
@@ -44,7 +44,7 @@ export class HostedReplica<Request, Reply> {
   private readonly parts: NodeParts<Request, Reply>
   private readonly process: NodeProcess
   private readonly storage: Storage
-  private readonly donor: Lender | null
+  private readonly donor: Donor | null
   private readonly placement: LeaderPlacement
   private readonly placementTimer: NodeJS.Timeout
   private readonly disk: ReplicaDisk | null
@@ -62,7 +62,7 @@ export class HostedReplica<Request, Reply> {
     this.process = process
     this.storage = storage
     const { gid, options, machine } = parts
-    const { store, onDisk, records, incarnation, isAlone } = storage
+    const { store, onDisk, records, incarnation, isForcedRecovery } = storage
     const { replica, cluster } = options
     const core = createReplica<Request, Reply>({
       gid,
@@ -70,9 +70,9 @@ export class HostedReplica<Request, Reply> {
       peers: idsIn(options.peers),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
-      recovery: isAlone && options.data !== undefined ? storedTicket(options.data) : null,
+      recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
-      ...{ store, records, machine, isForcedRecovery: isAlone, copied },
+      ...{ store, records, machine, isForcedRecovery, copied },
     })
     this.core = core
     this.disk = this.createDisk()
@@ -86,7 +86,7 @@ export class HostedReplica<Request, Reply> {
       PLACEMENT_CHECK_MS,
     )
     this.donor =
-      onDisk === null ? null : new Lender({ cluster, store: onDisk, core, host: this.host })
+      onDisk === null ? null : new Donor({ cluster, store: onDisk, core, host: this.host })
   }
 
   /** The records with which a new log segment starts. */
@@ -108,7 +108,7 @@ export class HostedReplica<Request, Reply> {
       registry,
       app: this.createApp(registry),
       onPeerPost: (type, headers, body) =>
-        donor?.answer(type, body) ?? transport.handlePost(type, headers, body),
+        donor?.respond(type, body) ?? transport.handlePost(type, headers, body),
       onUpgrade: (request, socket, head) => transport.handleUpgrade(request, socket, head),
     }
   }
@@ -122,7 +122,7 @@ export class HostedReplica<Request, Reply> {
   async stop(): Promise<void> {
     clearInterval(this.placementTimer)
     this.disk?.monitor.stop()
-    await this.host.stop({ graceMs: HAND_OVER_MS })
+    await this.host.stop({ graceMs: TRANSFER_MS })
   }
 
   /** Disconnects from the peers and unlocks the data directory. */
@@ -139,7 +139,7 @@ export class HostedReplica<Request, Reply> {
     const { onDisk: store, wal, incarnation, startCounts } = this.storage
     if (store === null || wal === null || dir === undefined) return null
     return new ReplicaDisk({
-      ...{ dir, store, wal, reserveMib, log: this.process.life.log },
+      ...{ dir, store, wal, reserveMib, log: this.process.lifecycle.log },
       self: { replica, incarnation },
       count: startCounts.count,
       status: () => this.host.status(),
@@ -190,7 +190,7 @@ export class HostedReplica<Request, Reply> {
   private createHost(): Host<Request, Reply | GroupReply> {
     const { core, transport } = this
     const { kind, options, overloaded } = this.parts
-    const { telemetry, life } = this.process
+    const { telemetry, lifecycle } = this.process
     const { store, wal } = this.storage
     return new Host<Request, Reply | GroupReply>({
       replica: core,
@@ -211,8 +211,8 @@ export class HostedReplica<Request, Reply> {
       encodeHead,
       tailOf,
       slotOf,
-      onEvents: fanOut([...this.sinks(), this.endIfWrong()]),
-      onFatal: life.onFatal,
+      onEvents: fanOut([...this.sinks(), this.directoryEvents()]),
+      onFatal: lifecycle.onFatal,
     })
   }
 
@@ -221,10 +221,13 @@ export class HostedReplica<Request, Reply> {
     const claimFrom = (leader: number): void => {
       const url = this.resolve({ gid, replica: leader })
       if (url === null) return
-      this.process.life.log('info', 'asking for leadership, to spread leaders over the machines')
+      this.process.lifecycle.log(
+        'info',
+        'asking for leadership, to spread leaders over the machines',
+      )
       const path = `/v1/leader/transfer?to=${options.replica}`
       const [token] = this.process.peerTokens()
-      void callNode(url, { method: 'POST', path, token, timeoutMs: HAND_OVER_MS })
+      void callNode(url, { method: 'POST', path, token, timeoutMs: TRANSFER_MS })
     }
     const groups = options.spreadLeaders ? () => addresses.all().groups : null
     const host = { status: () => this.host.status(), handOver: () => this.host.handOver() }
@@ -307,8 +310,8 @@ export class HostedReplica<Request, Reply> {
           .members.filter(({ incarnation }) => own.some(peer => peer.incarnation === incarnation))
         return voters.map(({ replica }) => replica)
       },
-      openMasters: () =>
-        openMasters({
+      openShardmasters: () =>
+        openShardmasters({
           options: { ...options, gid },
           incarnation: this.storage.incarnation,
           peerTokens: this.process.peerTokens,
@@ -322,10 +325,10 @@ export class HostedReplica<Request, Reply> {
   }
 
   private sinks(): readonly EventSink[] {
-    const { life, telemetry, tracing } = this.process
+    const { lifecycle, telemetry, tracing } = this.process
     const { incarnation } = this.storage
     const { gid, options, onEvents } = this.parts
-    const lines = eventLines({ log: life.log, gid, replica: options.replica, incarnation })
+    const lines = eventLines({ log: lifecycle.log, gid, replica: options.replica, incarnation })
     const sinks = [telemetry.events.sink, onEvents, this.disk?.onEvents, tracing?.onEvents, lines]
     return sinks.filter(sink => sink !== undefined)
   }
@@ -334,7 +337,7 @@ export class HostedReplica<Request, Reply> {
    * Acts on the events that concern the data directory. A state that differs from the group's must
    * not be served, led with or copied, so it is quarantined and the process ends.
    */
-  private endIfWrong(): EventSink {
+  private directoryEvents(): EventSink {
     const { storage } = this
     const { data } = this.parts.options
     return events => {
@@ -343,7 +346,7 @@ export class HostedReplica<Request, Reply> {
         if (type === 'outdated')
           this.quarantine('groupRecovered', 'its group was recovered with a different log')
         if (type !== 'stateDiffers') continue
-        storage.setStateAside()
+        storage.quarantineStore()
         this.host.fail(new Error('state diverged from the group: restarting as a learner'))
       }
     }
@@ -360,13 +363,17 @@ export class HostedReplica<Request, Reply> {
 
   private resolve(address: Address): string | null {
     const known = this.parts.addresses.of(address.gid)
-    if (known !== null) return known[address.replica] || this.parts.addresses.leaverUrl(address)
+    if (known !== null)
+      return known[address.replica] || this.parts.addresses.removedShardmasterUrl(address)
     return this.core.urlOf(address)
   }
 
   /** A broken invariant in a handler ends the process. Other errors affect only their request. */
   private onFault(error: unknown): void {
     if (error instanceof InvariantError) this.host.fail(error)
-    else this.process.life.log('error', 'a request failed unexpectedly', { error: describe(error) })
+    else
+      this.process.lifecycle.log('error', 'a request failed unexpectedly', {
+        error: describe(error),
+      })
   }
 }

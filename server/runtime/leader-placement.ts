@@ -36,7 +36,7 @@ export class LeaderPlacement {
 
   setDraining(isDraining: boolean): void {
     this.isDraining = isDraining
-    if (isDraining) this.passOn(this.options.status())
+    if (isDraining) this.transferIfLeading(this.options.status())
   }
 
   check(nowMs: number): void {
@@ -44,7 +44,7 @@ export class LeaderPlacement {
     const { role, isReady, leader, gid, replica, rules } = status
     if (this.isDraining) {
       this.claimAt = nowMs + HEALTHY_MS
-      this.passOn(status)
+      this.transferIfLeading(status)
     } else if (role === 'leader') {
       this.claimAt = nowMs + AFTER_LEADING_MS
       this.retryMs = HEALTHY_MS
@@ -58,7 +58,7 @@ export class LeaderPlacement {
     }
   }
 
-  private passOn({ role, members }: ReplicaStatus): void {
+  private transferIfLeading({ role, members }: ReplicaStatus): void {
     if (role === 'leader' && members.some(canLead)) this.options.handOver()
   }
 }

@@ -42,7 +42,7 @@ export type NodeParts<Request, Reply> = {
   /** Routes that this kind of node serves in addition to its API. */
   readonly moreRoutes?: readonly Route[]
   /** Why the flags contradict the stored data, or null. Checked once the data is loaded. */
-  readonly misfit?: () => string | null
+  readonly flagConflict?: () => string | null
   /** An additional receiver of the core's events. */
   readonly onEvents?: EventSink
 }

@@ -7,7 +7,7 @@ import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../http/tokens/token-follower.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
-import type { Life } from '../process/lifecycle.ts'
+import type { Lifecycle } from '../process/lifecycle.ts'
 import { version } from '../process/version.ts'
 import { trySockets } from '../sockets/trial.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
@@ -30,7 +30,7 @@ const REQUESTS_MS = 500
 const SPANS_MS = 600
 
 export class NodeProcess {
-  readonly life: Life
+  readonly lifecycle: Lifecycle
   readonly auth: AppOptions['auth']
   readonly peerTokens: PeerTokens
   readonly peerLines: PeerLines
@@ -45,14 +45,14 @@ export class NodeProcess {
   private scrapes: { close(): Promise<void> } | null = null
 
   /** Throws a Refusal if the credentials cannot be read. */
-  constructor(parts: ProcessParts, life: Life) {
+  constructor(parts: ProcessParts, lifecycle: Lifecycle) {
     const { tokensFile, peerTokenFile } = parts.options
     this.parts = parts
-    this.life = life
-    this.peerTokens = followPeerTokens(peerTokenFile, life, this.stopped.signal)
-    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, life)
+    this.lifecycle = lifecycle
+    this.peerTokens = followPeerTokens(peerTokenFile, lifecycle, this.stopped.signal)
+    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, lifecycle)
     this.auth = this.tokens.auth
-    this.peerLines = peerLines(life.log)
+    this.peerLines = peerLines(lifecycle.log)
     this.telemetry = new NodeTelemetry(parts.gid)
   }
 
@@ -69,7 +69,7 @@ export class NodeProcess {
       tokens: this.tokens,
       shardmasters: () => addresses.of(0) ?? [],
       credential: () => this.peerTokens()[0],
-      log: this.life.log,
+      log: this.lifecycle.log,
     })
     return this.tokenFollower.start()
   }
@@ -78,7 +78,7 @@ export class NodeProcess {
   async prepare(): Promise<void> {
     const [sockets] = await Promise.all([trySockets(), this.startTracing()])
     if (sockets.type === 'undecided') {
-      this.life.log(
+      this.lifecycle.log(
         'info',
         'the self-test of the socket fast path timed out: retrying in the background',
       )
@@ -86,7 +86,7 @@ export class NodeProcess {
     if (sockets.type !== 'failed') return
     const message =
       'the socket fast path is unavailable in this version of Node: requests will be slower'
-    this.life.log('warn', message, { reason: sockets.why })
+    this.lifecycle.log('warn', message, { reason: sockets.why })
   }
 
   /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
@@ -100,7 +100,7 @@ export class NodeProcess {
         this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
       },
     })
-    this.scrapes = await openScrapes(registry, options.metricsListen, this.life.log)
+    this.scrapes = await openScrapes(registry, options.metricsListen, this.lifecycle.log)
     return this.server.port
   }
 
@@ -116,7 +116,7 @@ export class NodeProcess {
 
   private async startTracing(): Promise<void> {
     const { kind, gid, options } = this.parts
-    const { log, onReread } = this.life
+    const { log, onReload } = this.lifecycle
     const { name, cluster, replica, traces, archive = null, reads } = options
     if (traces === 'off') return
     this.tracing = await startTracing({
@@ -128,7 +128,7 @@ export class NodeProcess {
       reads,
       isDeep: options.deepTrace,
       log,
-      onReread,
+      onReload,
     })
   }
 }

@@ -7,7 +7,7 @@ import type { GroupReply } from '../base/machine.ts'
 import type { PeerTokens } from '../network/transport.ts'
 import type { Host } from '../node/host.ts'
 import type { DataDirectory } from '../node/identity.ts'
-import { type Life, Refusal, type Running } from '../process/lifecycle.ts'
+import { type Lifecycle, Refusal, type Running } from '../process/lifecycle.ts'
 import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
 import { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import { untilIdIsFree } from './discovery/duplicate-replica.ts'
@@ -17,7 +17,7 @@ import { NodeProcess } from './node-process.ts'
 import { openDirectory, openStorage } from './storage.ts'
 import { copyStore } from './store-copy/copier.ts'
 import { dropPart } from './store-copy/part-file.ts'
-import { Anteroom } from './store-copy/startup-server.ts'
+import { StartupServer } from './store-copy/startup-server.ts'
 
 export type StartedNode<Request, Reply> = Running & {
   readonly host: Host<Request, Reply>
@@ -36,14 +36,14 @@ export type StartedNode<Request, Reply> = Running & {
  */
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
-  life: Life,
+  lifecycle: Lifecycle,
 ): Promise<StartedNode<Request, Reply | GroupReply>> {
   const { kind, gid, options } = parts
-  const process = new NodeProcess(parts, life)
-  await life.unlessStopped(waitIfDuplicate(parts, process))
+  const process = new NodeProcess(parts, lifecycle)
+  await lifecycle.unlessStopped(waitIfDuplicate(parts, process))
   const directory = await openDirectory({ node: options, kind, gid })
   const tokensFetched = process.followClusterTokens()
-  const copied = await life.unlessStopped(copyIfNew(parts, directory, process))
+  const copied = await lifecycle.unlessStopped(copyIfNew(parts, directory, process))
   // Storage calls back into the replica, which is built from what storage has read.
   let replica: HostedReplica<Request, Reply> | null = null
   // In parallel: a large store and tracing take half a second each, in two threads.
@@ -51,16 +51,16 @@ export async function startNode<Request, Reply>(
     openStorage(directory, {
       header: () => replica?.header() ?? [],
       onDurable: upTo => replica?.onDurable(upTo),
-      onFailure: error => (replica === null ? life.onFatal(error) : replica.host.fail(error)),
+      onFailure: error => (replica === null ? lifecycle.onFatal(error) : replica.host.fail(error)),
       metrics: process.telemetry.storage,
-      lines: new StorageLines(life.log),
+      lines: new StorageLines(lifecycle.log),
     }),
     process.prepare(),
     tokensFetched,
   ])
   replica = new HostedReplica(parts, process, storage, copied)
-  const misfit = parts.misfit?.() ?? null
-  if (misfit !== null) throw new Refusal(misfit)
+  const flagConflict = parts.flagConflict?.() ?? null
+  if (flagConflict !== null) throw new Refusal(flagConflict)
   const port = await process.listen(replica.service())
   replica.connectToPeers()
   return {
@@ -82,15 +82,15 @@ export async function startNode<Request, Reply>(
 /** Runs before the data directory is opened, because opening it would record the wrong id. */
 async function waitIfDuplicate<Request, Reply>(
   { kind, gid, options, formerUrl: url = null }: NodeParts<Request, Reply>,
-  { auth, peerTokens, life: { log, onFatal } }: NodeProcess,
+  { auth, peerTokens, lifecycle: { log, onFatal } }: NodeProcess,
 ): Promise<void> {
   if (url === null) return
   const { cluster, replica } = options
   const identity = { kind, cluster, gid, replica, incarnation: '' }
-  const anteroom = new Anteroom({ auth, onFault: onFatal, options, identity, log })
+  const startupServer = new StartupServer({ auth, onFault: onFatal, options, identity, log })
   const token = () => peerTokens()[0]
-  await untilIdIsFree({ identity, url, token, log, onConflict: why => anteroom.refuse(why) })
-  await anteroom.close()
+  await untilIdIsFree({ identity, url, token, log, onConflict: why => startupServer.refuse(why) })
+  await startupServer.close()
 }
 
 /**
@@ -100,17 +100,17 @@ async function waitIfDuplicate<Request, Reply>(
 async function copyIfNew<Request, Reply>(
   { options, addresses, isJoining }: NodeParts<Request, Reply>,
   directory: DataDirectory | null,
-  { auth, peerTokens, life: { log, onFatal } }: NodeProcess,
+  { auth, peerTokens, lifecycle: { log, onFatal } }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   dropPart(directory)
   if (!isJoining) return null
   const { identity } = directory
-  const anteroom = new Anteroom({ auth, onFault: onFatal, options, identity, log })
+  const startupServer = new StartupServer({ auth, onFault: onFatal, options, identity, log })
   const copied = await copyStore({
     ...{ ...identity, folders: directory, urls: addresses.of(identity.gid) ?? [], peerTokens, log },
-    onProgress: progress => anteroom.show(progress),
+    onProgress: progress => startupServer.show(progress),
   })
-  await anteroom.close()
+  await startupServer.close()
   return copied
 }

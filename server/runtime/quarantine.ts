@@ -3,17 +3,17 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { OF_A_LIFE } from '../node/identity.ts'
+import { INCARNATION_FILES } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
 
 /** How many quarantined copies are kept. More could fill the disk. */
 const KEPT = 2
 /** Two divergences within this time point to a faulty disk, memory or build. */
-const AGAIN_MS = 3_600_000
+const REPEAT_MS = 3_600_000
 
 /** Renames the store's folder by appending the time, and removes the oldest such folders. */
-export function setAside(storeDir: string, nowMs = Date.now()): void {
-  const older = keptAside(storeDir)
+export function quarantineStore(storeDir: string, nowMs = Date.now()): void {
+  const older = quarantinedStores(storeDir)
   renameSync(storeDir, `${storeDir}${MARK}${nowMs}`)
   for (const { path } of older.slice(KEPT - 1)) rmSync(path, { recursive: true, force: true })
 }
@@ -56,7 +56,7 @@ export function lostWritesIn(dir: string): readonly string[] {
 
 function moveData(dir: string, kept: string): void {
   mkdirSync(kept, { mode: 0o700 })
-  for (const name of OF_A_LIFE) {
+  for (const name of INCARNATION_FILES) {
     if (existsSync(join(dir, name))) renameSync(join(dir, name), join(kept, name))
   }
 }
@@ -67,10 +67,10 @@ const LOST_WRITES = 'lost-writes-'
 /**
  * A replica that diverged twice within an hour must not start until an operator has examined it.
  */
-export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
-  const [newest, before] = keptAside(storeDir)
+export function refuseIfDivergedTwice(storeDir: string, nowMs = Date.now()): void {
+  const [newest, before] = quarantinedStores(storeDir)
   if (newest === undefined || before === undefined) return
-  if (newest.at - before.at > AGAIN_MS || nowMs - newest.at > AGAIN_MS) return
+  if (newest.at - before.at > REPEAT_MS || nowMs - newest.at > REPEAT_MS) return
   throw new Refusal(
     'diverged from its group twice within an hour: its disk or memory may be faulty. If instead ' +
       'another replica was restored from a snapshot, acknowledged writes may be lost: save them with ' +
@@ -84,14 +84,14 @@ export function refuseIfAgain(storeDir: string, nowMs = Date.now()): void {
  * folder is listed only once, because each quarantine restarts the process.
  */
 export function watchQuarantine(storeDir: string): () => number | null {
-  const kept = keptAside(storeDir).filter(({ at }) => Number.isFinite(at))
+  const kept = quarantinedStores(storeDir).filter(({ at }) => Number.isFinite(at))
   return () => kept.find(({ path }) => existsSync(path))?.at ?? null
 }
 
 const MARK = '-differed-'
 
 /** Newest first. */
-function keptAside(storeDir: string): { readonly path: string; readonly at: number }[] {
+function quarantinedStores(storeDir: string): { readonly path: string; readonly at: number }[] {
   const folder = dirname(storeDir)
   const start = basename(storeDir) + MARK
   return readdirSync(folder)

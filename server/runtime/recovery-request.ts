@@ -12,7 +12,7 @@ import { NEEDS_VERSION_3 } from '../shardmaster/recovery.ts'
 import { RETRY_HINT } from '../shardmaster/recovery-guard.ts'
 
 /** The response of the shardmasters' leader; null if none came. */
-export type AskShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>
+export type CallShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>
 
 export type RecoveryRequest = {
   readonly status: ReplicaStatus
@@ -41,7 +41,7 @@ const WITHOUT_TICKET = { type: 'granted', ticket: null } as const
 
 export async function requestRecovery(
   request: RecoveryRequest,
-  ask: AskShardmasters,
+  call: CallShardmasters,
 ): Promise<RecoveryDecision> {
   const { status, formation, isDryRun, actor, reason, client } = request
   if (formation !== status.formation)
@@ -52,13 +52,13 @@ export async function requestRecovery(
     return { type: 'refused', detail, isTransient: true }
   }
   const { gid, replica } = status
-  if (gid === 0) return undecided(status)
-  const cluster = await ask({ type: 'upgrade' })
+  if (gid === 0) return withoutShardmasters(status)
+  const cluster = await call({ type: 'upgrade' })
   if (cluster?.type !== 'upgrade') return { type: 'unreachable', isDefinite: true }
-  if (RULES[cluster.upgrade.newest]?.recovers === false) return undecided(status)
+  if (RULES[cluster.upgrade.newest]?.recovers === false) return withoutShardmasters(status)
   const change = { op: 'recover', gid, replica, formation } as const
   const session = { client, number: 1, acked: 0 }
-  const reply = await ask(
+  const reply = await call(
     isDryRun
       ? { type: 'plan', change }
       : { type: 'change', change, actor, reason, ifConfig: null, session },
@@ -67,7 +67,7 @@ export async function requestRecovery(
   if (reply?.type === 'config') return { type: 'granted', ticket: ticketOf(reply.config) }
   if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
   return reply.detail === NEEDS_VERSION_3
-    ? undecided(status)
+    ? withoutShardmasters(status)
     : { type: 'refused', detail: reply.detail, isTransient: reply.isTransient === true }
 }
 
@@ -76,8 +76,8 @@ function signOfLife({ status, reached }: RecoveryRequest): string | null {
   const { role, leader, leaderSilentMicros, replica, members, machine } = status
   // An earlier decision has fenced this log: with or without a majority, it serves nothing.
   if (isRecord(machine.recovery) && machine.recovery.isFenced === true) return null
-  const there = new Set(role === 'stranger' ? reached : [replica, ...reached])
-  if (members.filter(member => there.has(member.replica)).length * 2 > members.length) {
+  const reachable = new Set(role === 'stranger' ? reached : [replica, ...reached])
+  if (members.filter(member => reachable.has(member.replica)).length * 2 > members.length) {
     return 'it reaches a majority of its group'
   }
   const isLed = role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
@@ -85,7 +85,7 @@ function signOfLife({ status, reached }: RecoveryRequest): string | null {
 }
 
 /** Where no shardmaster log can record the recovery, the operator's request alone authorizes it. */
-function undecided({ rules }: ReplicaStatus): RecoveryDecision {
+function withoutShardmasters({ rules }: ReplicaStatus): RecoveryDecision {
   if (rules.current > 0) return WITHOUT_TICKET
   const detail = 'its group is at cluster version 0, which does not support membership changes'
   return { type: 'refused', detail }

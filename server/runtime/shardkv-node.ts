@@ -3,7 +3,12 @@
 
 import { createShardkvApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
-import { type Duty, type Life, type Running, withDuties } from '../process/lifecycle.ts'
+import {
+  type BackgroundTask,
+  type Lifecycle,
+  type Running,
+  withTasks,
+} from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
@@ -14,12 +19,12 @@ import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../telemetry/node-telemetry.ts'
 import { Addresses } from './discovery/addresses.ts'
-import { openMasters } from './discovery/ask-shardmasters.ts'
+import { openShardmasters } from './discovery/ask-shardmasters.ts'
 import { startAutoJoin } from './discovery/auto-join.ts'
-import { startHearingAddresses } from './discovery/hear-addresses.ts'
-import type { Found } from './discovery/join.ts'
+import { startAddressPolling } from './discovery/hear-addresses.ts'
+import type { JoinResult } from './discovery/join.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
-import { startTellingAddress } from './discovery/tell-address.ts'
+import { startAddressRegistration } from './discovery/tell-address.ts'
 import { type StartedNode, startNode } from './node.ts'
 import type { ShardkvOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
@@ -27,7 +32,7 @@ import type { NodeSetup } from './process-setup.ts'
 /** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
 export async function startShardkv(
   { options, found }: NodeSetup<ShardkvOptions>,
-  life: Life,
+  lifecycle: Lifecycle,
 ): Promise<Running> {
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
@@ -86,43 +91,43 @@ export async function startShardkv(
           cluster: () => ({ ...places.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
         }),
     },
-    life,
+    lifecycle,
   )
-  life.log('info', 'serving', { url: options.advertise, gid, replica })
+  lifecycle.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const known = { node, options, addresses, found, hasJoined, log: life.log }
-  return withDuties(node, dutiesOf({ ...known, hasMoves: () => machine.hasMoves() }))
+  const known = { node, options, addresses, found, hasJoined, log: lifecycle.log }
+  return withTasks(node, startTasks({ ...known, hasMoves: () => machine.hasMoves() }))
 }
 
 /** Starts polling for addresses and, as the flags require, auto-join and address registration. */
-function dutiesOf(of: {
+function startTasks(of: {
   readonly node: Omit<StartedNode<never, never>, 'host' | 'peers'>
   readonly options: ShardkvOptions
   readonly addresses: Addresses
-  readonly found: Found | null
+  readonly found: JoinResult | null
   readonly hasJoined: boolean
   readonly hasMoves: () => boolean
   readonly log: Log
-}): readonly Duty[] {
+}): readonly BackgroundTask[] {
   const { node, options, addresses, found, hasJoined, hasMoves, log } = of
-  const hearing = startHearingAddresses({
-    asker: options,
+  const poller = startAddressPolling({
+    caller: options,
     addresses,
     status: node.status,
     hasMoves,
   })
-  if (!options.autoJoin && found === null) return [hearing]
+  if (!options.autoJoin && found === null) return [poller]
   const urlOf = (master: number) => addresses.of(0)?.[master] || null
-  const masters = openMasters({ ...node, options, urlOf })
-  const duties: Duty[] = [hearing, { stop: () => masters.close() }]
+  const masters = openShardmasters({ ...node, options, urlOf })
+  const tasks: BackgroundTask[] = [poller, { stop: () => masters.close() }]
   if (options.autoJoin) {
     // A group that --join found is in the configuration, whatever this replica has on its disk.
     const isIn = hasJoined || found !== null
-    duties.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
+    tasks.push(startAutoJoin({ masters, addresses, options, log, hasJoined: isIn }))
   }
   if (found !== null) {
     const { gid } = options
-    duties.push(startTellingAddress({ gid, options, node, addresses, masters, found, log }))
+    tasks.push(startAddressRegistration({ gid, options, node, addresses, masters, found, log }))
   }
-  return duties
+  return tasks
 }

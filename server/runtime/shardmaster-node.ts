@@ -5,17 +5,17 @@ import { createShardmasterApp } from '../http/app.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
 import { Roster } from '../http/tokens/roster.ts'
 import { tokenRoutes } from '../http/tokens/token-routes.ts'
-import { type Life, type Running, withDuties } from '../process/lifecycle.ts'
+import { type Lifecycle, type Running, withTasks } from '../process/lifecycle.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
 import type { Config } from '../shardmaster/config.ts'
 import { createShardmasterMachine } from '../shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
 import { shardmasterSources } from '../telemetry/metrics/shardmaster-metrics.ts'
 import { Addresses } from './discovery/addresses.ts'
-import { startHearingAddresses } from './discovery/hear-addresses.ts'
+import { startAddressPolling } from './discovery/hear-addresses.ts'
 import { followHosts } from './discovery/join-hosts.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
-import { startTellingAddress } from './discovery/tell-address.ts'
+import { startAddressRegistration } from './discovery/tell-address.ts'
 import { startNode } from './node.ts'
 import type { ShardmasterOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
@@ -26,7 +26,7 @@ const SHARDS = 64
 /** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
 export async function startShardmaster(
   { options, found }: NodeSetup<ShardmasterOptions>,
-  life: Life,
+  lifecycle: Lifecycle,
 ): Promise<Running> {
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
   const machine = createShardmasterMachine({
@@ -46,11 +46,12 @@ export async function startShardmaster(
     config,
   })
   const masters = () => addresses.of(0) ?? []
-  const allowedHosts = followHosts({ given: joinHosts, masters, config }, life)
-  const misfit = () => misfitOf(config(), options)
-  const warnOfMisfit = untilKnown(config, () => {
-    const reason = misfit()
-    if (reason !== null) life.log('error', 'the next start with these flags will fail', { reason })
+  const allowedHosts = followHosts({ given: joinHosts, masters, config }, lifecycle)
+  const flagConflict = () => flagConflictOf(config(), options)
+  const warnOfFlagConflict = untilKnown(config, () => {
+    const reason = flagConflict()
+    if (reason !== null)
+      lifecycle.log('error', 'the next start with these flags will fail', { reason })
   })
   const roster = new Roster(machine.tokens, () => ({ ...leavers(), ...addresses.all().groups }))
   const node = await startNode<ShardmasterRequest, ShardmasterReply>(
@@ -69,9 +70,9 @@ export async function startShardmaster(
           events,
         }),
       moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
-      misfit,
+      flagConflict,
       onEvents: () => {
-        warnOfMisfit()
+        warnOfFlagConflict()
         roster.onStep()
       },
       addresses,
@@ -92,17 +93,25 @@ export async function startShardmaster(
         return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
       },
     },
-    life,
+    lifecycle,
   )
-  life.log('info', 'serving', { url: options.advertise, replica: options.replica })
-  const duties = [startHearingAddresses({ asker: options, addresses, status: node.status })]
-  if (found === null) return withDuties(node, duties)
-  const telling = { gid: 0, options, node, addresses, masters: node.peers, found, log: life.log }
-  return withDuties(node, [...duties, startTellingAddress(telling)])
+  lifecycle.log('info', 'serving', { url: options.advertise, replica: options.replica })
+  const tasks = [startAddressPolling({ caller: options, addresses, status: node.status })]
+  if (found === null) return withTasks(node, tasks)
+  const registration = {
+    gid: 0,
+    options,
+    node,
+    addresses,
+    masters: node.peers,
+    found,
+    log: lifecycle.log,
+  }
+  return withTasks(node, [...tasks, startAddressRegistration(registration)])
 }
 
 /** Why the flags contradict what was fixed when the cluster was created; null if they do not. */
-function misfitOf(
+function flagConflictOf(
   config: Config | null,
   { shards, partitioner }: ShardmasterOptions,
 ): string | null {

@@ -13,7 +13,7 @@ import { MemoryStore } from '../storage/memory.ts'
 import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
 import { hasAmpleSpace } from './disk/disk-monitor.ts'
-import { isToGoOnAlone } from './forced-recovery.ts'
+import { isRecoveryPending } from './forced-recovery.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import {
   type QuarantineCause,
@@ -32,7 +32,7 @@ export type Storage = {
   /** The log's records at startup, oldest first. */
   readonly records: readonly LogRecord[]
   /** Moves a diverged store aside, so that the next start is without it. */
-  setStateAside(): void
+  quarantineStore(): void
   readonly startCounts: StartCounts
   /** Whether this start is a forced recovery (forced-recovery.ts). */
   readonly isAlone: boolean
@@ -67,8 +67,8 @@ export async function openDirectory({
 }: StorageOwner): Promise<DataDirectory | null> {
   const { data, cluster, replica } = node
   if (node.storage === 'memory' || data === undefined) return null
-  const isOtherLife = isToGoOnAlone(data)
-  return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isOtherLife })
+  const isNewIncarnation = isRecoveryPending(data)
+  return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isNewIncarnation })
 }
 
 /** Rejects if the log or the store is damaged. */
@@ -81,7 +81,7 @@ export async function openStorage(
   const dir = dirname(storeDir)
   metrics.folder = dir
   metrics.quarantinedAt = watchQuarantine(storeDir)
-  refuseIfAgain(storeDir)
+  refuseIfDivergedTwice(storeDir)
   // The store comes first: its own thread opens it while this thread reads the log.
   const [store, { wal, recovered }] = await Promise.all([
     openLmdbStore(storeDir, {

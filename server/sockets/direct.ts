@@ -15,9 +15,9 @@ export const SWITCH = 'SHARDGLASS_DIRECT_SOCKETS'
 export const trust = { isGiven: false }
 
 /** Runs an inspection of Node's internals. Null if they are not as expected, or if it throws. */
-function found<T>(look: () => T | null): T | null {
+function inspected<T>(inspect: () => T | null): T | null {
   try {
-    return look()
+    return inspect()
   } catch {
     return null
   }
@@ -27,7 +27,7 @@ function found<T>(look: () => T | null): T | null {
  * After an exception it is unknown how much was read or written, so the connection is closed and
  * its client retries.
  */
-function distrust(socket: Socket | Writable, error: unknown): void {
+function disableFastPath(socket: Socket | Writable, error: unknown): void {
   if (trust.isGiven) process.emitWarning(`disabled the socket fast path: ${error}`)
   trust.isGiven = false
   socket.destroy()
@@ -40,7 +40,7 @@ type Handle = {
    * by the write request `request`. From Node 26 on, `request` is null, and Node returns a write
    * request of its own if it queues bytes.
    */
-  writeLatin1String(rest: object | null, text: string): unknown
+  writeLatin1String(request: object | null, text: string): unknown
   readonly writeQueueSize: number
   /** Called when bytes arrive (without their count), at the end of the stream, and on errors. */
   onread: (...given: unknown[]) => unknown
@@ -69,12 +69,12 @@ function isHandle(handle: unknown): handle is Handle {
  * Creates a write request, or returns null where Node creates its own. Itself null if Node does
  * neither.
  */
-const makeRest = found(findRest)
+const makeWriteRequest = inspected(findWriteRequest)
 
-function findRest(): (() => object | null) | null {
+function findWriteRequest(): (() => object | null) | null {
   const given: unknown[] = []
-  const writeLatin1String = (rest: unknown): number => {
-    given.push(rest)
+  const writeLatin1String = (request: unknown): number => {
+    given.push(request)
     return 0
   }
   const handle = { writeLatin1String }
@@ -82,9 +82,9 @@ function findRest(): (() => object | null) | null {
   new Socket({ ...options, readable: false, writable: true })
     .on('error', () => undefined)
     .write('x', 'latin1')
-  const [rest] = given
-  if (rest === null) return () => null
-  return typeof rest === 'object' ? () => Reflect.construct(rest.constructor, []) : null
+  const [request] = given
+  if (request === null) return () => null
+  return typeof request === 'object' ? () => Reflect.construct(request.constructor, []) : null
 }
 
 /**
@@ -96,15 +96,15 @@ export class DirectWriter {
   /** Null if only the stream can be used. */
   private readonly handle: Handle | null
   /** Reused for all writes, until one is partial and Node keeps it. */
-  private rest: object | null = null
+  private request: object | null = null
   /** Whether the last write was partial, so that bytes may still be queued. */
-  private hasLeft = false
+  private wasPartial = false
 
   /** `isTrusted`: the self-test has passed, or is the caller. */
   constructor(socket: Writable, isTrusted = trust.isGiven) {
     this.socket = socket
-    this.handle = isTrusted && makeRest !== null ? found(() => handleOf(socket)) : null
-    if (this.handle !== null) this.rest = makeRest?.() ?? null
+    this.handle = isTrusted && makeWriteRequest !== null ? inspected(() => handleOf(socket)) : null
+    if (this.handle !== null) this.request = makeWriteRequest?.() ?? null
   }
 
   /** False if all writes go through the stream. */
@@ -121,8 +121,8 @@ export class DirectWriter {
   get isBehind(): boolean {
     // TLS reports a completed write one turn late, often after the client's next request has come.
     if (this.socket instanceof TLSSocket) return this.socket.writableNeedDrain
-    if (this.hasLeft) this.hasLeft = (this.handle?.writeQueueSize ?? 0) > 0
-    return this.hasLeft || this.socket.writableLength > 0
+    if (this.wasPartial) this.wasPartial = (this.handle?.writeQueueSize ?? 0) > 0
+    return this.wasPartial || this.socket.writableLength > 0
   }
 
   /**
@@ -135,25 +135,25 @@ export class DirectWriter {
     try {
       return this.writeTo(handle, text)
     } catch (error) {
-      distrust(socket, error)
+      disableFastPath(socket, error)
       return false
     }
   }
 
   private writeTo(handle: Handle, text: string): boolean {
-    const { socket, rest } = this
-    const said = handle.writeLatin1String(rest, text)
+    const { socket, request } = this
+    const result = handle.writeLatin1String(request, text)
     // The stream will get the same error, and handles it.
-    if (typeof said === 'number' && said !== 0) return this.writeToStream(text)
+    if (typeof result === 'number' && result !== 0) return this.writeToStream(text)
     if (handle.writeQueueSize === 0) return true
-    this.hasLeft = true
-    const left = typeof said === 'object' ? said : rest
-    if (left === null) throw new Error('a partial write cannot be tracked')
+    this.wasPartial = true
+    const pending = typeof result === 'object' ? result : request
+    if (pending === null) throw new Error('a partial write cannot be tracked')
     const oncomplete = (status: number): void => {
       if (status < 0) socket.destroy()
     }
-    Object.assign(left, { oncomplete })
-    if (left === rest) this.rest = makeRest?.() ?? null
+    Object.assign(pending, { oncomplete })
+    if (pending === request) this.request = makeWriteRequest?.() ?? null
     return false
   }
 
@@ -182,11 +182,11 @@ function upTo(length: number): Buffer {
   return view
 }
 
-type Names = { readonly buffer: symbol; readonly callback: symbol; readonly next: symbol }
+type OnreadSymbols = { readonly buffer: symbol; readonly callback: symbol; readonly next: symbol }
 
-const names = found(findNames)
+const onreadSymbols = inspected(findSymbols)
 
-function findNames(): Names | null {
+function findSymbols(): OnreadSymbols | null {
   const onread = { buffer: shared, callback: () => true }
   const options: SocketConstructorOpts & { readonly onread: typeof onread } = { onread }
   const socket = new Socket(options)
@@ -218,10 +218,10 @@ export function readShared(
   if (!isTrusted || socket instanceof TLSSocket) return unchanged
   try {
     const handle = handleOf(socket)
-    if (names === null || handle === null) return unchanged
-    return readHandle(socket, handle, names, onBytes)
+    if (onreadSymbols === null || handle === null) return unchanged
+    return readHandle(socket, handle, onreadSymbols, onBytes)
   } catch (error) {
-    distrust(socket, error)
+    disableFastPath(socket, error)
     return unchanged
   }
 }
@@ -229,7 +229,7 @@ export function readShared(
 function readHandle(
   socket: Socket,
   handle: Handle,
-  { buffer, callback, next }: Names,
+  { buffer, callback, next }: OnreadSymbols,
   onBytes: (bytes: Buffer) => void,
 ): () => void {
   if (Reflect.get(socket, buffer) !== shared) {
@@ -244,7 +244,7 @@ function readHandle(
     try {
       return handle.bytesRead - seen
     } catch (error) {
-      distrust(socket, error)
+      disableFastPath(socket, error)
       return null
     }
   }

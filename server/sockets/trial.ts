@@ -26,11 +26,11 @@ const LENGTHS = [1, 300, 5_000, 100_000]
  * Writes of this size are repeated until backpressure shows. No system buffers LARGE_WRITES_MAX of
  * them.
  */
-const MUCH = 1024 * 1024
-const MUCH_TIMES = 1_000
-const ANSWER = /^HTTP\/1.1 200 .*\r\n\r\n\/trial$/s
+const LARGE_WRITE_BYTES = 1024 * 1024
+const LARGE_WRITES_MAX = 1_000
+const RESPONSE = /^HTTP\/1.1 200 .*\r\n\r\n\/trial$/s
 const PERIOD = 251
-const ROW = Buffer.from(Array.from({ length: PERIOD }, (_, at) => at))
+const PATTERN = Buffer.from(Array.from({ length: PERIOD }, (_, at) => at))
 
 let verdict: Promise<Verdict> | null = null
 
@@ -40,7 +40,7 @@ let verdict: Promise<Verdict> | null = null
  */
 export function trySockets(trialMs = TRIAL_MS): Promise<Verdict> {
   const attempt = async (retryMs: number): Promise<Verdict> => {
-    const found = await judgeSockets(trialMs)
+    const found = await testFastPath(trialMs)
     if (found.type === 'undecided') {
       setTimeout(() => attempt(Math.min(2 * retryMs, RETRY_MS_MAX)), retryMs).unref()
     }
@@ -50,7 +50,7 @@ export function trySockets(trialMs = TRIAL_MS): Promise<Verdict> {
   return verdict
 }
 
-export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
+export async function testFastPath(trialMs = TRIAL_MS): Promise<Verdict> {
   const isWanted = parseBoolean(process.env[SWITCH]?.trim() || 'on')
   if (isWanted === null) return { type: 'failed', why: `${SWITCH} must be ${BOOLEAN_WORDS}` }
   if (!isWanted) return { type: 'off' }
@@ -59,7 +59,7 @@ export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
   try {
     const hasPassed = await new Promise<boolean>((resolve, reject) => {
       timer = setTimeout(() => resolve(false), trialMs)
-      holdTrial(open, reject).then(() => resolve(true), reject)
+      runTrial(open, reject).then(() => resolve(true), reject)
     })
     if (!hasPassed) return { type: 'undecided' }
     trust.isGiven = true
@@ -75,7 +75,7 @@ export async function judgeSockets(trialMs = TRIAL_MS): Promise<Verdict> {
 type Fail = (why: Error) => void
 
 /** Listeners report errors through `fail`, because nothing would catch an exception. */
-async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
+async function runTrial(open: Socket[], fail: Fail): Promise<void> {
   const near = new Client(fail)
   const far = await connected(near, open, fail)
   let writer = new DirectWriter(far, true)
@@ -89,8 +89,8 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
     await near.hasAll()
   }
   near.socket.pause()
-  for (let count = 0; writer.write(near.next(MUCH).toString('latin1')); count++) {
-    if (count === MUCH_TIMES) throw new Error('backpressure is not detected')
+  for (let count = 0; writer.write(near.next(LARGE_WRITE_BYTES).toString('latin1')); count++) {
+    if (count === LARGE_WRITES_MAX) throw new Error('backpressure is not detected')
     // A writer that missed a partial write would reuse a pending write request, and Node would
     // abort.
     writer = new DirectWriter(far, true)
@@ -107,18 +107,18 @@ async function holdTrial(open: Socket[], fail: Fail): Promise<void> {
     far.resume()
     near.socket.write('Connection: close\r\n\r\n')
   }
-  near.isAsking = true
+  near.isUsingHttp = true
   near.socket.write('GET /trial HTTP/1.1\r\nHost: here\r\n')
   await once(near.socket, 'end')
-  if (!ANSWER.test(near.answer)) throw new Error('Node cannot take over')
+  if (!RESPONSE.test(near.response)) throw new Error('Node cannot take over')
 }
 
 /** The test's client. Sends a byte pattern that repeats after `PERIOD`, and checks the echo. */
 class Client {
   readonly socket: Socket
-  isAsking = false
-  answer = ''
-  private readonly bytes = Buffer.alloc(PERIOD + MUCH, ROW)
+  isUsingHttp = false
+  response = ''
+  private readonly bytes = Buffer.alloc(PERIOD + LARGE_WRITE_BYTES, PATTERN)
   private sent = 0
   private seen = 0
   private onAll: () => void = () => undefined
@@ -146,8 +146,8 @@ class Client {
   }
 
   private isRight(bytes: Buffer): boolean {
-    if (this.isAsking) {
-      this.answer += bytes.toString('latin1')
+    if (this.isUsingHttp) {
+      this.response += bytes.toString('latin1')
       return true
     }
     const at = this.seen % PERIOD
@@ -168,7 +168,7 @@ function giveToNode(socket: Socket): void {
 async function connected(near: Client, open: Socket[], fail: Fail): Promise<Socket> {
   const { socket } = near
   const onClose = (): void => {
-    if (!near.isAsking) fail(new Error('the connection ended'))
+    if (!near.isUsingHttp) fail(new Error('the connection ended'))
   }
   const server = createServer({ noDelay: true })
   try {

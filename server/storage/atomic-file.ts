@@ -8,7 +8,7 @@ import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 /** Taken from the reserve file per attempt, so that a node can start on a full disk. */
 const RELEASED_BYTES = 64 * 1024
 
-export function writeWhole(dir: string, name: string, text: string): void {
+export function writeFileAtomically(dir: string, name: string, text: string): void {
   for (;;) {
     try {
       return replaceFile(dir, name, text)

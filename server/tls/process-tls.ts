@@ -2,7 +2,7 @@
 // connection uses it, so that no caller can forget to.
 
 import { ANY_PLAIN, plainRuleFor, setPlainRule, setTlsConnector } from '../client/connect.ts'
-import { describe, type Life } from '../process/lifecycle.ts'
+import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { TlsContext, type TlsRole } from './tls-context.ts'
 import { checkTlsFlags, type TlsOptions } from './tls-flags.ts'
 
@@ -38,7 +38,7 @@ function restrictPlainHttp(options: TlsOptions & GivenUrls): void {
 export async function startTls(
   options: TlsOptions & GivenUrls,
   role: TlsRole,
-  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+  { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
 ): Promise<void> {
   checkTlsFlags(options, role.isPeer)
   restrictPlainHttp(options)
@@ -65,6 +65,6 @@ export async function startTls(
       })
     }
   }
-  onReread(() => reload(true))
+  onReload(() => reload(true))
   setInterval(() => reload(false), RELOAD_MS).unref()
 }

@@ -11,7 +11,7 @@ import { freePorts } from '../../ops/local/ports.ts'
 import { callNode } from '../../server/client/call-node.ts'
 import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { setTlsConnector } from '../../server/client/connect.ts'
-import { writeWhole } from '../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { PEER_TOKEN, TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
@@ -62,7 +62,7 @@ test.after(async () => {
 async function rotateToken(name: string): Promise<void> {
   const { token } = await cluster.shardmasters().tokens.create({ name, role: 'admin' })
   for (const { url } of cluster.nodes) await accepted(url, token)
-  writeWhole(folder, 'job.token', token)
+  writeFileAtomically(folder, 'job.token', token)
 }
 
 const get = (url: string, path: string, token = TOKEN) =>
@@ -189,7 +189,7 @@ const DISTURBANCES = {
     await rotateToken('second')
     await cluster.shardmasters().tokens.revoke('first')
     for (const tokens of [`next-peer-token\n${PEER_TOKEN}`, 'next-peer-token']) {
-      const write = () => writeWhole(cluster.folder, 'peer.token', tokens)
+      const write = () => writeFileAtomically(cluster.folder, 'peer.token', tokens)
       await reloadedAfter('reloaded the peer token', write)
     }
   },

@@ -34,7 +34,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'shardmasters-of-the-flags-trusted',
     file: 'server/runtime/discovery/hear-addresses.ts',
-    find: ' || !addresses.isInformed',
+    find: ' || !addresses.hasConfig',
     replace: '',
     by: { file: 'test/server/runtime/discovery.test.ts', test: 'nothing but its flags' },
   },
@@ -76,8 +76,8 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-waits-for-its-group',
     file: 'server/runtime/discovery/addresses.ts',
-    find: 'heard !== null && heard.config > config',
-    replace: 'heard !== null && config < 0',
+    find: 'reported !== null && reported.config > config',
+    replace: 'reported !== null && config < 0',
     by: known('what others know is right while this group has not adopted it'),
   },
   {
@@ -128,7 +128,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'nobody-asked-for-a-gone-shardmaster',
     file: 'server/runtime/discovery/hear-addresses.ts',
-    find: ' ?? (await this.askMany(nowMs))',
+    find: ' ?? (await this.fetchFromMany(nowMs))',
     replace: '',
     by: { file: 'test/server/runtime/discovery.test.ts', test: 'where that one is gone' },
   },

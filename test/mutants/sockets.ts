@@ -67,8 +67,8 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
   {
     name: 'insides-used-without-a-trial',
     file: WRITE,
-    find: 'isTrusted && makeRest !== null ?',
-    replace: 'makeRest !== null ?',
+    find: 'isTrusted && makeWriteRequest !== null ?',
+    replace: 'makeWriteRequest !== null ?',
     by: { file: WRITING, test: '(as documented)' },
   },
 ]

@@ -58,15 +58,15 @@ export const STORE_COPY_MUTANTS: readonly Mutant[] = [
   {
     name: 'copy-of-two-loans',
     file: LENDER,
-    find: ' || lent.id !== wish.loan',
+    find: ' || session.id !== request.loan',
     replace: '',
     by: copier('the last loan alone'),
   },
   {
     name: 'piece-of-another-place',
     file: 'server/runtime/store-copy/protocol.ts',
-    find: 'crc32(piece, crc32(String(at)))',
-    replace: 'crc32(piece)',
+    find: 'crc32(chunk, crc32(String(at)))',
+    replace: 'crc32(chunk)',
     by: copier('of another place'),
   },
   {

@@ -47,7 +47,7 @@ const PLAN = {
 const hostsIn = path =>
   followHosts(
     { given: [`@${path}`], masters: () => [], config: () => null },
-    { log: assert.fail, onReread: () => {} },
+    { log: assert.fail, onReload: () => {} },
   )()
 const contextIn = () =>
   optionsInContext(

@@ -14,8 +14,8 @@ import {
 } from '../../base/tokens.ts'
 import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
-import { describe, type Life, Refusal } from '../../process/lifecycle.ts'
-import { writeWhole } from '../../storage/atomic-file.ts'
+import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
+import { writeFileAtomically } from '../../storage/atomic-file.ts'
 import { type Auth, createAuth } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
@@ -33,16 +33,16 @@ export class AcceptedTokens {
   onFileChange: (() => void) | null = null
   private folder: string | null = null
   private expiryTimer: NodeJS.Timeout | undefined
-  private readonly log: Life['log']
+  private readonly log: Lifecycle['log']
   private readonly fileWatch: { stop(): void }
 
   /** Throws if the tokens file cannot be used. */
   constructor(
     tokensFile: string,
     peerTokens: () => readonly string[],
-    life: Pick<Life, 'log' | 'onReread'>,
+    lifecycle: Pick<Lifecycle, 'log' | 'onReload'>,
   ) {
-    this.log = life.log
+    this.log = lifecycle.log
     this.fromFile = readTokens(tokensFile)
     this.auth = createAuth({ tokens: this.fromFile, peerTokens })
     const replaceTokens = (records: readonly TokenRecord[]): void => {
@@ -50,7 +50,7 @@ export class AcceptedTokens {
       this.apply()
       this.onFileChange?.()
     }
-    this.fileWatch = followTokens(tokensFile, { replaceTokens }, life)
+    this.fileWatch = followTokens(tokensFile, { replaceTokens }, lifecycle)
   }
 
   /** Loads the copy in this folder, and saves there from now on. Call it before listening. */
@@ -101,7 +101,7 @@ export class AcceptedTokens {
     if (this.folder === null) return
     const copy = { format: 1, cluster: this.cluster, tokens: this.fromCluster }
     try {
-      writeWhole(this.folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
+      writeFileAtomically(this.folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
       this.isSaved = true
     } catch (error) {
       const text = "failed to save the cluster's tokens: changes apply only until a restart"

@@ -35,7 +35,7 @@ export type AddressSources = {
 /**
  * The addresses of all groups as of configuration `config`. At −1 they come from a node's flags.
  */
-export type Places = {
+export type MemberAddresses = {
   readonly config: number
   readonly groups: Config['groups']
   /**
@@ -63,7 +63,7 @@ export class Addresses {
   /** The shardmasters that respond only at their address in the flags (fallback-addresses.ts). */
   fallbacks: readonly MovedShardmaster[] = []
   private readonly sources: AddressSources
-  private heard: Places | null = null
+  private reported: MemberAddresses | null = null
 
   constructor(sources: AddressSources) {
     this.sources = sources
@@ -98,29 +98,29 @@ export class Addresses {
    * moved.
    */
   movedSince(config: number, gid: number): readonly string[] | null {
-    const { heard } = this
-    return heard !== null && heard.config > config ? (heard.moved[gid] ?? null) : null
+    const { reported } = this
+    return reported !== null && reported.config > config ? (reported.moved[gid] ?? null) : null
   }
 
   /**
    * The address in the flags of a shardmaster that is being removed. It keeps voting until its
    * successors do, which may be never.
    */
-  leaverUrl({ gid, replica }: Address): string | null {
+  removedShardmasterUrl({ gid, replica }: Address): string | null {
     const isOtherGroup = gid === 0 && this.sources.gid !== 0
     return (isOtherGroup && this.sources.shardmasters[replica]) || null
   }
 
   /** Records another node's report. A report from a lagging node does not replace a newer one. */
-  hear(places: Places): void {
-    if (this.heard === null || places.config >= this.heard.config) this.heard = places
+  onReport(report: MemberAddresses): void {
+    if (this.reported === null || report.config >= this.reported.config) this.reported = report
   }
 
   /**
    * All groups, by this replica's own configuration. Reports are not passed on: the requester can
    * poll their sources itself.
    */
-  all(): Places {
+  all(): MemberAddresses {
     const { gid, config } = this.sources
     const own = { [String(gid)]: this.known(gid) ?? [] }
     const known = config()
@@ -170,8 +170,8 @@ export class Addresses {
   }
 
   /** False while the node has only its flags, which may name shardmasters that have since moved. */
-  get isInformed(): boolean {
-    return Math.max(this.config, this.heard?.config ?? -1) >= 0
+  get hasConfig(): boolean {
+    return Math.max(this.config, this.reported?.config ?? -1) >= 0
   }
 
   private get config(): number {

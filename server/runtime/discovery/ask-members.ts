@@ -8,39 +8,39 @@ import type { Answer } from '../../client/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import { TlsError } from '../../client/tls-error.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
-import type { Places } from './addresses.ts'
+import type { MemberAddresses } from './addresses.ts'
 
-export type Asker = { readonly cluster: string; readonly peerTokenFile: string }
+export type Caller = { readonly cluster: string; readonly peerTokenFile: string }
 
 const ATTEMPT_MS = 2_000
 /** Several nodes are queried because one may lag, but not all nodes of a large cluster. */
-const AT_ONCE = 8
+const BATCH_SIZE = 8
 
 /**
  * Queries the URLs in batches, and returns the newest view from the first batch that yields one;
  * null if none does. Fills `reasons` with why each URL failed.
  */
-export async function askMembers(
+export async function fetchMembers(
   urls: readonly string[],
-  asker: Asker,
+  caller: Caller,
   reasons = new Map<string, string>(),
-): Promise<Places | null> {
+): Promise<MemberAddresses | null> {
   const call = {
     path: '/v1/members',
-    token: readPeerTokens(asker.peerTokenFile)[0],
+    token: readPeerTokens(caller.peerTokenFile)[0],
     timeoutMs: ATTEMPT_MS,
   }
-  const ask = async (url: string): Promise<Places | null> => {
-    const answer = await callNode(url, call)
-    const places = placesIn(answer, asker.cluster)
-    if (typeof places !== 'string') return places
-    reasons.set(url, places)
+  const fetchFrom = async (url: string): Promise<MemberAddresses | null> => {
+    const response = await callNode(url, call)
+    const members = membersIn(response, caller.cluster)
+    if (typeof members !== 'string') return members
+    reasons.set(url, members)
     return null
   }
   const waiting = [...new Set(urls)]
   while (waiting.length > 0) {
-    const answers = await Promise.all(waiting.splice(0, AT_ONCE).map(ask))
-    const known = answers.filter(places => places !== null)
+    const responses = await Promise.all(waiting.splice(0, BATCH_SIZE).map(fetchFrom))
+    const known = responses.filter(members => members !== null)
     const newest = Math.max(...known.map(({ config }) => config))
     if (known.length > 0) return known.find(({ config }) => config === newest) ?? null
   }
@@ -50,11 +50,11 @@ export async function askMembers(
 /**
  * Returns the addresses, or why the response is useless: another program may have that URL by now.
  */
-function placesIn(answer: Answer, cluster: string): Places | string {
-  if (answer.type === 'failed') {
-    return `is unreachable${answer.cause instanceof TlsError ? ` (${answer.cause.message})` : ''}`
+function membersIn(response: Answer, cluster: string): MemberAddresses | string {
+  if (response.type === 'failed') {
+    return `is unreachable${response.cause instanceof TlsError ? ` (${response.cause.message})` : ''}`
   }
-  const { status, body } = answer
+  const { status, body } = response
   if (status === 401) return 'has a different peer token'
   if (status === 403) return `rejects this node (${readProblem(status, body).detail})`
   if (status !== 200) return `is not a node of this release (status ${status})`

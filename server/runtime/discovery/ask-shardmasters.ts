@@ -9,9 +9,9 @@ import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/ope
 import type { PeerLines } from '../../telemetry/logs/peer-lines.ts'
 import type { ShardkvOptions } from '../options.ts'
 
-export type Masters = Transport<ShardmasterRequest, ShardmasterReply | GroupReply>
+export type ShardmasterTransport = Transport<ShardmasterRequest, ShardmasterReply | GroupReply>
 
-export type Asker = {
+export type TransportOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'replica' | 'cluster'>
   readonly incarnation: string
   readonly peerTokens: PeerTokens
@@ -29,8 +29,8 @@ const RETRIED: ReadonlySet<string> = new Set(['notLeader', 'overloaded', 'unknow
  * Calls all shardmasters at once, so that an unresponsive one costs no time. Null if no leader
  * responded. The request must be safe to repeat.
  */
-export async function askLeader(
-  masters: Pick<Masters, 'call'>,
+export async function callLeader(
+  masters: Pick<ShardmasterTransport, 'call'>,
   request: ShardmasterRequest,
 ): Promise<ShardmasterReply | null> {
   const deadline = performance.now() + LEADER_MS
@@ -47,13 +47,13 @@ export async function askLeader(
   return null
 }
 
-export function openMasters({
+export function openShardmasters({
   options,
   incarnation,
   peerTokens,
   peerLines,
   urlOf,
-}: Asker): Masters {
+}: TransportOptions): ShardmasterTransport {
   const { gid, replica, cluster } = options
   return new Transport<ShardmasterRequest, ShardmasterReply | GroupReply>({
     self: { gid, replica, incarnation },

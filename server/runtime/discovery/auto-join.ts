@@ -7,12 +7,12 @@ import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import { RESTORE_IN_PROGRESS } from '../../shardmaster/restore.ts'
 import type { ShardkvOptions } from '../options.ts'
 import { type Addresses, idsIn } from './addresses.ts'
-import type { Masters } from './ask-shardmasters.ts'
+import type { ShardmasterTransport } from './ask-shardmasters.ts'
 
 export type AutoJoinOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'peers' | 'name'>
   readonly addresses: Addresses
-  readonly masters: Pick<Masters, 'call'>
+  readonly masters: Pick<ShardmasterTransport, 'call'>
   readonly log: Log
   /**
    * Whether the group is already in a configuration. It then only queries the shardmasters: if they
@@ -44,8 +44,8 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
   }
   // Read for each attempt: shardmasters are added and removed, which leaves gaps in their ids.
   const ids = () => idsIn(join.addresses.of(0))
-  const askFirst = (): void => void ask(ids()[0] ?? 0)
-  const ask = async (master: number): Promise<void> => {
+  const startRound = (): void => void attempt(ids()[0] ?? 0)
+  const attempt = async (master: number): Promise<void> => {
     const reply = await join.masters.call({ gid: 0, replica: master }, request, ATTEMPT_MS)
     if (isStopped) return
     const outcome = outcomeOf(reply)
@@ -55,10 +55,10 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
       return
     }
     const next = ids().find(id => id > master)
-    if (next === undefined) timer = setTimeout(askFirst, RETRY_MS)
-    else await ask(next)
+    if (next === undefined) timer = setTimeout(startRound, RETRY_MS)
+    else await attempt(next)
   }
-  askFirst()
+  startRound()
   return { stop }
 }
 

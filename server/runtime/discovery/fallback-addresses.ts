@@ -2,16 +2,16 @@
 // not cut it off. One that is not at its configured address is tried at the address in the flags.
 
 import type { Addresses, MovedShardmaster } from './addresses.ts'
-import { type Asker, askMembers } from './ask-members.ts'
+import { type Caller, fetchMembers } from './ask-members.ts'
 
 export class FallbackAddresses {
   private readonly addresses: Addresses
-  private readonly asker: Asker
+  private readonly caller: Caller
   private checked = ''
 
-  constructor(addresses: Addresses, asker: Asker) {
+  constructor(addresses: Addresses, caller: Caller) {
     this.addresses = addresses
-    this.asker = asker
+    this.caller = caller
   }
 
   /** Unless `isDue`, probes only after a change of addresses, and while a fallback is in use. */
@@ -25,7 +25,7 @@ export class FallbackAddresses {
   }
 
   private async isWrong({ id, configured, given }: MovedShardmaster): Promise<boolean> {
-    const isAt = async (url: string) => (await askMembers([url], this.asker))?.shardmaster === id
+    const isAt = async (url: string) => (await fetchMembers([url], this.caller))?.shardmaster === id
     return !(await isAt(configured)) && (await isAt(given))
   }
 }

@@ -7,31 +7,31 @@
 // them would delay clients.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
-import type { Duty } from '../../process/lifecycle.ts'
-import type { Addresses, Places } from './addresses.ts'
-import { type Asker, askMembers } from './ask-members.ts'
+import type { BackgroundTask } from '../../process/lifecycle.ts'
+import type { Addresses, MemberAddresses } from './addresses.ts'
+import { type Caller, fetchMembers } from './ask-members.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
 
-export type HearingOptions = {
-  readonly asker: Asker
+export type PollerOptions = {
+  readonly caller: Caller
   readonly addresses: Addresses
   readonly status: () => Pick<ReplicaStatus, 'isReady'>
   readonly hasMoves?: () => boolean
 }
 
-const LOOK_MS = 2_000
-const ASK_MS = 30_000
+const POLL_MS = 2_000
+const REFRESH_MS = 30_000
 /** Intervals vary by this share in both directions, so that nodes do not poll in step. */
-const SPREAD = 0.2
+const JITTER = 0.2
 
-export function startHearingAddresses(options: HearingOptions): Duty {
-  const hearing = new Hearing(options, performance.now())
+export function startAddressPolling(options: PollerOptions): BackgroundTask {
+  const poller = new AddressPoller(options, performance.now())
   let isStopped = false
-  const look = async (): Promise<void> => {
-    await hearing.look(performance.now())
-    if (!isStopped) timer = setTimeout(() => void look(), about(LOOK_MS))
+  const poll = async (): Promise<void> => {
+    await poller.poll(performance.now())
+    if (!isStopped) timer = setTimeout(() => void poll(), jittered(POLL_MS))
   }
-  let timer = setTimeout(() => void look(), about(LOOK_MS))
+  let timer = setTimeout(() => void poll(), jittered(POLL_MS))
   return {
     stop: () => {
       isStopped = true
@@ -41,58 +41,58 @@ export function startHearingAddresses(options: HearingOptions): Duty {
 }
 
 /** Decides which nodes to poll, and when. */
-export class Hearing {
-  private readonly options: HearingOptions
+export class AddressPoller {
+  private readonly options: PollerOptions
   private readonly fallbacks: FallbackAddresses
-  private askManyAt: number
+  private fetchManyAt: number
   private turn = 0
 
-  constructor(options: HearingOptions, nowMs: number) {
+  constructor(options: PollerOptions, nowMs: number) {
     this.options = options
-    this.fallbacks = new FallbackAddresses(options.addresses, options.asker)
-    this.askManyAt = nowMs + about(ASK_MS)
+    this.fallbacks = new FallbackAddresses(options.addresses, options.caller)
+    this.fetchManyAt = nowMs + jittered(REFRESH_MS)
   }
 
   /** Sends the requests that are due. Never rejects. */
-  async look(nowMs: number): Promise<void> {
-    const isDue = !this.options.status().isReady || nowMs >= this.askManyAt
+  async poll(nowMs: number): Promise<void> {
+    const isDue = !this.options.status().isReady || nowMs >= this.fetchManyAt
     const checking = this.fallbacks.check(isDue).catch(() => null)
-    const places = await this.ask(nowMs).catch(() => null)
-    if (places !== null) this.options.addresses.hear(places)
+    const members = await this.fetchIfDue(nowMs).catch(() => null)
+    if (members !== null) this.options.addresses.onReport(members)
     await checking
   }
 
-  private async ask(nowMs: number): Promise<Places | null> {
+  private async fetchIfDue(nowMs: number): Promise<MemberAddresses | null> {
     const { status, hasMoves, addresses } = this.options
-    const mayBeLost = !status().isReady || !addresses.isInformed
-    if (mayBeLost || nowMs >= this.askManyAt) return await this.askMany(nowMs)
+    const mayBeLost = !status().isReady || !addresses.hasConfig
+    if (mayBeLost || nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
     if (hasMoves?.() !== true) return null
-    return (await this.askOne()) ?? (await this.askMany(nowMs))
+    return (await this.fetchFromOne()) ?? (await this.fetchFromMany(nowMs))
   }
 
   /**
    * Round robin: a shardmaster that is cut off from the others responds, but with old addresses.
    */
-  private askOne(): Promise<Places | null> {
-    const { addresses, asker } = this.options
+  private fetchFromOne(): Promise<MemberAddresses | null> {
+    const { addresses, caller } = this.options
     const masters = (addresses.of(0) ?? []).filter(url => url !== '')
     const next = this.turn++ % masters.length
-    return askMembers(masters.slice(next, next + 1), asker)
+    return fetchMembers(masters.slice(next, next + 1), caller)
   }
 
-  private askMany(nowMs: number): Promise<Places | null> {
-    const { addresses, asker } = this.options
-    this.askManyAt = nowMs + about(ASK_MS)
-    return askMembers(whoMayKnow(addresses), asker)
+  private fetchFromMany(nowMs: number): Promise<MemberAddresses | null> {
+    const { addresses, caller } = this.options
+    this.fetchManyAt = nowMs + jittered(REFRESH_MS)
+    return fetchMembers(urlsToPoll(addresses), caller)
   }
 }
 
-function about(ms: number): number {
-  return ms * (1 + SPREAD * (2 * Math.random() - 1))
+function jittered(ms: number): number {
+  return ms * (1 + JITTER * (2 * Math.random() - 1))
 }
 
 /** The shardmasters first, then all nodes from a random starting point. */
-function whoMayKnow(addresses: Addresses): readonly string[] {
+function urlsToPoll(addresses: Addresses): readonly string[] {
   const others = Object.values(addresses.all().groups).flat()
   const start = Math.floor(Math.random() * others.length)
   const inTurn = [...others.slice(start), ...others.slice(0, start)]

@@ -3,7 +3,7 @@
 // the hosts that already have a replica.
 
 import { isIPv6 } from 'node:net'
-import { describe, type Life, Refusal } from '../../process/lifecycle.ts'
+import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { readTextFile } from '../../process/text-file.ts'
 import { type Config, nodesOf } from '../../shardmaster/config.ts'
@@ -19,7 +19,7 @@ type Sources = {
 /** Throws a Refusal if the file cannot be read now. A failed reload keeps the previous hosts. */
 export function followHosts(
   { given, masters, config }: Sources,
-  { log, onReread }: Pick<Life, 'log' | 'onReread'>,
+  { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
 ): () => readonly string[] {
   let hosts = given
   try {
@@ -27,7 +27,7 @@ export function followHosts(
   } catch (cause) {
     throw new Refusal('--join-hosts: its file cannot be read', { cause })
   }
-  onReread(() => {
+  onReload(() => {
     try {
       hosts = readHosts(given, log)
     } catch (error) {

@@ -14,7 +14,7 @@ import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { advertised, type JoinOptions } from '../options.ts'
 import { idsIn } from './addresses.ts'
-import { askMembers } from './ask-members.ts'
+import { fetchMembers } from './ask-members.ts'
 
 type Groups = Config['groups']
 
@@ -23,9 +23,9 @@ const FILE = 'members.json'
 const FORMAT = 1
 const PAUSE_MS = 500
 /** How long a first start waits: the other nodes may be starting too. */
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 
-export type Found = {
+export type JoinResult = {
   /** The discovered values of --replica, --peers and --shardmasters, as arguments. */
   readonly flags: readonly string[]
   /** The addresses as the cluster knows them. */
@@ -35,24 +35,24 @@ export type Found = {
 }
 
 /** Polls until a node lists this replica, or the timeout passes. Throws a Refusal. */
-export async function findGroup(gid: number, options: JoinOptions, log: Log): Promise<Found> {
+export async function findGroup(gid: number, options: JoinOptions, log: Log): Promise<JoinResult> {
   const { data } = options
   const url = advertised(options)
-  const kept = data === undefined ? null : readKept(data)
-  const known = Object.values(kept ?? {}).flat()
+  const saved = data === undefined ? null : readSaved(data)
+  const known = Object.values(saved ?? {}).flat()
   const urls = [...new Set([...options.join, ...known])]
   /** URL → why the request to it failed. */
   const reasons = new Map<string, string>()
-  const ask = async () => (await askMembers(urls, options, reasons))?.groups ?? null
-  const patienceMs = kept === null ? PATIENCE_MS : 0
-  const placeIn = (groups: Groups) => placeOf(groups[String(gid)], url, options.replica)
-  const wait = { ask, patienceMs, isEnough: (groups: Groups) => placeIn(groups) !== null }
+  const fetchGroups = async () => (await fetchMembers(urls, options, reasons))?.groups ?? null
+  const timeoutMs = saved === null ? TIMEOUT_MS : 0
+  const replicaIn = (groups: Groups) => replicaIdOf(groups[String(gid)], url, options.replica)
+  const wait = { fetchGroups, timeoutMs, isEnough: (groups: Groups) => replicaIn(groups) !== null }
   const found =
     (await untilKnown(wait, isKnown => {
       const how = `shardctl members add ${gid} ${url}`
       if (isKnown) log('info', 'waiting to be added to the group', { how })
       else log('info', 'waiting for a node that knows the group', { urls: urls.join(' ') })
-    })) ?? kept
+    })) ?? saved
   if (found === null) {
     const why = [...reasons].map(([url, reason]) => `${url} ${reason}`).join('; ')
     throw new Refusal(`--join: no node knows its group: ${why}`)
@@ -61,15 +61,15 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
   if (servers === undefined) {
     throw new Refusal(`--join: there is no group ${gid} yet: start its first replicas with --peers`)
   }
-  const replica = placeIn(found)
+  const replica = replicaIn(found)
   if (replica === null) {
     const who = options.replica === undefined ? `at ${url}` : String(options.replica)
     throw new Refusal(
       `--join: group ${gid} has no replica ${who}: shardctl members add ${gid} ${url}`,
     )
   }
-  const listed = placeOf(servers, url)
-  if (kept === null && listed !== null && listed !== replica) {
+  const listed = replicaIdOf(servers, url)
+  if (saved === null && listed !== null && listed !== replica) {
     throw new Refusal(
       `--replica ${replica}: ${url} is replica ${gid}/${listed}: leave the flag out`,
     )
@@ -92,20 +92,20 @@ function withIds(urls: readonly string[]): string {
     .join(',')
 }
 
-function isSamePlace(one: string, other: string): boolean {
+function isSameAddress(one: string, other: string): boolean {
   return one !== '' && parseBaseUrl(one)?.identity === parseBaseUrl(other)?.identity
 }
 
 /**
  * The given id, or else the id of the replica at this URL; null if the group has no such replica.
  */
-function placeOf(servers: readonly string[] = [], url: string, given?: number): number | null {
-  const replica = given ?? servers.findIndex(other => isSamePlace(other, url))
+function replicaIdOf(servers: readonly string[] = [], url: string, given?: number): number | null {
+  const replica = given ?? servers.findIndex(other => isSameAddress(other, url))
   return servers[replica] ? replica : null
 }
 
 /** Saves the addresses for the next start. */
-export function keepMembers(data: string | undefined, groups: Groups): void {
+export function saveMembers(data: string | undefined, groups: Groups): void {
   if (data === undefined) return
   const file = join(data, FILE)
   const text = `${JSON.stringify({ format: FORMAT, groups }, null, 2)}\n`
@@ -114,7 +114,7 @@ export function keepMembers(data: string | undefined, groups: Groups): void {
 }
 
 /** Null if the file is missing or unreadable. It is needed only when no node responds. */
-function readKept(data: string): Groups | null {
+function readSaved(data: string): Groups | null {
   try {
     const value: unknown = JSON.parse(readFileSync(join(data, FILE), 'utf8'))
     return isRecord(value) && value.format === FORMAT ? decodeMembers(value) : null
@@ -124,25 +124,25 @@ function readKept(data: string): Groups | null {
 }
 
 type Wait = {
-  readonly ask: () => Promise<Groups | null>
+  readonly fetchGroups: () => Promise<Groups | null>
   /** 0 for a single attempt, when saved addresses can be used instead. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   readonly isEnough: (groups: Groups) => boolean
 }
 
 /** Calls `onWait` once when no node responds, and once when a response is not sufficient. */
 async function untilKnown(
-  { ask, patienceMs, isEnough }: Wait,
+  { fetchGroups, timeoutMs, isEnough }: Wait,
   onWait: (isKnown: boolean) => void,
 ): Promise<Groups | null> {
-  const giveUpAt = performance.now() + patienceMs
-  const told = new Set<boolean>()
+  const giveUpAt = performance.now() + timeoutMs
+  const reported = new Set<boolean>()
   for (;;) {
-    const groups = await ask()
+    const groups = await fetchGroups()
     if ((groups !== null && isEnough(groups)) || performance.now() >= giveUpAt) return groups
     const isKnown = groups !== null
-    if (!told.has(isKnown)) onWait(isKnown)
-    told.add(isKnown)
+    if (!reported.has(isKnown)) onWait(isKnown)
+    reported.add(isKnown)
     await sleep(PAUSE_MS)
   }
 }

@@ -11,38 +11,38 @@ import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/ope
 import type { StartedNode } from '../node.ts'
 import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
 import type { Addresses } from './addresses.ts'
-import { type Found, keepMembers } from './join.ts'
+import { type JoinResult, saveMembers } from './join.ts'
 
-export type TellingOptions = {
+export type RegistrationOptions = {
   readonly gid: number
   readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'replica' | 'advertise' | 'data'>
   readonly node: Pick<StartedNode<unknown, unknown>, 'incarnation' | 'status'>
   readonly addresses: Addresses
   readonly masters: PeerCaller<ShardmasterRequest, ShardmasterReply | GroupReply>
-  readonly found: Found
+  readonly found: JoinResult
   readonly log: Log
 }
 
-const LOOK_MS = 200
+const RETRY_MS = 200
 const REFUSED_MS = 10_000
 const ATTEMPT_MS = 2_000
 
 /** Retries until the configuration has this replica's address. */
-export function startTellingAddress(telling: TellingOptions): { stop(): void } {
-  const { gid, log, options, node, found } = telling
-  keepMembers(options.data, found.groups)
+export function startAddressRegistration(registration: RegistrationOptions): { stop(): void } {
+  const { gid, log, options, node, found } = registration
+  saveMembers(options.data, found.groups)
   const { advertise: url } = options
   let timer: NodeJS.Timeout | null = null
   let isStopped = false
   let number = 0
   let refusal = ''
-  const look = async (): Promise<void> => {
+  const attempt = async (): Promise<void> => {
     if (isStopped) return
     if (!isVoter(node.status())) {
-      timer = setTimeout(() => void look(), LOOK_MS)
+      timer = setTimeout(() => void attempt(), RETRY_MS)
       return
     }
-    const reply = await tell(telling, number)
+    const reply = await register(registration, number)
     if (isStopped) return
     if (reply?.type === 'known') return
     if (reply?.type === 'config') return log('info', 'address is registered', { gid, url })
@@ -52,9 +52,9 @@ export function startTellingAddress(telling: TellingOptions): { stop(): void } {
       refusal = reply.detail
       log('warn', 'failed to register address', { gid, url, reason: refusal })
     }
-    timer = setTimeout(() => void look(), isRefused ? REFUSED_MS : LOOK_MS)
+    timer = setTimeout(() => void attempt(), isRefused ? REFUSED_MS : RETRY_MS)
   }
-  void look()
+  void attempt()
   return {
     stop: () => {
       isStopped = true
@@ -67,37 +67,37 @@ function isVoter({ role }: Pick<ReplicaStatus, 'role'>): boolean {
   return role !== 'forming' && role !== 'stranger'
 }
 
-type Told = ShardmasterReply | GroupReply | { readonly type: 'known' }
+type Outcome = ShardmasterReply | GroupReply | { readonly type: 'known' }
 
 /** Null if no leader responded. `acked`: how many earlier requests have had a response. */
-async function tell(telling: TellingOptions, asked: number): Promise<Told | null> {
-  const { gid, node, found, options } = telling
+async function register(registration: RegistrationOptions, acked: number): Promise<Outcome | null> {
+  const { gid, node, found, options } = registration
   const { replica, advertise: url } = options
-  const latest = await ask(telling, { type: 'query', num: -1 })
+  const latest = await callLeader(registration, { type: 'query', num: -1 })
   if (latest?.type !== 'config') return null
   const { config } = latest
   const servers = placesOf(config, gid) ?? found.groups[String(gid)] ?? []
   // A replica that was removed must not add itself back.
   if (!servers[replica] || servers[replica] === url) return { type: 'known' }
-  return await ask(telling, {
+  return await callLeader(registration, {
     type: 'change',
     change: { op: 'address', gid, servers: servers.with(replica, url) },
     actor: gid === 0 ? `shardmaster-${replica}` : `group-${gid}-${replica}`,
     reason: 'started there',
     ifConfig: config.num,
-    session: { client: `address-${node.incarnation}`, number: asked + 1, acked: asked },
+    session: { client: `address-${node.incarnation}`, number: acked + 1, acked },
   })
 }
 
 /** Tries each shardmaster in turn, and returns the leader's reply; null if none leads. */
-async function ask(
-  { masters, addresses }: TellingOptions,
+async function callLeader(
+  { masters, addresses }: RegistrationOptions,
   request: ShardmasterRequest,
 ): Promise<ShardmasterReply | GroupReply | null> {
   for (const replica of (addresses.of(0) ?? []).keys()) {
     const reply = await masters.call({ gid: 0, replica }, request, ATTEMPT_MS)
-    const isAnswer = reply.type !== 'unreachable' && reply.type !== 'notLeader'
-    if (isAnswer && reply.type !== 'overloaded' && reply.type !== 'unknown') return reply
+    const isResponse = reply.type !== 'unreachable' && reply.type !== 'notLeader'
+    if (isResponse && reply.type !== 'overloaded' && reply.type !== 'unknown') return reply
   }
   return null
 }

@@ -71,18 +71,18 @@ export class VoteWitness {
   admits(from: Sender, histories: string | undefined): boolean {
     const { isReady, onLostWrites } = this.options
     const all = parseHistories(histories)
-    for (const told of all) {
-      const known = this.peers.get(told.replica)
-      const start = known === undefined ? null : rolledBackStart(known, told)
+    for (const reported of all) {
+      const known = this.peers.get(reported.replica)
+      const start = known === undefined ? null : rolledBackStart(known, reported)
       if (known === undefined || start === null) continue
       // Of two versions of one start, only the replica itself shows which is the current one.
-      if (told.replica !== from.replica && start.count <= latestCount(known)) continue
+      if (reported.replica !== from.replica && start.count <= latestCount(known)) continue
       if (isReady()) this.harmless.add(start.id)
-      if (told.votedIn >= start.count && !this.harmless.has(start.id)) {
-        onLostWrites(told.replica)
+      if (reported.votedIn >= start.count && !this.harmless.has(start.id)) {
+        onLostWrites(reported.replica)
         return true
       }
-      if (told.replica === from.replica) return false
+      if (reported.replica === from.replica) return false
     }
     const [sender] = all
     if (sender?.replica === from.replica) this.remember(sender)
@@ -123,15 +123,15 @@ export class VoteWitness {
     }, REPORT_MS).unref()
   }
 
-  private remember(told: VoteHistory): void {
-    const known = this.peers.get(told.replica)
-    const isSame = known?.incarnation === told.incarnation
-    if (isSame && latestCount(told) < latestCount(known)) return
-    const records = Math.max(told.records, isSame ? known.records : 0)
-    const votedIn = Math.max(told.votedIn, isSame ? known.votedIn : 0)
-    const isSameStart = isSame && latestCount(told) === latestCount(known)
+  private remember(reported: VoteHistory): void {
+    const known = this.peers.get(reported.replica)
+    const isSame = known?.incarnation === reported.incarnation
+    if (isSame && latestCount(reported) < latestCount(known)) return
+    const records = Math.max(reported.records, isSame ? known.records : 0)
+    const votedIn = Math.max(reported.votedIn, isSame ? known.votedIn : 0)
+    const isSameStart = isSame && latestCount(reported) === latestCount(known)
     if (isSameStart && records === known.records && votedIn === known.votedIn) return
-    this.peers.set(told.replica, { ...told, records, votedIn })
+    this.peers.set(reported.replica, { ...reported, records, votedIn })
     this.save()
   }
 

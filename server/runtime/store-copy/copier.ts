@@ -12,11 +12,11 @@ import { describe, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { FILE_FORM } from '../../storage/lmdb/lmdb-store.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
-import type { Loan, Wish } from './protocol.ts'
-import { type Giver, Source, SourceError } from './source.ts'
+import type { CopyGrant, CopyRequest } from './protocol.ts'
+import { DonorClient, DonorError, type DonorOffer } from './source.ts'
 import { youngCollector } from './young-garbage.ts'
 
-export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
+export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly folders: Folders
   /** The base URLs of the group, by replica id. */
   readonly urls: readonly string[]
@@ -29,36 +29,42 @@ export type CopierOptions = Pick<Wish, 'cluster' | 'gid' | 'replica'> & {
 /** `from`: the donor's replica id. `total`: the size of the whole file. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
-const COLLECT_PIECES = 4
-const WITHOUT = 'cannot copy the store of another replica: falling back to a snapshot'
+const COLLECT_CHUNKS = 4
+const FALLBACK_TEXT = 'cannot copy the store of another replica: falling back to a snapshot'
 
 /** Returns null if nothing was copied, in which case the store is unchanged. */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
   const { cluster, gid, replica, folders, log } = options
   if (!isUnused(folders)) return null
   const rules = Math.max(...RULES.map(({ number }) => number))
-  const source = new Source({ cluster, gid, replica, form: FILE_FORM, rules }, options.peerTokens)
+  const client = new DonorClient(
+    { cluster, gid, replica, form: FILE_FORM, rules },
+    options.peerTokens,
+  )
   try {
-    return await copyFromGroup(source, options)
+    return await copyFromGroup(client, options)
   } catch (error) {
     if (error instanceof Refusal) throw error
-    log('warn', WITHOUT, { event: 'copyFailed', reason: describe(error) })
+    log('warn', FALLBACK_TEXT, { event: 'copyFailed', reason: describe(error) })
     return null
   } finally {
-    await source.close()
+    await client.close()
   }
 }
 
-async function copyFromGroup(source: Source, options: CopierOptions): Promise<CopiedFrom | null> {
+async function copyFromGroup(
+  client: DonorClient,
+  options: CopierOptions,
+): Promise<CopiedFrom | null> {
   for (let tries = 1; ; tries++) {
-    const giver = await source.giverAmong(options.urls)
-    if (giver === null && tries > 1) throw new SourceError('no replica is ready')
-    if (giver === null || !giver.offer.isLarge) return null
-    if (giver.offer.unfit !== null) throw new SourceError(giver.offer.unfit)
+    const donor = await client.chooseDonor(options.urls)
+    if (donor === null && tries > 1) throw new DonorError('no replica is ready')
+    if (donor === null || !donor.offer.isLarge) return null
+    if (donor.offer.unfit !== null) throw new DonorError(donor.offer.unfit)
     try {
-      return await copyFrom(source, giver, options)
+      return await copyFrom(client, donor, options)
     } catch (error) {
-      if (!(error instanceof SourceError) || tries === COPY_TRIES) throw error
+      if (!(error instanceof DonorError) || tries === COPY_TRIES) throw error
       const fields = { event: 'copyBroken', reason: error.message }
       options.log('warn', 'store copy was interrupted: starting over', fields)
     }
@@ -66,46 +72,46 @@ async function copyFromGroup(source: Source, options: CopierOptions): Promise<Co
 }
 
 async function copyFrom(
-  source: Source,
-  giver: Giver,
+  client: DonorClient,
+  donor: DonorOffer,
   { folders, log, onProgress }: CopierOptions,
 ): Promise<CopiedFrom> {
   const startedAt = systemClock.now().micros
-  const { replica: from } = giver
-  const loan = await source.begin(giver)
-  refuseWithoutRoom(folders, loan)
+  const { replica: from } = donor
+  const grant = await client.begin(donor)
+  requireFreeSpace(folders, grant)
   log('info', 'copying the store of another replica', {
     event: 'copyBegun',
     from,
-    bytes: loan.bytes,
+    bytes: grant.bytes,
   })
   const part = await PartFile.create(folders)
   try {
-    const tell = () => onProgress({ from, bytes: part.bytes, total: loan.bytes })
+    const report = () => onProgress({ from, bytes: part.bytes, total: grant.bytes })
     const collect = youngCollector()
     let chunks = 0
-    const pieceAt = (at: number) => (at < loan.bytes ? source.piece(giver, loan, at) : null)
-    await tell()
-    for (let piece = await pieceAt(0); piece !== null; await tell()) {
-      const askedAt = performance.now()
-      const { bytes, isBusy } = piece
+    const chunkAt = (at: number) => (at < grant.bytes ? client.chunk(donor, grant, at) : null)
+    await report()
+    for (let chunk = await chunkAt(0); chunk !== null; await report()) {
+      const requestedAt = performance.now()
+      const { bytes, isBusy } = chunk
       // Fetch the next chunk while this one is written.
-      const [next] = await Promise.all([pieceAt(part.bytes + bytes.length), part.append(bytes)])
-      piece = next
+      const [next] = await Promise.all([chunkAt(part.bytes + bytes.length), part.append(bytes)])
+      chunk = next
       chunks += 1
-      if (chunks % COLLECT_PIECES === 0) collect()
-      if (isBusy) await sleep(COPY_REST * (performance.now() - askedAt))
+      if (chunks % COLLECT_CHUNKS === 0) collect()
+      if (isBusy) await sleep(COPY_REST * (performance.now() - requestedAt))
     }
-    await part.install(loan.records.map(record => Buffer.from(record, 'base64')))
-    const decided = await source.finish(giver, loan)
-    return { from, decided, startedAt, chunks, bytes: loan.bytes }
+    await part.install(grant.records.map(record => Buffer.from(record, 'base64')))
+    const decided = await client.finish(donor, grant)
+    return { from, decided, startedAt, chunks, bytes: grant.bytes }
   } finally {
     await part.close()
   }
 }
 
 /** The fallback, a snapshot, contains no free pages and may still fit. */
-function refuseWithoutRoom({ storeDir }: Folders, { bytes }: Loan): void {
+function requireFreeSpace({ storeDir }: Folders, { bytes }: CopyGrant): void {
   const { bavail, bsize } = statfsSync(storeDir)
   if (bavail * bsize < bytes) throw new Error(`not enough free disk space for ${bytes} bytes`)
 }

@@ -18,20 +18,20 @@ import { FILE_FORM, type FileImage, type LmdbStore } from '../../storage/lmdb/lm
 import {
   BEGIN,
   BUSY_HEADER,
+  CHECKSUM_HEADER,
+  CHUNK,
+  type CopyGrant,
+  type CopyRequest,
+  checksumOf,
+  copyRequestSchema,
   END,
   type End,
-  type Loan,
   OFFER,
   type Offer,
-  PIECE,
   parsed,
-  SUM_HEADER,
-  sumOf,
-  type Wish,
-  wishSchema,
 } from './protocol.ts'
 
-export type LenderOptions = {
+export type DonorOptions = {
   readonly cluster: string
   readonly store: Pick<LmdbStore, 'image' | 'usage'>
   readonly core: Pick<Replica<never, unknown>, 'marked' | 'durableState'>
@@ -45,14 +45,14 @@ export type LenderOptions = {
   readonly idleMs?: number
 }
 
-type Lent = {
+type CopySession = {
   readonly id: string
   readonly startedAt: number
   /**
    * Reused for all chunks: a buffer per chunk would cause two full garbage collections a second.
    */
   readonly buffer: Buffer
-  readonly keeping: NodeJS.Timeout
+  readonly renewal: NodeJS.Timeout
   readonly idle: NodeJS.Timeout
   /** Null until the store has pinned its file. */
   image: FileImage | null
@@ -63,50 +63,52 @@ type Lent = {
   served: number
 }
 
-export class Lender {
-  private readonly options: LenderOptions
+export class Donor {
+  private readonly options: DonorOptions
   /** By the id of the copying replica. */
-  private readonly loans = new Map<number, Lent>()
+  private readonly sessions = new Map<number, CopySession>()
   private ending: Promise<unknown> = Promise.resolve()
   private isClosed = false
 
-  constructor(options: LenderOptions) {
+  constructor(options: DonorOptions) {
     this.options = options
   }
 
   /** Null if the request is not part of a store copy. */
-  answer(type: string, body: Buffer): Promise<PeerResponse> | null {
-    return [OFFER, BEGIN, PIECE, END].includes(type)
-      ? this.serve(type, parsed(wishSchema, body))
+  respond(type: string, body: Buffer): Promise<PeerResponse> | null {
+    return [OFFER, BEGIN, CHUNK, END].includes(type)
+      ? this.serve(type, parsed(copyRequestSchema, body))
       : null
   }
 
   /** Call it before the store is closed. */
   async close(): Promise<void> {
     this.isClosed = true
-    for (const replica of [...this.loans.keys()]) this.end(replica)
+    for (const replica of [...this.sessions.keys()]) this.end(replica)
     await this.ending
   }
 
-  private async serve(type: string, wish: Wish | null): Promise<PeerResponse> {
-    if (wish === null) return refusal(400, 'the request is malformed')
-    if (type === PIECE || type === END) {
-      const lent = this.loans.get(wish.replica)
-      if (lent === undefined || lent.id !== wish.loan)
-        return refusal(410, 'the copy session has ended')
-      return type === END ? json(this.finish(wish.replica, lent)) : await this.piece(lent, wish)
+  private async serve(type: string, request: CopyRequest | null): Promise<PeerResponse> {
+    if (request === null) return rejection(400, 'the request is malformed')
+    if (type === CHUNK || type === END) {
+      const session = this.sessions.get(request.replica)
+      if (session === undefined || session.id !== request.loan)
+        return rejection(410, 'the copy session has ended')
+      return type === END
+        ? json(this.finish(request.replica, session))
+        : await this.chunk(session, request)
     }
     const { gid, role, isReady } = this.options.host.status()
-    if (wish.cluster !== this.options.cluster || wish.gid !== gid) {
-      return refusal(421, 'it belongs to another group')
+    if (request.cluster !== this.options.cluster || request.gid !== gid) {
+      return rejection(421, 'it belongs to another group')
     }
-    if (!isReady || this.isClosed) return refusal(409, 'it is not ready')
-    const offer = this.offer(wish)
+    if (!isReady || this.isClosed) return rejection(409, 'it is not ready')
+    const offer = this.offer(request)
     if (type === OFFER) return json({ ...offer, isLeader: role === 'leader' })
-    return offer.unfit === null ? await this.begin(wish) : refusal(409, offer.unfit)
+    return offer.unfit === null ? await this.begin(request) : rejection(409, offer.unfit)
   }
 
-  private offer({ form, rules }: Wish): Omit<Offer, 'isLeader'> {
+  private offer({ form, rules }: CopyRequest): Omit<Offer, 'isLeader'> {
     const { fileBytes, usedBytes } = this.options.store.usage()
     const offer = (unfit: string | null) => ({ unfit, isLarge: usedBytes >= COPY_BYTES_MIN })
     if (usedBytes < COPY_BYTES_MIN) return offer('it is small')
@@ -118,58 +120,62 @@ export class Lender {
     )
   }
 
-  private async begin(wish: Wish): Promise<PeerResponse> {
-    const { replica } = wish
+  private async begin(request: CopyRequest): Promise<PeerResponse> {
+    const { replica } = request
     const { store, core, host } = this.options
-    const lent = this.open(replica)
-    const image = await this.working(lent, async () => {
+    const session = this.open(replica)
+    const image = await this.tracked(session, async () => {
       // The log is retained first, so that no slot falls between the file and the retained log.
       await host.lend(replica)
-      lent.image = await store.image()
-      return lent.image
+      session.image = await store.image()
+      return session.image
     })
     // Check again: the cluster version may have been raised meanwhile, and the file may reflect
     // that.
-    const { unfit } = this.isClosed ? { unfit: 'it is stopping' } : this.offer(wish)
+    const { unfit } = this.isClosed ? { unfit: 'it is stopping' } : this.offer(request)
     if (unfit !== null) {
-      if (this.loans.get(replica) === lent) this.end(replica)
-      return refusal(409, unfit)
+      if (this.sessions.get(replica) === session) this.end(replica)
+      return rejection(409, unfit)
     }
     // A promise belongs to this acceptor alone, and is not copied.
     const records = core.durableState().filter(({ type }) => type !== 'promise')
     const encoded = records.map(record => Buffer.from(encodeRecord(record)).toString('base64'))
-    return json({ loan: lent.id, bytes: image.bytes, records: encoded })
+    return json({ loan: session.id, bytes: image.bytes, records: encoded })
   }
 
-  private open(replica: number): Lent {
+  private open(replica: number): CopySession {
     const { host, idleMs = COPY_IDLE_MS } = this.options
     this.end(replica)
-    const lent: Lent = {
+    const session: CopySession = {
       id: randomUUID(),
       startedAt: systemClock.now().micros,
       buffer: Buffer.allocUnsafeSlow(COPY_PIECE_BYTES),
-      keeping: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
+      renewal: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
       idle: setTimeout(() => this.end(replica), idleMs),
       ...{ image: null, work: null, chunks: 0, served: this.served },
     }
-    this.loans.set(replica, lent)
-    return lent
+    this.sessions.set(replica, session)
+    return session
   }
 
-  private async piece(lent: Lent, { at = 0 }: Wish): Promise<PeerResponse> {
-    const { image, buffer } = lent
-    if (image === null || lent.work !== null) return refusal(409, 'another read is in progress')
-    if (at >= image.bytes) return refusal(400, 'the range is past the end of the file')
-    lent.idle.refresh()
-    const body = await this.working(lent, () => image.read(at, buffer))
-    const isBusy = this.served > lent.served
-    lent.served = this.served
-    lent.chunks += 1
-    const sum = { 'content-type': 'application/octet-stream', [SUM_HEADER]: sumOf(body, at) }
-    return { status: 200, headers: isBusy ? { ...sum, [BUSY_HEADER]: '1' } : sum, body }
+  private async chunk(session: CopySession, { at = 0 }: CopyRequest): Promise<PeerResponse> {
+    const { image, buffer } = session
+    if (image === null || session.work !== null)
+      return rejection(409, 'another read is in progress')
+    if (at >= image.bytes) return rejection(400, 'the range is past the end of the file')
+    session.idle.refresh()
+    const body = await this.tracked(session, () => image.read(at, buffer))
+    const isBusy = this.served > session.served
+    session.served = this.served
+    session.chunks += 1
+    const checksum = {
+      'content-type': 'application/octet-stream',
+      [CHECKSUM_HEADER]: checksumOf(body, at),
+    }
+    return { status: 200, headers: isBusy ? { ...checksum, [BUSY_HEADER]: '1' } : checksum, body }
   }
 
-  private finish(replica: number, { startedAt, chunks, image }: Lent): End {
+  private finish(replica: number, { startedAt, chunks, image }: CopySession): End {
     const { host } = this.options
     void host.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
     this.end(replica)
@@ -182,30 +188,30 @@ export class Lender {
     return requests + records
   }
 
-  private async working<T>(lent: Lent, work: () => Promise<T>): Promise<T> {
+  private async tracked<T>(session: CopySession, work: () => Promise<T>): Promise<T> {
     const done = work()
-    lent.work = done.catch(() => undefined)
+    session.work = done.catch(() => undefined)
     try {
       return await done
     } finally {
-      lent.work = null
+      session.work = null
     }
   }
 
   private end(replica: number): void {
-    const lent = this.loans.get(replica)
-    if (lent === undefined) return
-    this.loans.delete(replica)
-    clearInterval(lent.keeping)
-    clearTimeout(lent.idle)
-    this.ending = Promise.all([this.ending, lent.work]).then(() => lent.image?.close())
+    const session = this.sessions.get(replica)
+    if (session === undefined) return
+    this.sessions.delete(replica)
+    clearInterval(session.renewal)
+    clearTimeout(session.idle)
+    this.ending = Promise.all([this.ending, session.work]).then(() => session.image?.close())
   }
 }
 
-function json(value: Offer | Loan | End): PeerResponse {
+function json(value: Offer | CopyGrant | End): PeerResponse {
   return { status: 200, body: JSON.stringify(value) }
 }
 
-function refusal(status: number, detail: string): PeerResponse {
+function rejection(status: number, detail: string): PeerResponse {
   return { status, body: JSON.stringify({ detail }) }
 }

@@ -45,13 +45,13 @@ export class PartFile {
   /**
    * Syncs each chunk: other logs on the same disk would have to wait for a large unsynced backlog.
    */
-  async append(piece: Buffer): Promise<void> {
-    for (let done = 0; done < piece.length; ) {
-      const { bytesWritten } = await this.file.write(piece, done, null, this.bytes + done)
+  async append(chunk: Buffer): Promise<void> {
+    for (let done = 0; done < chunk.length; ) {
+      const { bytesWritten } = await this.file.write(chunk, done, null, this.bytes + done)
       done += bytesWritten
     }
     await this.file.datasync()
-    this.bytes += piece.length
+    this.bytes += chunk.length
   }
 
   /**

@@ -15,18 +15,18 @@ export const OFFER = 'storeOffer'
 /** The donor pins its file and retains the log after it. It responds with a `CopyGrant`. */
 export const BEGIN = 'storeBegin'
 /** The donor responds with the bytes from offset `at` on. */
-export const PIECE = 'storePiece'
+export const CHUNK = 'storePiece'
 /** The copy is complete. The donor responds with an `End`. */
 export const END = 'storeEnd'
 
 /** The header with a chunk's checksum. */
-export const SUM_HEADER = 'shardglass-sum'
+export const CHECKSUM_HEADER = 'shardglass-sum'
 /** Present if the donor has served clients since the previous chunk. */
 export const BUSY_HEADER = 'shardglass-busy'
 
 const count = z.int().nonnegative()
 
-export const wishSchema = z.object({
+export const copyRequestSchema = z.object({
   cluster: z.string(),
   gid: count,
   replica: count.lt(GROUP_SERVERS_MAX),
@@ -46,15 +46,19 @@ export const offerSchema = z.object({
 })
 
 /** `loan`: the id of the copy session. `records`: the start of the new replica's log, in base64. */
-export const loanSchema = z.object({ loan: z.string(), bytes: count, records: z.array(z.string()) })
+export const grantSchema = z.object({
+  loan: z.string(),
+  bytes: count,
+  records: z.array(z.string()),
+})
 
 /** `decided`: the last slot of the retained log. */
 export const endSchema = z.object({ decided: count })
 
 export type End = z.infer<typeof endSchema>
-export type Wish = z.infer<typeof wishSchema>
+export type CopyRequest = z.infer<typeof copyRequestSchema>
 export type Offer = z.infer<typeof offerSchema>
-export type Loan = z.infer<typeof loanSchema>
+export type CopyGrant = z.infer<typeof grantSchema>
 
 /** Null if the body does not match the schema. */
 export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
@@ -66,6 +70,6 @@ export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
 }
 
 /** Covers the offset too, so that a chunk from the wrong position is detected. */
-export function sumOf(piece: Uint8Array, at: number): string {
-  return String(crc32(piece, crc32(String(at))))
+export function checksumOf(chunk: Uint8Array, at: number): string {
+  return String(crc32(chunk, crc32(String(at))))
 }

@@ -9,26 +9,26 @@ import type { PeerTokens } from '../../network/transport.ts'
 import {
   BEGIN,
   BUSY_HEADER,
+  CHECKSUM_HEADER,
+  CHUNK,
+  type CopyGrant,
+  type CopyRequest,
+  checksumOf,
   END,
   endSchema,
-  type Loan,
-  loanSchema,
+  grantSchema,
   OFFER,
   type Offer,
   offerSchema,
-  PIECE,
   parsed,
-  SUM_HEADER,
-  sumOf,
-  type Wish,
 } from './protocol.ts'
 
-export type Giver = { readonly replica: number; readonly url: string; readonly offer: Offer }
-export type Piece = { readonly bytes: Buffer; readonly isBusy: boolean }
+export type DonorOffer = { readonly replica: number; readonly url: string; readonly offer: Offer }
+export type Chunk = { readonly bytes: Buffer; readonly isBusy: boolean }
 
 /** The copy cannot continue. The message says why. */
-export class SourceError extends Error {
-  override readonly name = 'SourceError'
+export class DonorError extends Error {
+  override readonly name = 'DonorError'
 }
 
 const OFFER_MS = 2_000
@@ -37,30 +37,30 @@ const ELECTION_MS = 2_000
 /** A chunk is requested again after this long without a byte of the response. */
 const SILENCE_MS = 10_000
 /** Attempts per chunk. */
-const PIECE_TRIES = 3
+const CHUNK_TRIES = 3
 const PAUSE_MS = 200
-const PIECE_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
+const CHUNK_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
 /** Another release may send larger chunks. */
 const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
 
-export class Source {
+export class DonorClient {
   private readonly connections = new Connections({ perNode: 1 })
-  private readonly wish: Wish
+  private readonly baseRequest: CopyRequest
   private readonly peerTokens: PeerTokens
 
-  constructor(wish: Wish, peerTokens: PeerTokens) {
-    this.wish = wish
+  constructor(baseRequest: CopyRequest, peerTokens: PeerTokens) {
+    this.baseRequest = baseRequest
     this.peerTokens = peerTokens
   }
 
   /**
    * `urls` is indexed by replica id. Skips this replica and unused ids. Null if no peer is ready.
    */
-  async giverAmong(urls: readonly string[]): Promise<Giver | null> {
+  async chooseDonor(urls: readonly string[]): Promise<DonorOffer | null> {
     const giveUpAt = performance.now() + ELECTION_MS
     for (;;) {
-      const giver = await this.bestOffer(urls)
-      if (giver !== null || performance.now() >= giveUpAt) return giver
+      const donor = await this.bestOffer(urls)
+      if (donor !== null || performance.now() >= giveUpAt) return donor
       await sleep(PAUSE_MS)
     }
   }
@@ -69,21 +69,22 @@ export class Source {
    * Prefers the leader, which sends the log anyway. A leader that is being removed is no longer in
    * `urls`, so any other offer is the fallback.
    */
-  private async bestOffer(urls: readonly string[]): Promise<Giver | null> {
-    const asked = [...urls.entries()].filter(([id, url]) => url !== '' && id !== this.wish.replica)
-    const offers = asked.map(async ([replica, url]) => {
+  private async bestOffer(urls: readonly string[]): Promise<DonorOffer | null> {
+    const peers = [...urls.entries()].filter(
+      ([id, url]) => url !== '' && id !== this.baseRequest.replica,
+    )
+    const offers = peers.map(async ([replica, url]) => {
       const offer = parsed(
         offerSchema,
-        bodyOf(await this.ask(url, OFFER, {}, { timeoutMs: OFFER_MS })),
+        bodyOf(await this.post(url, OFFER, {}, { timeoutMs: OFFER_MS })),
       )
-      if (offer === null) throw new SourceError('its offer is malformed')
+      if (offer === null) throw new DonorError('its offer is malformed')
       return { replica, url, offer }
     })
     const final = offers.map(async offered => {
-      const giver = await offered
-      if (giver.offer.isLarge && !giver.offer.isLeader)
-        throw new SourceError('it is not the leader')
-      return giver
+      const donor = await offered
+      if (donor.offer.isLarge && !donor.offer.isLeader) throw new DonorError('it is not the leader')
+      return donor
     })
     return await Promise.any(final)
       .catch(() => Promise.any(offers))
@@ -91,26 +92,26 @@ export class Source {
   }
 
   /** Rejects with DonorError. */
-  async begin({ url }: Giver): Promise<Loan> {
+  async begin({ url }: DonorOffer): Promise<CopyGrant> {
     const loan = parsed(
-      loanSchema,
-      bodyOf(await this.ask(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
+      grantSchema,
+      bodyOf(await this.post(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
     )
-    if (loan === null) throw new SourceError('its response is malformed')
+    if (loan === null) throw new DonorError('its response is malformed')
     return loan
   }
 
   /** Returns at least one byte, and none beyond the end. Rejects with DonorError. */
-  async piece({ url }: Giver, { loan, bytes }: Loan, at: number): Promise<Piece> {
+  async chunk({ url }: DonorOffer, { loan, bytes }: CopyGrant, at: number): Promise<Chunk> {
     for (let tries = 1; ; tries++) {
-      const answer = await this.ask(url, PIECE, { loan, at }, PIECE_LIMITS)
+      const answer = await this.post(url, CHUNK, { loan, at }, CHUNK_LIMITS)
       if (answer.type === 'answer' && answer.status === 200) {
         const { body, headers } = answer
         const fits = body.length > 0 && at + body.length <= bytes
-        const isWhole = fits && headers[SUM_HEADER] === sumOf(body, at)
+        const isWhole = fits && headers[CHECKSUM_HEADER] === checksumOf(body, at)
         if (isWhole) return { bytes: body, isBusy: BUSY_HEADER in headers }
       }
-      if (tries === PIECE_TRIES) throw new SourceError(faultOf(answer) ?? 'a chunk arrived damaged')
+      if (tries === CHUNK_TRIES) throw new DonorError(faultOf(answer) ?? 'a chunk arrived damaged')
       await sleep(PAUSE_MS)
     }
   }
@@ -118,8 +119,8 @@ export class Source {
   /**
    * Lets the donor unpin its file. Returns the donor's last decided slot, or 0 if that is unknown.
    */
-  async finish({ url }: Giver, { loan }: Loan): Promise<number> {
-    const answer = await this.ask(url, END, { loan }, { timeoutMs: SILENCE_MS })
+  async finish({ url }: DonorOffer, { loan }: CopyGrant): Promise<number> {
+    const answer = await this.post(url, END, { loan }, { timeoutMs: SILENCE_MS })
     return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
   }
 
@@ -127,14 +128,14 @@ export class Source {
     return this.connections.close()
   }
 
-  private ask(
+  private post(
     url: string,
     type: string,
-    more: Pick<Wish, 'loan' | 'at'>,
+    more: Pick<CopyRequest, 'loan' | 'at'>,
     limits: ExchangeLimits,
   ): Promise<Answer> {
     const headers = { authorization: `Bearer ${this.peerTokens()[0]}` }
-    const body = JSON.stringify({ ...this.wish, ...more })
+    const body = JSON.stringify({ ...this.baseRequest, ...more })
     const request = { method: 'POST', path: PEER_PREFIX + type, headers, body } as const
     return this.connections.exchange(url, request, { ...limits, answerBytesMax: ANSWER_BYTES_MAX })
   }
@@ -142,7 +143,7 @@ export class Source {
 
 function bodyOf(answer: Answer): Buffer {
   if (answer.type === 'answer' && answer.status === 200) return answer.body
-  throw new SourceError(faultOf(answer) ?? '')
+  throw new DonorError(faultOf(answer) ?? '')
 }
 
 /** Null for a successful response. */

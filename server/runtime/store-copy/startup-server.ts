@@ -23,7 +23,7 @@ import { listen } from '../listen.ts'
 import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
 import type { Progress } from './copier.ts'
 
-export type AnteroomOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
+export type StartupServerOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'listen' | 'metricsListen'>
   readonly identity: Identity
   readonly log: Log
@@ -33,12 +33,12 @@ const WHY = "this node is copying its group's data: try another node"
 const STATUS_DOC = { operationId: 'status', summary: 'Progress of the store copy' }
 
 /** Starts listening when it first has something to report. */
-export class Anteroom {
-  private readonly options: AnteroomOptions
+export class StartupServer {
+  private readonly options: StartupServerOptions
   private progress: Progress = { from: 0, bytes: 0, total: 0 }
   private running: Running | null = null
 
-  constructor(options: AnteroomOptions) {
+  constructor(options: StartupServerOptions) {
     this.options = options
   }
 
@@ -62,11 +62,11 @@ export class Anteroom {
 }
 
 async function open(
-  anteroom: AnteroomOptions,
+  startupServer: StartupServerOptions,
   why: string,
   details: () => Partial<NodeStatus>,
 ): Promise<Running> {
-  const { auth, onFault, options, identity, log } = anteroom
+  const { auth, onFault, options, identity, log } = startupServer
   const watched = watchProcess(version)
   const registry = registryOfSome(identity.kind, watched.sources)
   const status = () => jsonResponse({ ...statusOf(identity), ...details() })
@@ -83,7 +83,7 @@ async function open(
     },
   ]
   const server = await listen({
-    app: orElsewhere(createApp({ auth, onFault }, routes), why),
+    app: rejectingOtherPaths(createApp({ auth, onFault }, routes), why),
     ...options.listen,
     onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: why }) }),
     onUpgrade: (_, socket) => socket.destroy(),
@@ -98,7 +98,7 @@ async function open(
 }
 
 /** Intercepts unknown paths before the app, which would reject them as the client's mistake. */
-function orElsewhere(app: HttpApp, why: string): HttpApp {
+function rejectingOtherPaths(app: HttpApp, why: string): HttpApp {
   const listener: HttpApp['listener'] = (incoming, outgoing) => {
     const { path } = splitTarget(incoming.url ?? '')
     if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)

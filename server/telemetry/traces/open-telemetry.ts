@@ -25,7 +25,7 @@ import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otl
 import { resources, tracing } from '@opentelemetry/sdk-node'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import { stampOf } from '../../credentials/reloaded-file.ts'
-import { describe, type Life } from '../../process/lifecycle.ts'
+import { describe, type Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { allowedHeaders, checkHeaders, type Encoding } from './otel-environment.ts'
@@ -41,12 +41,12 @@ export type CollectorOptions = {
   readonly resource: Resource
   readonly encoding: Encoding
   readonly log: Log
-  readonly onReread: Life['onReread']
+  readonly onReload: Lifecycle['onReload']
 }
 
 /** A sender to the collector that OTEL_EXPORTER_OTLP_* names. */
 export async function collectorSender(options: CollectorOptions): Promise<Sender> {
-  const { resource, encoding, log, onReread } = options
+  const { resource, encoding, log, onReload } = options
   const warn = (text: string): void => log('warn', text)
   checkHeaders(process.env, warn)
   const found = optionsNow(warn, { 'Content-Type': TYPES[encoding] })
@@ -59,7 +59,7 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
       stamps = certificateStamps()
       agent = (await reloadAgent(protocol, log)) ?? agent
     }
-    onReread(reload)
+    onReload(reload)
     setInterval(() => certificateStamps() !== stamps && reload(), CERTIFICATE_POLL_MS).unref()
   }
   const coding = compression === 'gzip' ? { 'Content-Encoding': 'gzip' } : {}

@@ -2,7 +2,7 @@
 // own queue, so that one which is down does not delay the other.
 
 import type { PeerTokens } from '../../network/transport.ts'
-import type { Life } from '../../process/lifecycle.ts'
+import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { type ArchiveReceiver, archiveSender, type OnStamp } from './archive-sender.ts'
 import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
@@ -19,7 +19,7 @@ export type ReceiverOptions = {
   readonly archive: string | null
   readonly peerTokens: PeerTokens
   readonly log: Log
-  readonly onReread?: Life['onReread']
+  readonly onReload?: Lifecycle['onReload']
   readonly env?: NodeJS.ProcessEnv
   readonly onStamp?: OnStamp
   /** For tests: shorter waits. */
@@ -60,11 +60,11 @@ export function openExports(
 async function senderTo(
   receiver: Receiver,
   resource: Resource,
-  { log, onStamp, onReread = () => undefined }: ReceiverOptions,
+  { log, onStamp, onReload = () => undefined }: ReceiverOptions,
 ): Promise<Sender> {
   if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp)
   const { collectorSender } = await import('./open-telemetry.ts')
-  return collectorSender({ resource, encoding: receiver.encoding, log, onReread })
+  return collectorSender({ resource, encoding: receiver.encoding, log, onReload })
 }
 
 /** Rejections tend to repeat, so each kind is logged once an hour. Metrics count them all. */

@@ -7,7 +7,7 @@ import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { monotonicMicros } from '../../process/clock.ts'
-import type { Life } from '../../process/lifecycle.ts'
+import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
@@ -33,7 +33,7 @@ export type TracingOptions = {
   /** Gives every response of the acceptor a span. */
   readonly isDeep: boolean
   readonly log: Log
-  readonly onReread?: Life['onReread']
+  readonly onReload?: Lifecycle['onReload']
   readonly env?: NodeJS.ProcessEnv
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
-import { askMembers } from '../../../server/runtime/discovery/ask-members.ts'
+import { fetchMembers } from '../../../server/runtime/discovery/ask-members.ts'
 import { listen } from '../../support/network/peer-node.ts'
 
 const test = suite('peer token file')
@@ -20,7 +20,7 @@ test('discovery sends the first of two tokens during a rotation', async () => {
     seen.push(headers.authorization)
     response.end()
   })
-  await askMembers([`http://127.0.0.1:${await listen(server)}`], { cluster: 'c', peerTokenFile })
+  await fetchMembers([`http://127.0.0.1:${await listen(server)}`], { cluster: 'c', peerTokenFile })
   server.close()
   assert.equal(seen, ['Bearer new'])
 })
@@ -30,7 +30,7 @@ test('a token that HTTP routes would reject is used, with a warning', () => {
   const levels = []
   const tokens = followPeerTokens(peerTokenFile, {
     log: level => levels.push(level),
-    onReread() {},
+    onReload() {},
   })
   assert.equal([tokens(), levels], [['pass!word'], ['warn']])
 })

@@ -62,7 +62,7 @@ test('a file that cannot be used leaves the former tokens, and one line', () => 
   write(OLD, NEW)
   const tokens = followPeerTokens(path, {
     log: (level, text, fields) => void lines.push(`${level} ${text}: ${fields?.error ?? ''}`),
-    onReread: read => readers.push(read),
+    onReload: read => readers.push(read),
   })
   assert.equal(tokens(), [OLD, NEW])
   for (const wrong of [[''], ['a', 'b', 'c'], ['-----BEGIN PRIVATE KEY-----'], ['é']]) {

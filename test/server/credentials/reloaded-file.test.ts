@@ -9,13 +9,13 @@ import { accessOf } from '../../../server/client/client-access.ts'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../../../server/credentials/reloaded-file.ts'
 import { readSecret } from '../../../server/credentials/secrets.ts'
-import { writeWhole } from '../../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
 const test = suite('reloaded files')
 const folder = mkdtempSync(join(tmpdir(), 'reloaded-'))
 const path = join(folder, 'token')
-const write = (text: string) => writeWhole(folder, 'token', text)
+const write = (text: string) => writeFileAtomically(folder, 'token', text)
 
 test.after(() => rmSync(folder, { recursive: true }))
 
@@ -47,7 +47,7 @@ test('a peer token file without any token in use waits for SIGHUP', async () => 
   const [lines, readers] = [[], []]
   const tokens = followPeerTokens(path, {
     log: (_, text) => lines.push(text),
-    onReread: read => readers.push(read),
+    onReload: read => readers.push(read),
   })
   write('other')
   await until('a line', () => lines.length > 0)

@@ -26,7 +26,7 @@ function following() {
   const auth = createAuth({ tokens: readTokens(path), peerTokens: () => [] })
   const lines: string[] = []
   const log = (_level: string, text: string) => void lines.push(text)
-  const { stop } = followTokens(path, auth, { log, onReread: () => undefined })
+  const { stop } = followTokens(path, auth, { log, onReload: () => undefined })
   const connection = {}
   const isKnown = (token: string): boolean => {
     const authorization = `Bearer ${token}`
@@ -52,7 +52,7 @@ test('a change between the first reading and the following is not lost', () => {
   changeTokens(path, () => [{ name: 'new', role: 'reader', hash: hashToken(NEW) }])
   const lines: string[] = []
   const log = (_level: string, text: string) => void lines.push(text)
-  followTokens(path, auth, { log, onReread: () => undefined }).stop()
+  followTokens(path, auth, { log, onReload: () => undefined }).stop()
   const knows = (token: string): boolean =>
     'role' in
     auth.authenticate({ authorization: `Bearer ${token}`, remoteAddress: 'a', connection: {} })

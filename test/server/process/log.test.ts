@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createLogs, LEVELS, type Level } from '../../../server/process/log.ts'
-import { LINES_MAX, LineBound } from '../../../server/process/log-rate-limit.ts'
+import { LINES_MAX, LogRateLimit } from '../../../server/process/log-rate-limit.ts'
 
 const test = suite('log')
 
@@ -59,7 +59,7 @@ test('whatever a value is, an event is one line, and no terminal obeys it', () =
 test('a burst of one level is cut and counted, and hides no other', () => {
   let now = 0
   const told: unknown[] = []
-  const bound = new LineBound<Level>(
+  const bound = new LogRateLimit<Level>(
     (...count) => told.push(count),
     () => now,
   )

@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
-import { askMembers } from '../../../server/runtime/discovery/ask-members.ts'
+import { fetchMembers } from '../../../server/runtime/discovery/ask-members.ts'
 import { initialConfig } from '../../../server/shardmaster/config.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('where replicas are')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
-const asker = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
-writeFileSync(asker.peerTokenFile, 'secret', { mode: 0o600 })
+const caller = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
+writeFileSync(caller.peerTokenFile, 'secret', { mode: 0o600 })
 test.after(() => rmSync(folder, { recursive: true }))
 
 /** Of group 1, which has adopted configuration 5, in which its first replica had moved once. */
@@ -27,19 +27,19 @@ test('what others know is right while this group has not adopted it, and not for
   assert.equal([places.of(1), places.of(0)], [['http://a1', 'http://b'], ['http://m']])
   assert.is(places.of(2), null, 'the replica itself knows')
   const moved = { 1: ['http://a7', ''], 2: ['http://c7'] }
-  places.hear({ config: 7, groups: { ...moved, 0: ['http://public'] }, moved })
-  const heard = [0, 1, 2].map(gid => places.of(gid))
-  assert.equal(heard, [['http://m'], ['http://a7', ''], ['http://c7']])
+  places.onReport({ config: 7, groups: { ...moved, 0: ['http://public'] }, moved })
+  const reported = [0, 1, 2].map(gid => places.of(gid))
+  assert.equal(reported, [['http://m'], ['http://a7', ''], ['http://c7']])
   assert.equal(places.all().groups['1'], ['http://a1', 'http://b'], 'it passes on no hearsay')
   const level = addresses()
-  level.hear({ config: 5, groups: {}, moved: { 1: ['http://old'] } })
+  level.onReport({ config: 5, groups: {}, moved: { 1: ['http://old'] } })
   assert.equal(level.of(1), ['http://a1', 'http://b'])
 })
 
 test('a node that lags does not take back what another has told', () => {
   const places = addresses()
-  places.hear({ config: 7, groups: {}, moved: { 1: ['http://a7', 'http://b7'] } })
-  places.hear({ config: 5, groups: {}, moved: {} })
+  places.onReport({ config: 7, groups: {}, moved: { 1: ['http://a7', 'http://b7'] } })
+  places.onReport({ config: 5, groups: {}, moved: {} })
   assert.equal(places.of(1), ['http://a7', 'http://b7'])
 })
 
@@ -54,19 +54,19 @@ test('the newest counts, and another cluster does not', async () => {
   )
   const urls = nodes.map(({ url }) => url)
   const reasons = new Map<string, string>()
-  const newest = await askMembers(urls, asker, reasons)
+  const newest = await fetchMembers(urls, caller, reasons)
   const groups = { 0: ['http://new'] }
   assert.equal(newest, { config: 4, groups, moved: groups })
   assert.equal([...reasons], [[urls[1], 'belongs to the cluster other']])
   await Promise.all(nodes.map(node => node.close()))
-  assert.is(await askMembers(urls, asker), null)
+  assert.is(await fetchMembers(urls, caller), null)
 })
 
 test('a shardmaster that is to go is looked for where it was, and nobody else is', () => {
   const places = addresses()
-  places.hear({ config: 7, groups: {}, moved: { 0: ['', 'http://never-came'] } })
+  places.onReport({ config: 7, groups: {}, moved: { 0: ['', 'http://never-came'] } })
   assert.equal(
-    [0, 1].map(gid => places.leaverUrl({ gid, replica: 0 })),
+    [0, 1].map(gid => places.removedShardmasterUrl({ gid, replica: 0 })),
     ['http://m', null],
   )
 })

@@ -16,10 +16,10 @@ import { PEER_TOKEN, TOKEN, until } from '../../support/cluster/cluster.ts'
 const test = suite('nodes in one process')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-assembly-'))
 const errors = []
-const life = {
+const lifecycle = {
   log: (level, text) => level === 'error' && errors.push(text),
   onFatal: error => errors.push(error),
-  onReread: () => undefined,
+  onReload: () => undefined,
   unlessStopped: work => work,
 }
 
@@ -40,11 +40,11 @@ async function withCluster([master, ...group]: readonly string[], work) {
   const clerk = new Clerk({ shardmasters: [master], token: TOKEN, timeoutMs: 60_000 })
   try {
     const options = shardmasterOptions([...flags([master], 0), '--shards', '4'])
-    nodes.push(await startShardmaster({ options, found: null }, life))
+    nodes.push(await startShardmaster({ options, found: null }, lifecycle))
     for (const replica of group.keys()) {
       const groupFlags = ['--gid', '1', '--shardmasters', master, '--auto-join']
       const options = shardkvOptions([...flags(group, replica), ...groupFlags])
-      nodes.push(await startShardkv({ options, found: null }, life))
+      nodes.push(await startShardkv({ options, found: null }, lifecycle))
     }
     return await work(clerk)
   } finally {

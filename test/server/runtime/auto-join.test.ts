@@ -17,7 +17,7 @@ async function askedUntil(leader: number, shardmasters: string[], moved = shardm
   const call: AutoJoinOptions['masters']['call'] = async target => {
     assert.ok('replica' in target)
     asked.push(target.replica)
-    addresses.hear({ config: 5, groups: {}, moved: { 0: moved } })
+    addresses.onReport({ config: 5, groups: {}, moved: { 0: moved } })
     return target.replica === leader ? { type: 'sessionExpired' } : { type: 'overloaded' }
   }
   const joining = startAutoJoin({

@@ -6,15 +6,15 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
-import { Hearing } from '../../../server/runtime/discovery/hear-addresses.ts'
+import { AddressPoller } from '../../../server/runtime/discovery/hear-addresses.ts'
 import { findGroup } from '../../../server/runtime/discovery/join.ts'
 import { joinOptions, shardkvOptions } from '../../../server/runtime/options.ts'
 import { type Said, type ScriptedNode, scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('hearing of addresses')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
-const asker = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
-writeFileSync(asker.peerTokenFile, 'secret', { mode: 0o600 })
+const caller = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
+writeFileSync(caller.peerTokenFile, 'secret', { mode: 0o600 })
 const MOVED = ['http://127.0.0.1:1']
 /** Three shardmasters, and a peer. */
 let nodes: readonly ScriptedNode[] = []
@@ -33,59 +33,59 @@ function nodeThat({ isReady = true, hasMoves = false, isNew = false }) {
   const urls = nodes.map(({ url }) => url)
   const given = { gid: 1, shardmasters: urls.slice(0, 3), peers: urls.slice(3) }
   const addresses = new Addresses({ ...given, cluster: 'test', config: () => null })
-  if (!isNew) addresses.hear({ config: 1, groups: {}, moved: {} })
+  if (!isNew) addresses.onReport({ config: 1, groups: {}, moved: {} })
   const state = { status: () => ({ isReady }), hasMoves: () => hasMoves }
-  return { addresses, hearing: new Hearing({ asker, addresses, ...state }, 0) }
+  return { addresses, poller: new AddressPoller({ caller, addresses, ...state }, 0) }
 }
 
 const questions = () => nodes.map(({ got }) => got.length)
 
 test('while shards move, each look asks one shardmaster, and all have their turn', async () => {
-  const { hearing, addresses } = nodeThat({ hasMoves: true })
+  const { poller, addresses } = nodeThat({ hasMoves: true })
   nodes[2]!.answer = knowing(2, { 2: MOVED })
-  for (const ms of [2_000, 4_000, 6_000, 8_000]) await hearing.look(ms)
+  for (const ms of [2_000, 4_000, 6_000, 8_000]) await poller.poll(ms)
   assert.equal(questions(), [2, 1, 1, 0])
   assert.equal(addresses.of(2), MOVED)
 })
 
 test('where that one is gone, the others are asked in the same look', async () => {
-  const { hearing, addresses } = nodeThat({ hasMoves: true })
+  const { poller, addresses } = nodeThat({ hasMoves: true })
   nodes[0]!.answer = () => 'reset'
   nodes[3]!.answer = knowing(2, { 2: MOVED })
-  await hearing.look(2_000)
+  await poller.poll(2_000)
   assert.equal(addresses.of(2), MOVED)
 })
 
 test('a node that is not ready asks all at once, any other about twice a minute', async () => {
-  await nodeThat({ isReady: false }).hearing.look(2_000)
+  await nodeThat({ isReady: false }).poller.poll(2_000)
   assert.equal(questions(), [1, 1, 1, 1])
-  const { hearing } = nodeThat({})
-  for (const ms of [2_000, 20_000, 40_000, 42_000]) await hearing.look(ms)
+  const { poller } = nodeThat({})
+  for (const ms of [2_000, 20_000, 40_000, 42_000]) await poller.poll(ms)
   assert.equal(questions(), [2, 2, 2, 2])
 })
 
 test('a node that has nothing but its flags asks until somebody knows more', async () => {
-  const { hearing, addresses } = nodeThat({ isNew: true })
+  const { poller, addresses } = nodeThat({ isNew: true })
   for (const node of nodes) node.answer = knowing(-1, {})
-  await hearing.look(2_000)
+  await poller.poll(2_000)
   nodes[1]!.answer = knowing(2, { 0: MOVED })
-  for (const ms of [4_000, 6_000]) await hearing.look(ms)
+  for (const ms of [4_000, 6_000]) await poller.poll(ms)
   // Nothing responds where shardmaster 0 has moved to, so its first address is tried once more.
   assert.equal([questions(), addresses.of(0)], [[3, 2, 2, 2], MOVED])
 })
 
 test('a shardmaster is looked for at its given address while another node has the configured one', async () => {
-  const { hearing, addresses } = nodeThat({})
+  const { poller, addresses } = nodeThat({})
   const as = (shardmaster: number) => () => ({
     status: 200,
     body: JSON.stringify({ groups: {}, shardmaster }),
   })
   nodes[0].answer = as(0)
-  addresses.hear({ config: 2, groups: {}, moved: { 0: [nodes[3].url] } })
-  await hearing.look(2_000)
+  addresses.onReport({ config: 2, groups: {}, moved: { 0: [nodes[3].url] } })
+  await poller.poll(2_000)
   assert.equal(addresses.of(0), [nodes[0].url])
   nodes[3].answer = as(0)
-  await hearing.look(4_000)
+  await poller.poll(4_000)
   assert.equal(addresses.of(0), [nodes[3].url])
 })
 
@@ -94,7 +94,7 @@ test('--join finds each shardmaster under its own id', async () => {
   nodes[0]!.answer = () => ({ status: 200, body: JSON.stringify({ config: 5, groups }) })
   const argv = [
     ...['--cluster', 'test', '--gid', '1', '--listen', '127.0.0.1:1', '--join', nodes[0]!.url],
-    ...['--storage', 'memory', '--tokens-file', 't', '--peer-token-file', asker.peerTokenFile],
+    ...['--storage', 'memory', '--tokens-file', 't', '--peer-token-file', caller.peerTokenFile],
   ]
   const { flags } = await findGroup(1, joinOptions('shardkv', argv)!, () => undefined)
   const { shardmasters, peers } = shardkvOptions([...argv, ...flags])

@@ -17,12 +17,12 @@ function following(...given: readonly string[]) {
   const config = { ...initialConfig(1, 'hash'), groups: { 1: ['http://k:1'] } }
   const sources = { given, masters: () => ['http://m:1', ''], config: () => config }
   const logged: string[] = []
-  const life = {
+  const lifecycle = {
     log: (_: string, text: string) => void logged.push(text),
-    onReread: (read: () => void) => void readers.push(read),
+    onReload: (read: () => void) => void readers.push(read),
   }
   return {
-    hosts: followHosts(sources, life),
+    hosts: followHosts(sources, lifecycle),
     reread: () => {
       for (const read of readers) read()
     },

@@ -58,18 +58,18 @@ test('whoever differs twice within an hour stays out, until somebody has looked'
   const store = join(folder, 'store')
   const differ = (at: number): void => {
     mkdirSync(store)
-    setAside(store, at)
+    quarantineStore(store, at)
   }
   const minutes = (count: number): number => 1e12 + count * 60_000
   differ(minutes(0))
-  refuseIfAgain(store, minutes(1))
+  refuseIfDivergedTwice(store, minutes(1))
   differ(minutes(61))
-  refuseIfAgain(store, minutes(62))
+  refuseIfDivergedTwice(store, minutes(62))
   differ(minutes(100))
-  assert.throws(() => refuseIfAgain(store, minutes(101)), /twice within an hour/)
+  assert.throws(() => refuseIfDivergedTwice(store, minutes(101)), /twice within an hour/)
   assert.is(readdirSync(folder).length, 2)
   rmSync(join(folder, `store-differed-${minutes(100)}`), { recursive: true })
-  refuseIfAgain(store, minutes(101))
+  refuseIfDivergedTwice(store, minutes(101))
 })
 
 /** Of three quarantines in a row: how many are still there, and how many raise the alert. */

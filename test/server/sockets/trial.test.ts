@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SWITCH, trust } from '../../../server/sockets/direct.ts'
-import { judgeSockets, trySockets } from '../../../server/sockets/trial.ts'
+import { testFastPath, trySockets } from '../../../server/sockets/trial.ts'
 import { KvNode, withServer } from '../../support/http/kv-node.ts'
 import { open, PUT } from '../../support/http/plain-requests.ts'
 
@@ -90,7 +90,7 @@ for (const [kind, name, descriptor] of KINDS) {
   test(`where ${kind}, all is done as documented`, async () => {
     Object.defineProperty(prototype, name, { ...descriptor, configurable: true })
     try {
-      const verdict = await judgeSockets(500)
+      const verdict = await testFastPath(500)
       // Bytes that never arrive look like a stall.
       assert.match(verdict.type, /^(failed|undecided)$/)
       assert.not(trust.isGiven)
@@ -103,7 +103,7 @@ for (const [kind, name, descriptor] of KINDS) {
 test('a switch turns all of it off', async () => {
   process.env[SWITCH] = 'off'
   try {
-    assert.equal(await judgeSockets(), { type: 'off' })
+    assert.equal(await testFastPath(), { type: 'off' })
     assert.not(trust.isGiven)
   } finally {
     delete process.env[SWITCH]
@@ -138,7 +138,7 @@ test('the switch takes any spelling of false, and a typo is reported', async () 
   try {
     for (const [text, type] of Object.entries({ 0: 'off', FALSE: 'off', of: 'failed' })) {
       process.env[SWITCH] = text
-      assert.is((await judgeSockets()).type, type)
+      assert.is((await testFastPath()).type, type)
     }
   } finally {
     delete process.env[SWITCH]

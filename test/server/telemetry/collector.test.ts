@@ -56,7 +56,7 @@ async function node(variables: Readonly<Record<string, string>> = {}): Promise<S
     log,
     resource: RESOURCE,
     waits,
-    onReread: read => void readers.push(read),
+    onReload: read => void readers.push(read),
   })
   assert.is(exports.length, 1)
   return exports[0]!

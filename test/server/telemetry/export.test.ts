@@ -334,7 +334,7 @@ test('a collector gets OTLP by its own definitions, and the archive the same, fi
   const batch = allKinds()
   process.env.OTEL_EXPORTER_OTLP_ENDPOINT = receiver.url
   const toCollector = await collectorSender({
-    ...{ resource: RESOURCE, encoding: 'json', log: () => undefined, onReread: () => undefined },
+    ...{ resource: RESOURCE, encoding: 'json', log: () => undefined, onReload: () => undefined },
   })
   delete process.env.OTEL_EXPORTER_OTLP_ENDPOINT
   assert.equal(await toCollector(batch)(), SENT)

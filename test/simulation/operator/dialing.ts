@@ -68,7 +68,7 @@ export class Dialing {
         const isReached =
           addresses.of(0)?.some(url => asked.urls.includes(url)) &&
           !network.isCut(node.place, master.place)
-        if (isReached) addresses.hear(places)
+        if (isReached) addresses.onReport(places)
       }
     }
     world.after(ASK_EVERY, () => this.keepAsking())

@@ -3,7 +3,7 @@
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Issued, issueCertificate } from '../../../ops/deploy/openssl.ts'
-import { writeWhole } from '../../../server/storage/atomic-file.ts'
+import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {
   return issueCertificate(ca, '127.0.0.1', { days })
@@ -12,7 +12,7 @@ export function loopbackCertificate(ca: Issued, days = 30): Issued {
 export function tlsFiles(parent: string, own: Issued, ca: string) {
   const folder = mkdtempSync(join(parent, 'tls-'))
   const write = (texts: Partial<Record<'cert' | 'key' | 'ca', string>>): void => {
-    for (const [name, text] of Object.entries(texts)) writeWhole(folder, name, text)
+    for (const [name, text] of Object.entries(texts)) writeFileAtomically(folder, name, text)
   }
   write({ ...own, ca })
   const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map(name => join(folder, name))

@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import type { Copied, ReplicaStatus } from '../../../server/base/contract.ts'
 import type { PeerResponse } from '../../../server/http/peer-endpoint.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
-import { Lender } from '../../../server/runtime/store-copy/donor.ts'
+import { Donor } from '../../../server/runtime/store-copy/donor.ts'
 import { type LmdbStore, openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 import { numbered, put } from './both-stores.ts'
 
@@ -49,13 +49,13 @@ export class LendingLeader {
   /** What the core was told, and what the store was asked. */
   readonly calls: ('lend' | 'image' | 'close' | Copied)[] = []
   readonly counters = { requests: 0, records: 0 }
-  readonly lender: Lender
+  readonly lender: Donor
   private readonly server: Server
 
   private constructor(store: Pick<LmdbStore, 'image' | 'usage'>, idleMs?: number) {
     const self = this
     const slots = { first: 1, decided: DECIDED, applied: DECIDED, durable: 0 }
-    this.lender = new Lender({
+    this.lender = new Donor({
       cluster: 'test',
       store: { usage: () => store.usage(), image: () => this.imageOf(store) },
       core: {
@@ -99,7 +99,7 @@ export class LendingLeader {
   }
 
   private async answer(type: string, body: Buffer): Promise<PeerResponse | null> {
-    const answer = await this.lender.answer(type, body)
+    const answer = await this.lender.respond(type, body)
     if (answer === null) return { status: 200, body: JSON.stringify(this.other()) }
     return await this.tamper(answer, { ...JSON.parse(body.toString()), type })
   }

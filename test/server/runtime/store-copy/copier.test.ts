@@ -10,7 +10,7 @@ import { COPY_PIECE_BYTES, COPY_REST } from '../../../../server/base/limits.ts'
 import type { PeerResponse } from '../../../../server/http/peer-endpoint.ts'
 import { decodeRecord } from '../../../../server/paxos/record.ts'
 import { type CopierOptions, copyStore } from '../../../../server/runtime/store-copy/copier.ts'
-import { BEGIN, BUSY_HEADER, OFFER, PIECE } from '../../../../server/runtime/store-copy/protocol.ts'
+import { BEGIN, BUSY_HEADER, CHUNK, OFFER } from '../../../../server/runtime/store-copy/protocol.ts'
 import { FILE_FORM, type LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { openWal } from '../../../../server/storage/log/log-writer.ts'
 import { until } from '../../../support/cluster/cluster.ts'
@@ -72,7 +72,7 @@ async function assertWhole({ storeDir }: { storeDir: string }): Promise<void> {
 }
 
 function ask({ lender }: LendingLeader, type: string, more: object = {}): Promise<PeerResponse> {
-  const answer = lender.answer(type, Buffer.from(JSON.stringify({ ...WISH, ...more })))
+  const answer = lender.respond(type, Buffer.from(JSON.stringify({ ...WISH, ...more })))
   assert.ok(answer)
   return answer
 }
@@ -126,7 +126,7 @@ test('the next piece is asked for before the last one is told as written', async
   const answer = lender.answer.bind(lender)
   let asked = 0
   lender.answer = (type, body) => {
-    if (type === PIECE) asked += 1
+    if (type === CHUNK) asked += 1
     return answer(type, body)
   }
   const askedAtProgress: number[] = []
@@ -140,10 +140,10 @@ test('while its leader has clients, it rests for a share of the time that a piec
   const answer = lender.answer.bind(lender)
   const answeredAt: number[] = []
   lender.answer = async (type, body) => {
-    if (type === PIECE && answeredAt.length === 1) await sleep(slowMs)
+    if (type === CHUNK && answeredAt.length === 1) await sleep(slowMs)
     counters.requests += 1
     const answered = await answer(type, body)!
-    if (type === PIECE) answeredAt.push(performance.now())
+    if (type === CHUNK) answeredAt.push(performance.now())
     return answered
   }
   await newcomer().copy()
@@ -185,7 +185,7 @@ test('a piece that is damaged, lost, or of another place is asked for again', as
   const asked: number[] = []
   const { tamper } = leader
   leader.tamper = (answer, wish) => {
-    if (wish.type === PIECE) asked.push((wish.at ?? 0) / COPY_PIECE_BYTES)
+    if (wish.type === CHUNK) asked.push((wish.at ?? 0) / COPY_PIECE_BYTES)
     return tamper(answer, wish)
   }
   const node = newcomer()
@@ -270,7 +270,7 @@ test('nothing is lent to another group or kind of machine, or by rules that bega
 test('pieces are of the last loan alone, one at a time, and say whether there are clients', async () => {
   const leader = await leaderWith()
   const [former, { loan, bytes }] = [await begin(leader), await begin(leader)]
-  const piece = (more: object) => ask(leader, PIECE, { loan, at: 0, ...more })
+  const piece = (more: object) => ask(leader, CHUNK, { loan, at: 0, ...more })
   const answers = await Promise.all([{ loan: former.loan }, { at: bytes }, {}, {}].map(piece))
   assert.equal(
     answers.map(({ status }) => status),
@@ -288,7 +288,7 @@ test('a file that nobody asks for any more is let go', async () => {
   const leader = await leaderWith(store, 200)
   const { loan } = await begin(leader)
   await until('it is let go', () => leader.calls.includes('close'), 10_000)
-  assert.is((await ask(leader, PIECE, { loan, at: 0 })).status, 410)
+  assert.is((await ask(leader, CHUNK, { loan, at: 0 })).status, 410)
 })
 
 test('the log is kept however long a piece takes', async () => {
