@@ -13,7 +13,7 @@ import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { writeFileAtomically } from '../storage/atomic-file.ts'
-import { callLeader, type ShardmasterTransport } from './discovery/ask-shardmasters.ts'
+import { callLeader, type ShardmasterTransport } from './discovery/shardmaster-calls.ts'
 import { requestRecovery } from './recovery-request.ts'
 
 /**

@@ -33,7 +33,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shardmasters-of-the-flags-trusted',
-    file: 'server/runtime/discovery/hear-addresses.ts',
+    file: 'server/runtime/discovery/address-poller.ts',
     find: ' || !addresses.hasConfig',
     replace: '',
     by: { file: 'test/server/runtime/discovery.test.ts', test: 'nothing but its flags' },
@@ -99,7 +99,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'address-of-another-cluster',
-    file: 'server/runtime/discovery/ask-members.ts',
+    file: 'server/runtime/discovery/fetch-members.ts',
     find: 'if (other !== cluster)',
     replace: 'if (other === undefined)',
     by: known('the newest counts, and another cluster does not'),
@@ -120,14 +120,14 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'always-the-same-shardmaster-asked',
-    file: 'server/runtime/discovery/hear-addresses.ts',
+    file: 'server/runtime/discovery/address-poller.ts',
     find: 'this.turn++',
     replace: 'this.turn',
     by: { file: 'test/server/runtime/discovery.test.ts', test: 'all have their turn' },
   },
   {
     name: 'nobody-asked-for-a-gone-shardmaster',
-    file: 'server/runtime/discovery/hear-addresses.ts',
+    file: 'server/runtime/discovery/address-poller.ts',
     find: ' ?? (await this.fetchFromMany(nowMs))',
     replace: '',
     by: { file: 'test/server/runtime/discovery.test.ts', test: 'where that one is gone' },

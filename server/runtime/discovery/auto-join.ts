@@ -7,7 +7,7 @@ import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import { RESTORE_IN_PROGRESS } from '../../shardmaster/restore.ts'
 import type { ShardkvOptions } from '../options.ts'
 import { type Addresses, idsIn } from './addresses.ts'
-import type { ShardmasterTransport } from './ask-shardmasters.ts'
+import type { ShardmasterTransport } from './shardmaster-calls.ts'
 
 export type AutoJoinOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'peers' | 'name'>

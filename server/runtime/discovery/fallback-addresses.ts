@@ -2,7 +2,7 @@
 // not cut it off. One that is not at its configured address is tried at the address in the flags.
 
 import type { Addresses, MovedShardmaster } from './addresses.ts'
-import { type Caller, fetchMembers } from './ask-members.ts'
+import { type Caller, fetchMembers } from './fetch-members.ts'
 
 export class FallbackAddresses {
   private readonly addresses: Addresses

@@ -14,7 +14,7 @@ import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { advertised, type JoinOptions } from '../options.ts'
 import { idsIn } from './addresses.ts'
-import { fetchMembers } from './ask-members.ts'
+import { fetchMembers } from './fetch-members.ts'
 
 type Groups = Config['groups']
 

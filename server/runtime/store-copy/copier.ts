@@ -11,9 +11,9 @@ import { systemClock } from '../../process/clock.ts'
 import { describe, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { FILE_FORM } from '../../storage/lmdb/lmdb-store.ts'
+import { DonorClient, DonorError, type DonorOffer } from './donor-client.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
 import type { CopyGrant, CopyRequest } from './protocol.ts'
-import { DonorClient, DonorError, type DonorOffer } from './source.ts'
 import { youngCollector } from './young-garbage.ts'
 
 export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {

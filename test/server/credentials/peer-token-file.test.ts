@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
-import { fetchMembers } from '../../../server/runtime/discovery/ask-members.ts'
+import { fetchMembers } from '../../../server/runtime/discovery/fetch-members.ts'
 import { listen } from '../../support/network/peer-node.ts'
 
 const test = suite('peer token file')

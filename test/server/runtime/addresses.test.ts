@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
-import { fetchMembers } from '../../../server/runtime/discovery/ask-members.ts'
+import { fetchMembers } from '../../../server/runtime/discovery/fetch-members.ts'
 import { initialConfig } from '../../../server/shardmaster/config.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 

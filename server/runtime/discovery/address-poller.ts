@@ -9,8 +9,8 @@
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { BackgroundTask } from '../../process/lifecycle.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'
-import { type Caller, fetchMembers } from './ask-members.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
+import { type Caller, fetchMembers } from './fetch-members.ts'
 
 export type PollerOptions = {
   readonly caller: Caller
