@@ -342,7 +342,8 @@ export class HostedReplica<Request, Reply> {
     const { data } = this.parts.options
     return events => {
       for (const { type } of events) {
-        if (type === 'electionWon' && storage.isAlone && data !== undefined) hasGoneOn(data)
+        if (type === 'electionWon' && storage.isForcedRecovery && data !== undefined)
+          clearPendingRecovery(data)
         if (type === 'outdated')
           this.quarantine('groupRecovered', 'its group was recovered with a different log')
         if (type !== 'stateDiffers') continue

@@ -1,5 +1,6 @@
-// Data that a replica must not use any more: a store that diverged from its group, or a whole data
-// directory that belongs to another history. It is kept for inspection, and the replica restarts as a learner.
+// Moves aside data that a replica must no longer use: a store that diverged from its group's, or a
+// whole data directory that belongs to another history. The data is kept for inspection, and the
+// replica restarts without it, as a learner.
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -19,15 +20,15 @@ export function quarantineStore(storeDir: string, nowMs = Date.now()): void {
 }
 
 /**
- * Why a whole data directory is quarantined → whether it may hold the only copy of acknowledged writes.
- * Such a directory raises ShardglassWritesMayBeLost until an operator removes it.
+ * For each cause of a directory's quarantine, whether it may hold the only copy of acknowledged
+ * writes. Such a directory raises ShardglassWritesMayBeLost until an operator removes it.
  */
 export const MAY_HOLD_LOST_WRITES = {
-  /** It is an old copy of itself, and its group has gone on normally. */
+  /** The directory is an old copy, and the group has continued normally. */
   rolledBack: false,
-  /** Its group has gone on with a replica that was an old copy. */
+  /** The group has continued with a peer whose directory was an old copy. */
   peerRolledBack: true,
-  /** Its group was recovered from another replica. Neither can tell what that one lacked. */
+  /** The group was recovered from another replica, which may have lacked some writes. */
   groupRecovered: true,
 } as const
 

@@ -18,8 +18,8 @@ import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import {
   type QuarantineCause,
   quarantineDirectory,
-  refuseIfAgain,
-  setAside,
+  quarantineStore,
+  refuseIfDivergedTwice,
   watchQuarantine,
 } from './quarantine.ts'
 
@@ -35,10 +35,10 @@ export type Storage = {
   quarantineStore(): void
   readonly startCounts: StartCounts
   /** Whether this start is a forced recovery (forced-recovery.ts). */
-  readonly isAlone: boolean
-  /** The next start is with an empty directory. Returns where the data is kept; null with storage in memory. */
+  readonly isForcedRecovery: boolean
+  /** Empties the directory, and returns where its data is kept; null with storage in memory. */
   quarantine(cause: QuarantineCause): string | null
-  /** Lets the directory go; store and log are closed by the host before. */
+  /** Unlocks the directory. The host must have closed the store and the log. */
   release(): void | Promise<void>
 }
 
@@ -112,8 +112,8 @@ export async function openStorage(
   return {
     ...{ incarnation: identity.incarnation, store, onDisk: store, wal, startCounts },
     records: recovered.map(decodeRecord),
-    isAlone: isToGoOnAlone(dir),
-    setStateAside: () => setAside(storeDir),
+    isForcedRecovery: isRecoveryPending(dir),
+    quarantineStore: () => quarantineStore(storeDir),
     quarantine: cause => quarantineDirectory(dir, cause),
     release: () => directory.release(),
   }
@@ -123,7 +123,7 @@ function inMemory(): Storage {
   const nothing = (): void => undefined
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
-    ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isAlone: false },
-    ...{ setStateAside: nothing, quarantine: () => null, release: nothing },
+    ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isForcedRecovery: false },
+    ...{ quarantineStore: nothing, quarantine: () => null, release: nothing },
   }
 }

@@ -9,8 +9,8 @@ import {
   lostWritesIn,
   MAY_HOLD_LOST_WRITES,
   quarantineDirectory,
-  refuseIfAgain,
-  setAside,
+  quarantineStore,
+  refuseIfDivergedTwice,
 } from '../../../server/runtime/quarantine.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { damage } from '../../support/storage/damage.ts'
