@@ -123,9 +123,9 @@ test('all of the file is synced before it gets the name of a store', async () =>
 test('the next piece is asked for before the last one is told as written', async () => {
   const leader = await leaderWith()
   const { lender } = leader
-  const answer = lender.answer.bind(lender)
+  const answer = lender.respond.bind(lender)
   let asked = 0
-  lender.answer = (type, body) => {
+  lender.respond = (type, body) => {
     if (type === CHUNK) asked += 1
     return answer(type, body)
   }
@@ -137,9 +137,9 @@ test('the next piece is asked for before the last one is told as written', async
 test('while its leader has clients, it rests for a share of the time that a piece took', async () => {
   const slowMs = 3_000
   const { lender, counters } = await leaderWith()
-  const answer = lender.answer.bind(lender)
+  const answer = lender.respond.bind(lender)
   const answeredAt: number[] = []
-  lender.answer = async (type, body) => {
+  lender.respond = async (type, body) => {
     if (type === CHUNK && answeredAt.length === 1) await sleep(slowMs)
     counters.requests += 1
     const answered = await answer(type, body)!
