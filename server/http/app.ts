@@ -84,10 +84,10 @@ export function createShardmasterApp(given: MasterOptions): HttpApp {
 /** Adds the routes that every node has: health, status and the API description. */
 function nodeApp(
   options: AppOptions,
-  own: readonly Route[],
+  kindRoutes: readonly Route[],
   api: Omit<ApiDescription, 'routes'>,
 ): HttpApp {
-  const routes: Route[] = [...own, ...(options.moreRoutes ?? [])]
+  const routes: Route[] = [...kindRoutes, ...(options.moreRoutes ?? [])]
   routes.push(...statusRoutes(options, { ...api, routes: () => routes }))
   return createApp(options, routes)
 }
@@ -265,9 +265,9 @@ function methodsOf(matchers: readonly Matcher[]): string {
 }
 
 function ownHost(configured: readonly string[]): (host: string) => boolean {
-  const own = new Set(configured.map(host => host.toLowerCase()))
+  const hosts = new Set(configured.map(host => host.toLowerCase()))
   return host => {
     const name = host.toLowerCase()
-    return own.has(name) || /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/.test(name)
+    return hosts.has(name) || /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/.test(name)
   }
 }

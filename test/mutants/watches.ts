@@ -59,7 +59,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
   {
     name: 'watch-accepts-another-cluster',
     file: 'server/http/watch/key-events.ts',
-    find: 'origin.cluster !== own.cluster',
+    find: 'origin.cluster !== expected.cluster',
     replace: 'false',
     by: { file: EVENTS, test: 'another history' },
   },

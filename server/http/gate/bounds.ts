@@ -14,7 +14,7 @@ export const BACKOFF_MS_MAX = 100
 export const LOCAL_CHECK_MS = 100
 /** Calls to other replicas in one round of forwarding, before the gateway backs off. */
 export const ROUND_CALLS_MAX = 8
-/** The longest deadline that a caller may ask for (`Shardglass-Timeout-Ms`). */
+/** The longest deadline that a client may request (`Shardglass-Timeout-Ms`). */
 export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
  * How many request numbers may be outstanding in one lane, which is one of the node's own client

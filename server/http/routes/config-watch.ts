@@ -47,7 +47,7 @@ export function configWatch(
       try {
         // Send something at once, so that the client and any proxies see that the stream is open.
         yield `retry: 1000\n: configurations\n\n${ping}`
-        const configs = (own: AbortSignal) => configEvents(options, after, own)
+        const configs = (sourceSignal: AbortSignal) => configEvents(options, after, sourceSignal)
         const { tickMs = TICK_MS } = options
         yield* withTicks({ events: configs, onTick: pingWhileLed(options, ping), tickMs }, signal)
       } finally {

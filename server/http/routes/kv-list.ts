@@ -114,8 +114,8 @@ function entryJson(
   { hasValues }: PageRequest,
 ): object {
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
-  const own = { key: textOf(key), version, ...ttl }
-  return hasValues ? { ...own, value: shownValue(value) } : own
+  const fields = { key: textOf(key), version, ...ttl }
+  return hasValues ? { ...fields, value: shownValue(value) } : fields
 }
 
 /** Counts keys until half the deadline has passed. The client continues after `next`. */
@@ -140,8 +140,8 @@ async function countKeys(
 }
 
 function pageRequestOf({ query, grant }: Exchange, usualLimit: number): PageRequest | Problem {
-  const own = grant?.keyPrefix ?? ''
-  const prefix = query.get('prefix') ?? own
+  const tokenPrefix = grant?.keyPrefix ?? ''
+  const prefix = query.get('prefix') ?? tokenPrefix
   const denied = grant === null ? null : keyProblem(grant, prefix)
   if (denied !== null) return denied
   const [after = '', from = '', to = ''] = ['after', 'from', 'to'].map(name => query.get(name))

@@ -25,7 +25,7 @@ export class ShardLists {
   private readonly covered = new Set<number>()
   private readonly pending = new Set<number>()
   /** Sources of unfinished handoffs; they may have left the configuration. */
-  private readonly givers = new Set<number>()
+  private readonly handoffSources = new Set<number>()
   /** Groups whose last response met a lock: gid → `asOf` for the retry. */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
@@ -51,7 +51,11 @@ export class ShardLists {
       if (this.isRestoring) return problem('restoring', RESTORING)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
-      await this.round([...this.sources.cluster().gids, ...this.givers, ...this.previousOwners()])
+      await this.round([
+        ...this.sources.cluster().gids,
+        ...this.handoffSources,
+        ...this.previousOwners(),
+      ])
     }
     return this.replies
   }
@@ -99,7 +103,7 @@ export class ShardLists {
   private take(gid: number, reply: ListedReply): void {
     if (reply.lockedAsOf === undefined) this.locked.delete(gid)
     else this.locked.set(gid, reply.lockedAsOf)
-    for (const giver of reply.givers) this.givers.add(giver)
+    for (const source of reply.givers) this.handoffSources.add(source)
     if (reply.shards.every(shard => this.covered.has(shard))) return
     this.replies.push(reply)
     for (const shard of reply.shards) this.covered.add(shard)

@@ -234,8 +234,8 @@ function changeRoute<Given extends Body>(
       const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
       if (isProblem(body)) return body
       const change = changeOf(body)
-      const refused = serversProblem(change, options.allowedHosts?.() ?? [])
-      if (refused !== null) return refused
+      const invalid = serversProblem(change, options.allowedHosts?.() ?? [])
+      if (invalid !== null) return invalid
       const dryRun = exchange.query.get('dryRun') ?? 'false'
       if (dryRun === 'true') return execute(options, exchange, { type: 'plan', change })
       if (dryRun !== 'false') return problem('bad-request', 'dryRun must be true or false')

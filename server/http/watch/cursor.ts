@@ -117,6 +117,6 @@ function unpack(text: string): readonly number[] | null {
     const versions = Array.from({ length }, () => lowest + reader.uint())
     return versions.every(Number.isSafeInteger) ? versions : null
   } catch {
-    return null // truncated or mistyped: the route answers 400
+    return null // truncated or mistyped: the route responds with 400
   }
 }

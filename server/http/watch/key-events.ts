@@ -57,7 +57,7 @@ export function keyEvents(
   const watch = new Watch(sources, watched)
   const { tickMs = TICK_MS } = sources
   return withTicks(
-    { events: own => watch.events(own), onTick: () => watch.onTick(), tickMs },
+    { events: sourceSignal => watch.events(sourceSignal), onTick: () => watch.onTick(), tickMs },
     signal,
   )
 }
@@ -184,12 +184,12 @@ class Watch {
 
 function mismatchOf(
   { origin, vector }: Cursor,
-  own: Origin,
+  expected: Origin,
   subscription: Subscription,
 ): ResetReason | null {
-  if (origin !== null && origin.cluster !== own.cluster) return 'other-cluster'
+  if (origin !== null && origin.cluster !== expected.cluster) return 'other-cluster'
   // Cursors of the old format predate every recovery that raises the epoch.
-  if ((origin?.epoch ?? 0) !== own.epoch) return 'other-epoch'
+  if ((origin?.epoch ?? 0) !== expected.epoch) return 'other-epoch'
   const { first, versions } = vector
   if (first === 0 && versions.length === subscription.vector.versions.length) return null
   if (origin === null || versions.length > 1) return 'other-cluster'

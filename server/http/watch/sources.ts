@@ -14,7 +14,7 @@ export type FeedOptions = {
    * How long a group is still polled after its last shard has gone, since it keeps its own changes.
    */
   readonly departedMs?: number
-  /** How long a group or a shard may be silent before it counts as unavailable. */
+  /** How long a group or a shard may go without a reply before it counts as unavailable. */
   readonly stallMs?: number
 }
 
@@ -119,7 +119,7 @@ export class Sources {
   }
 }
 
-/** How often watches look for new groups and for shards that have fallen silent. */
+/** How often watches look for new groups and for shards that no group serves. */
 export const CHECK_MS = 200
 
 /** A pause that does not keep the process alive. */
