@@ -1,0 +1,286 @@
+// The tree of shardctl's commands and flags. Its help, its shell completion and the reference in
+// the docs are all made from it.
+
+import { Command, Option } from 'commander'
+import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { versionText } from '../../server/process/version.ts'
+import type { Change } from '../../server/shardmaster/operation.ts'
+import { shardsIn } from '../views/shard-list.ts'
+import { addAuditCommands } from './audit-commands.ts'
+import { type CancelFlags, cancel, cancelOf } from './cancel.ts'
+import * as configs from './config.ts'
+import { addDefragCommand } from './defrag.ts'
+import { addKeyCommands } from './key-commands.ts'
+import { addMaintenanceCommands } from './maintenance-commands.ts'
+import * as memberships from './members.ts'
+import { addRecoveryCommands } from './recover.ts'
+import { changeScheme } from './scheme.ts'
+import { type Run, UsageError, wholeNumber } from './session.ts'
+import { addTokenCommands } from './token-commands.ts'
+import { addTopCommand } from './top.ts'
+import { addTraceCommands } from './trace-commands.ts'
+import * as upgrades from './upgrade.ts'
+
+const HELP = `
+Without flags it connects to the local cluster in the current directory (data/admin.token).
+Values: an argument, or - for standard input. get writes the raw bytes to standard output.
+Put arguments that begin with - after --: shardctl put -- -key -value
+
+Examples:
+  shardctl put greeting hello
+  shardctl get greeting
+  shardctl put photo - < photo.jpg
+  shardctl put greeting hi --if-version 3
+  shardctl status
+  shardctl plan join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233
+  shardctl join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233 --wait
+  shardctl move 17 3 --wait
+  shardctl move 3,5-7 2 --pin
+  shardctl balance --by load
+  shardctl trace slow --since 1h
+  shardctl trace instance 1/4711
+
+Exit codes:
+  0  done
+  1  the key is absent, a condition does not hold, there is no such trace, or a node must not stop
+  2  usage error
+  3  timeout, or the outcome of the change is unknown
+  4  refused: token, conflict, unknown group, a value that is too large
+  5  the result could not be written to standard output`
+
+const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
+
+/** `run` turns a command's work into its action. `onUsageError` gets commander's message. */
+export function declareCommands(run: Run, onUsageError: (text: string) => void): Command {
+  const program = new Command('shardctl')
+    .description('command-line client for a Shardglass cluster')
+    .version(versionText)
+    .addOption(flag('--shardmasters <urls>', 'comma-separated base URLs of the shardmasters'))
+    .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, for commands on keys'))
+    .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))
+    .addOption(flag('--token <token>', 'bearer token'))
+    .addOption(flag('--token-file <path>', 'file with the bearer token'))
+    .addOption(flag('--tls-ca <path>', 'CAs to trust for https:// URLs (PEM)'))
+    .option(
+      '--allow-http',
+      'use learnt http:// addresses without TLS, though only https:// URLs are given',
+    )
+    .addOption(flag('--context <dir>', 'take addresses, token and CA from an admin folder'))
+    .addOption(
+      new Option('--traceparent <value>', 'W3C trace context to send with requests').env(
+        'TRACEPARENT',
+      ),
+    )
+    .addOption(flag('--timeout <seconds>', 'request timeout').default('10'))
+    .option('--json', 'print results and errors as JSON')
+    .addHelpText('after', HELP)
+    .configureOutput({ outputError: onUsageError })
+    .exitOverride()
+
+  addKeyCommands(program, run)
+
+  withChange(
+    program.command('join <gid> <urls...>').description('add a group and move shards to it'),
+  ).action(
+    run((session, gid: string, urls: string[], flags: configs.ChangeFlags) =>
+      configs.change(session, join(gid, urls), flags),
+    ),
+  )
+
+  withChange(
+    program.command('leave <gid>').description('remove a group and move its shards away'),
+  ).action(
+    run((session, gid: string, flags: configs.ChangeFlags) =>
+      configs.change(session, leave(gid), flags),
+    ),
+  )
+
+  withPin(
+    withChange(
+      program
+        .command('move <shards> <gid>')
+        .description('move shards to a group in one configuration: 17, or 3,5-7'),
+    ),
+  ).action(
+    run((session, shards: string, gid: string, flags: configs.ChangeFlags & PinFlags) =>
+      configs.change(session, move(shards, gid, flags), flags),
+    ),
+  )
+
+  withWeight(
+    withChange(program.command('balance').description('balance the groups with the fewest moves')),
+  )
+    .option('--pin', PIN_BALANCE)
+    .action(run((session, flags: configs.BalanceFlags) => configs.balance(session, flags)))
+
+  withDestination(withChange(program.command('cancel [shards]')))
+    .description('cancel moves that are not handed over yet; the shards stay at their source')
+    .option('--yes', 'do not ask for confirmation of --force')
+    .action(
+      run((session, shards: string | undefined, flags: CancelFlags) =>
+        cancel(session, shards, flags),
+      ),
+    )
+
+  const plan = program.command('plan').description('preview a change without applying it')
+  plan
+    .command('join <gid> <urls...>')
+    .action(run((session, gid: string, urls: string[]) => configs.plan(session, join(gid, urls))))
+  plan
+    .command('leave <gid>')
+    .action(run((session, gid: string) => configs.plan(session, leave(gid))))
+  withPin(plan.command('move <shards> <gid>')).action(
+    run((session, shards: string, gid: string, flags: PinFlags) =>
+      configs.plan(session, move(shards, gid, flags)),
+    ),
+  )
+  withDestination(plan.command('cancel [shards]')).action(
+    run((session, shards: string | undefined, flags: CancelFlags) =>
+      configs.plan(session, cancelOf(shards, flags)),
+    ),
+  )
+  withWeight(plan.command('balance'))
+    .option('--pin', PIN_BALANCE)
+    .action(run((session, flags: configs.BalanceFlags) => configs.planBalance(session, flags)))
+
+  program
+    .command('config [num]')
+    .description('show a configuration, by default the latest')
+    .action(run((session, num: string | undefined) => configs.config(session, num)))
+
+  program
+    .command('history')
+    .description('list the latest configurations')
+    .option('--limit <n>', 'maximum number of results', '20')
+    .action(run((session, flags: { limit: string }) => configs.history(session, flags)))
+
+  program
+    .command('status')
+    .description("show each node's role, leader, slots, configuration and shards")
+    .action(run(session => configs.status(session)))
+
+  program
+    .command('upgrade')
+    .description('show the cluster version, what blocks an upgrade, and the next step')
+    .action(run(session => upgrades.upgrade(session)))
+    .command('finish')
+    .description('raise the cluster version now; rollback is impossible afterwards')
+    .option('--without <replicas...>', 'do not wait for these lost replicas: GROUP/REPLICA')
+    .option('--wait-seconds <n>', 'how long to wait for all groups to upgrade', '300')
+    .action(run((session, flags: upgrades.FinishFlags) => upgrades.finish(session, flags)))
+
+  const members = program
+    .command('members')
+    .description("list replicas with their address and role, and each group's fault tolerance")
+    .action(run(session => memberships.members(session)))
+  members
+    .command('scheme <scheme>')
+    .description("change every replica's address to https, or back to http")
+    .action(run((session, scheme: string) => changeScheme(session, scheme)))
+  withMembers(
+    members
+      .command('add <gid> <url>')
+      .description('add a replica (group 0: the shardmasters); then start it with --join'),
+  ).action(
+    run((session, gid: string, url: string, flags: memberships.MemberFlags) =>
+      memberships.add(session, gid, url, flags),
+    ),
+  )
+  withMembers(
+    members.command('remove <replica>').description('remove the replica GROUP/REPLICA'),
+  ).action(
+    run((session, replica: string, flags: memberships.MemberFlags) =>
+      memberships.remove(session, replica, flags),
+    ),
+  )
+  withMembers(
+    members
+      .command('replace <replica> <url>')
+      .description('replace GROUP/REPLICA with a new replica; then start it with --join'),
+  ).action(
+    run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
+      memberships.replace(session, replica, url, flags),
+    ),
+  )
+  withMembers(
+    members.command('address <replica> <url>').description('change the address of GROUP/REPLICA'),
+  ).action(
+    run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
+      memberships.address(session, replica, url, flags),
+    ),
+  )
+
+  addRecoveryCommands(program, run)
+
+  addTopCommand(program, run)
+  addMaintenanceCommands(program, run)
+  addTokenCommands(program, run)
+  addDefragCommand(program, run)
+  addTraceCommands(program, run)
+  addAuditCommands(program, run)
+  return program
+}
+
+function flag(flags: string, text: string): Option {
+  const name = /--([a-z-]+)/.exec(flags)?.[1]?.replaceAll('-', '_').toUpperCase()
+  return new Option(flags, text).env(`SHARDGLASS_${name}`)
+}
+
+function withChange(command: Command): Command {
+  return command
+    .option('--reason <text>', 'recorded in the configuration')
+    .option('--if-config <n>', 'only if this is the latest configuration')
+    .option('--wait', 'wait until the change is complete')
+    .option(
+      '--wait-seconds <n>',
+      'how long to wait (default: until there is no progress for 300 s)',
+    )
+}
+
+type PinFlags = { readonly pin?: boolean; readonly unpin?: boolean }
+
+function withMembers(command: Command): Command {
+  return withChange(command)
+    .option('--yes', 'do not ask before a change that may cost the group its majority')
+    .option('--plan', "only print the group's fault tolerance before, during and after the change")
+}
+
+function withDestination(command: Command): Command {
+  return command
+    .option('--to <gid>', 'only moves to this group')
+    .option('--force', 'also frozen shards; stop the destination for good first')
+}
+
+function withPin(command: Command): Command {
+  return command
+    .option('--pin', 'pin the shards, so that joins and leaves do not move them')
+    .option('--unpin', 'unpin the shards')
+}
+
+function withWeight(command: Command): Command {
+  return command.option('--by <weight>', 'load (requests per second) or bytes', 'load')
+}
+
+function join(gid: string, servers: readonly string[]) {
+  return { op: 'join', gid: wholeNumber(gid, 'GID', 1), servers } as const
+}
+
+function leave(gid: string) {
+  return { op: 'leave', gid: wholeNumber(gid, 'GID', 1) } as const
+}
+
+/** A single shard without pinning uses the `move` operation, which the first release also knows. */
+function move(text: string, gidText: string, { pin, unpin }: PinFlags): Change {
+  const gid = wholeNumber(gidText, 'GID', 1)
+  const shards = shardsIn([text], SHARDS_MAX)
+  if (typeof shards === 'string') throw new UsageError(`SHARDS: ${shards}`)
+  if (pin === true && unpin === true) throw new UsageError('give --pin or --unpin, not both')
+  const [shard, ...others] = shards
+  const isPinned = pin === true || unpin === true
+  if (shard !== undefined && others.length === 0 && !isPinned) return { op: 'move', shard, gid }
+  return {
+    op: 'moves',
+    moves: shards.map(one => ({ shard: one, gid })),
+    pin: isPinned ? pin === true : null,
+  }
+}
