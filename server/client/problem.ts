@@ -24,7 +24,7 @@ export type ShardglassErrorFields = {
 /** A request that failed for good, after all retries that its deadline allowed. */
 export class ShardglassError extends Error {
   override readonly name = 'ShardglassError'
-  /** The kind of failure, such as `timeout` or `condition-failed`: see docs/develop/errors.md. */
+  /** The kind of failure, such as `timeout` or `condition-failed`: docs/reference/error-codes.md. */
   readonly code: string
   /** `unknown` if the request may have been applied, or may still be. */
   readonly outcome: Outcome

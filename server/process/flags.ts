@@ -52,7 +52,7 @@ export function toggle(help: string): Flag<boolean> {
 }
 
 /** The flags of every process. They are only validated here: log.ts has already read them. */
-const LOG_FLAGS = {
+export const LOG_FLAGS = {
   logLevel: flag('<level>', `${LEVELS.join(', ')} (default: info)`, oneOf(LEVELS).optional()),
   logFormat: flag('<format>', 'text or json (default: text)', oneOf(LOG_FORMATS).optional()),
 }
@@ -154,10 +154,10 @@ function parseArguments(
   return program.opts()
 }
 
-function flagName(name: string): string {
+export function flagName(name: string): string {
   return `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`
 }
 
-function variableName(name: string): string {
+export function variableName(name: string): string {
   return `SHARDGLASS_${name.replace(/[A-Z]/g, '_$&').toUpperCase()}`
 }
