@@ -36,7 +36,7 @@ export async function startShardmaster(
     peers,
   })
   const config = () => machine.config()
-  const leavers = () => machine.leavers.places()
+  const leavers = () => machine.departed.addresses()
   const addresses = new Addresses({
     cluster,
     gid: 0,

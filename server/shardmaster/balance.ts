@@ -1,19 +1,19 @@
-// A plan that evens out what groups bear, by load or by bytes, where shards differ: spreading them by number
-// alone leaves a group with a hot key as many others as the rest have.
+// Plans moves that even out the groups' load or bytes. Balancing by shard count (rebalance.ts) is
+// not enough when shards differ: a group with a hot key would keep as many shards as the others.
 
 import { gidsOf, pinnedOf, type Refusal } from './change.ts'
 import type { Config, ShardMove } from './config.ts'
 import type { Plan, Weight } from './operation.ts'
 import { NOTHING_CHANGES } from './pinned-balance.ts'
-import { groupsBetween, type PlanFacts, planChange } from './plan.ts'
+import { groupsBetween, type PlanInputs, planChange } from './plan.ts'
 
-/** A group may bear so much more than its share: less is not worth a move, … */
+/** A group is overloaded only above this multiple of its fair share. */
 const TOLERANCE = 1.1
-/** … nor is so little: requests a second, and bytes. */
-const WORTH: Readonly<Record<Weight, number>> = { load: 10, bytes: 1_000_000 }
-/** The weight of all shards that nobody uses, as a part of the whole: they may be used tomorrow. */
+/** An overloaded group must also exceed its share by this much: requests a second, or bytes. */
+const EXCESS_MIN: Readonly<Record<Weight, number>> = { load: 10, bytes: 1_000_000 }
+/** This fraction of the total is spread over all shards, so that idle ones do not weigh nothing. */
 const IDLE_PART = 0.01
-/** In one plan; another one follows it. */
+/** Per plan. A further plan can continue. */
 const MOVES_MAX = 1_000
 /** Groups that an explanation covers, heaviest first. */
 const EXPLAINED_MAX = 8
@@ -22,19 +22,19 @@ const UNITS: Readonly<Record<Weight, string>> = { load: 'operations per second',
 type Group = {
   readonly gid: number
   weight: number
-  /** Those that may move, heaviest first. */
+  /** The unpinned shards, heaviest first. */
   readonly shards: number[]
 }
 
-/** `isEven`: after these moves no group bears more than `limit`. */
+/** `isEven`: after these moves no group's weight exceeds `limit`. */
 type Evened = {
   readonly moves: readonly ShardMove[]
   readonly isEven: boolean
   readonly limit: number
 }
 
-export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan | Refusal {
-  const known = latest.shards.map((_, shard) => facts.sizes.of(shard)?.[by] ?? 0)
+export function planBalance(latest: Config, by: Weight, inputs: PlanInputs): Plan | Refusal {
+  const known = latest.shards.map((_, shard) => inputs.sizes.of(shard)?.[by] ?? 0)
   const all = known.reduce((sum, weight) => sum + weight, 0)
   if (all === 0) {
     const why = by === 'load' ? 'no recent requests were counted' : 'the groups hold no data'
@@ -42,11 +42,11 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   }
   const idle = (IDLE_PART * all) / known.length
   const weights = known.map(weight => weight + idle)
-  const { moves, isEven, limit } = evenOut(latest, weights, WORTH[by])
+  const { moves, isEven, limit } = evenOut(latest, weights, EXCESS_MIN[by])
   const plan =
     moves.length === 0
       ? unchanged(latest, by, isEven)
-      : planChange(latest, { op: 'moves', moves, pin: null }, facts)
+      : planChange(latest, { op: 'moves', moves, pin: null }, inputs)
   if ('type' in plan) return plan
   const [before, after] = [latest.shards, plan.shards].map(owners => sumByGroup(owners, known))
   const rows = gidsOf(latest.groups).map(gid => {
@@ -59,7 +59,10 @@ export function planBalance(latest: Config, by: Weight, facts: PlanFacts): Plan 
   return { ...weighed, explanation: explain(weighed, { by, known, all }) }
 }
 
-/** A sentence for each group that has a heavy shard or gives shards away, and advice about the heavy shards. */
+/**
+ * A sentence for each group that has a heavy shard or gives shards away, and advice about the heavy
+ * shards.
+ */
 function explain(
   { weights = [], heavy = [], moves }: Plan,
   {
@@ -108,22 +111,25 @@ function sumByGroup(
   return sums
 }
 
-/** The heaviest group that can gives to the lightest, until none can that bears much more than its share. */
-function evenOut(latest: Config, weights: readonly number[], worth: number): Evened {
+/**
+ * Greedy: moves a shard from the heaviest overloaded group that has a suitable one to the lightest
+ * group, until no such move is left.
+ */
+function evenOut(latest: Config, weights: readonly number[], excessMin: number): Evened {
   const groups = groupsOf(latest, weights)
   const share = weights.reduce((sum, weight) => sum + weight, 0) / groups.length
-  const limit = Math.max(TOLERANCE * share, share + worth)
+  const limit = Math.max(TOLERANCE * share, share + excessMin)
   const owners = new Map<number, number>()
-  // Its move makes the heavier of the two lighter.
-  const placeOfNext = (from: Group, to: Group): number =>
+  // The heaviest shard whose move lowers the larger of the two groups' weights.
+  const indexOfNext = (from: Group, to: Group): number =>
     from.shards.findIndex(shard => (weights[shard] ?? 0) < from.weight - to.weight)
   while (owners.size < MOVES_MAX) {
     const lightest = groups.reduce((one, other) => (other.weight < one.weight ? other : one))
     const heaviest = groups
       .filter(group => group.weight > limit)
       .sort((one, other) => other.weight - one.weight)
-      .find(group => placeOfNext(group, lightest) >= 0)
-    const [shard] = heaviest?.shards.splice(placeOfNext(heaviest, lightest), 1) ?? []
+      .find(group => indexOfNext(group, lightest) >= 0)
+    const [shard] = heaviest?.shards.splice(indexOfNext(heaviest, lightest), 1) ?? []
     if (heaviest === undefined || shard === undefined) break
     const weight = weights[shard] ?? 0
     heaviest.weight -= weight

@@ -1,13 +1,13 @@
-// Where a replica can be reached: scheme, host, port, perhaps a path. Parsed here and not by `URL`,
-// because every replica must come to the same result, whatever its Node version, and because
-// `URL` reads other spellings of addresses (http://2852039166) that a check would not recognise.
+// Parses a replica's base URL: scheme, host, port and an optional path. `URL` is not used, because
+// every replica must get the same result whatever its Node version, and because `URL` accepts
+// spellings of addresses (http://2852039166) that the checks here would not recognize.
 
 import { BASE_URL_LENGTH_MAX } from '../base/limits.ts'
 
 export type BaseUrl = {
-  /** As it was given, in lower case but for the path, without trailing slashes or default port. */
+  /** Normalized: lower case except for the path, without trailing slashes or default port. */
   readonly url: string
-  /** Equal for two spellings of one place. */
+  /** Equal for two spellings of the same endpoint. */
   readonly identity: string
 }
 
@@ -16,7 +16,7 @@ const NAME = /^(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<!-))*$/
 const DECIMAL = /^(0|[1-9]\d{0,2})$/
 const HEX = /^[0-9a-f]{1,4}$/
 
-/** Null when it is no http(s) base URL of a place where a replica may be. */
+/** Null unless the text is an http(s) base URL with a host that a replica may have. */
 export function parseBaseUrl(text: string): BaseUrl | null {
   if (text.length > BASE_URL_LENGTH_MAX) return null
   const [, givenScheme, givenHost, portText, path] = FORM.exec(text) ?? []
@@ -24,23 +24,23 @@ export function parseBaseUrl(text: string): BaseUrl | null {
   if (path.split('/').some(segment => segment === '.' || segment === '..')) return null
   const scheme = givenScheme.toLowerCase()
   const host = givenHost.toLowerCase()
-  const place = placeOf(host)
+  const canonical = canonicalHost(host)
   const defaultPort = scheme === 'http' ? 80 : 443
   const port = portText === undefined ? defaultPort : Number(portText)
-  if (place === null || port < 1 || port > 65_535) return null
+  if (canonical === null || port < 1 || port > 65_535) return null
   const suffix = (port === defaultPort ? '' : `:${port}`) + path
-  return { url: `${scheme}://${host}${suffix}`, identity: `${place}:${port}${path}` }
+  return { url: `${scheme}://${host}${suffix}`, identity: `${canonical}:${port}${path}` }
 }
 
-/** One spelling for a host, null where no replica can or may be (no such host, link-local, …). */
-function placeOf(host: string): string | null {
-  if (host.startsWith('[')) return placeOfSix(host.slice(1, -1))
+/** The canonical spelling of a host; null if it is malformed or forbidden, such as link-local. */
+function canonicalHost(host: string): string | null {
+  if (host.startsWith('[')) return canonicalIpv6(host.slice(1, -1))
   const lastLabel = host.slice(host.lastIndexOf('.') + 1)
-  if (/^(\d+|0x[0-9a-f]*)$/.test(lastLabel)) return placeOfFour(host)
+  if (/^(\d+|0x[0-9a-f]*)$/.test(lastLabel)) return canonicalIpv4(host)
   return host.length <= 253 && NAME.test(host) ? host : null
 }
 
-function placeOfFour(host: string): string | null {
+function canonicalIpv4(host: string): string | null {
   const [first = 0, second = 0, ...rest] = host
     .split('.')
     .map(part => (DECIMAL.test(part) ? Number(part) : 256))
@@ -50,14 +50,14 @@ function placeOfFour(host: string): string | null {
   return isRefused ? null : host
 }
 
-function placeOfSix(host: string): string | null {
-  const groups = groupsOfSix(host)
+function canonicalIpv6(host: string): string | null {
+  const groups = ipv6Groups(host)
   if (groups === null) return null
   const [first = 0] = groups
   const head = groups.slice(0, 5).every(group => group === 0)
   const [sixth = 0, seventh = 0, eighth = 0] = groups.slice(5)
   if (head && sixth === 0xffff) {
-    return placeOfFour([seventh >> 8, seventh & 255, eighth >> 8, eighth & 255].join('.'))
+    return canonicalIpv4([seventh >> 8, seventh & 255, eighth >> 8, eighth & 255].join('.'))
   }
   const isLoopback = head && sixth === 0 && seventh === 0 && eighth === 1
   // Unspecified and the old embedded IPv4 form, link-local, multicast.
@@ -66,8 +66,8 @@ function placeOfSix(host: string): string | null {
   return `[${groups.map(group => group.toString(16)).join(':')}]`
 }
 
-/** The eight groups of an IPv6 address, null when it is none. Dotted endings are not taken. */
-function groupsOfSix(host: string): number[] | null {
+/** The eight groups of an IPv6 address; null if it is malformed or ends in dotted IPv4 form. */
+function ipv6Groups(host: string): number[] | null {
   const halves = host.split('::')
   if (halves.length > 2) return null
   const [front, back] = halves.map(half => (half === '' ? [] : half.split(':')))

@@ -1,4 +1,4 @@
-// What one shardmaster may ask another, and its replies, as they must look when they arrive.
+// Wire schemas of the requests that one shardmaster forwards to another, and of their replies.
 
 import { CLIENT_ID_LENGTH_MAX, GROUPS_MAX, HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
 import {

@@ -1,16 +1,19 @@
-// Cancelling moves, on the shardmasters. Only a source knows whether it has handed a shard over, so
-// it takes two configurations: `cancel` passes the operator's request to the sources, and
-// `cancelled` records what a source has ruled out in its log (shardkv/handoff/cancellations.ts).
+// The shardmasters' side of cancelling moves. Only a source knows whether it has handed a shard
+// over, so it takes two configurations: `cancel` passes the operator's request to the sources, and
+// `cancelled` records the moves that a source has cancelled in its log
+// (shardkv/handoff/cancellations.ts).
 
 import type { Config } from './config.ts'
 
 export type CancelChange = {
   readonly op: 'cancel'
-  /** Only moves to this group; 0: to any. */
+  /** Only moves to this group; 0: moves to any group. */
   readonly gid: number
-  /** Only moves of these shards; empty: of all. */
+  /** Only moves of these shards; empty: moves of all shards. */
   readonly shards: readonly number[]
-  /** Also frozen shards, which the destination may have installed. It must never run again. */
+  /**
+   * Includes frozen shards. The destination may have installed them, so it must never run again.
+   */
   readonly force: boolean
 }
 
@@ -19,25 +22,30 @@ export type CancelledHandoff = {
   readonly shard: number
   readonly config: number
   readonly to: number
-  /** By an operator. Otherwise a later configuration made the move pointless. */
+  /** An operator requested it. Otherwise a later configuration made the move pointless. */
   readonly isRequested: boolean
 }
 
-/** Group `gid` still holds these shards. That voids their later moves too, which waited for them. */
+/**
+ * Group `gid` still holds these shards. That also voids their later moves, which depended on these.
+ */
 export type Cancelled = {
   readonly gid: number
   readonly handoffs: readonly CancelledHandoff[]
 }
 
-/** No configuration up to `base` records them. It counts only on top of `base`, and so only once. */
+/**
+ * Cancellations that no configuration up to `base` records. The report applies only while `base` is
+ * the latest, and so at most once.
+ */
 export type CancelReport = Cancelled & { readonly base: number }
 
-/** What the configuration records; null for most. */
+/** The cancellations that a configuration records; null if it has another cause. */
 export function cancelledIn({ cause }: Config): Cancelled | null {
   return cause.op === 'cancelled' ? cause : null
 }
 
-/** `before` with each shard at the group from which `next` takes it. */
+/** `before`, corrected so that each shard whose move `next` cancels is at its actual holder. */
 export function withHolders(before: Config, next: Config): Config {
   const cancelled = cancelledIn(next)
   if (cancelled === null) return before
@@ -61,7 +69,7 @@ export function placementAfter(
   return { shards, holders }
 }
 
-/** A test for the moves that the request names. */
+/** A predicate for the moves that the request selects. */
 export function selectionOf(change: CancelChange): (shard: number, to: number) => boolean {
   const shards = new Set(change.shards)
   return (shard, to) =>

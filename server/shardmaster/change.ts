@@ -1,5 +1,6 @@
-// What a join, a leave or a move makes of the latest configuration. Pure: the log's command holds
-// everything that it depends on, so every replica comes to the same configuration.
+// Computes the configuration that a change (join, leave, move, …) makes of the latest one. The
+// logged command carries all inputs, so every replica gets the same result. At cluster version 0
+// sessions store the texts of rejections, so those texts must not change.
 
 import { assert, unreachable } from '../base/assert.ts'
 import type { Rules } from '../base/rules.ts'
@@ -24,56 +25,56 @@ export type Refusal = {
 
 export type ChangeResult =
   | { readonly type: 'config'; readonly config: Config }
-  /** What was asked for holds already. */
+  /** The latest configuration already satisfies the change. */
   | { readonly type: 'unchanged'; readonly config: Config }
   | Refusal
 
 /** What a change depends on besides the latest configuration. */
-export type ChangeFacts = {
+export type ChangeInputs = {
   readonly actor: string
   readonly reason: string
   /** Logged wall time, in ms since 1970. */
   readonly at: number
-  /** With which a group of this gid has joined last, also if it has left; null: none ever has. */
+  /** The servers with which this gid last joined, even if it has left; null if it never joined. */
   readonly formerServers: (gid: number) => readonly string[] | null
-  /** All shards are with their owners, as the groups last told the leader that proposed this. */
+  /** All shards are at their owners, according to the groups' reports to the proposing leader. */
   readonly isSettled: boolean
   /**
-   * Keys in the cluster, as the groups last told the leader that proposed this; null: unknown.
-   * The last group owns all shards, so these would be its keys.
+   * Keys in the cluster, according to the same reports; null if unknown. The last group owns all
+   * shards, so its leave would strand these keys.
    */
   readonly lastLeaveKeys: number | null
   readonly rules: Rules
 }
 
 /** The configuration that follows `latest` by `change`. */
-export function applyChange(latest: Config, change: AnyChange, facts: ChangeFacts): ChangeResult {
-  const problem = problemOf(change, latest.shards.length, facts.rules)
+export function applyChange(latest: Config, change: AnyChange, inputs: ChangeInputs): ChangeResult {
+  const problem = problemOf(change, latest.shards.length, inputs.rules)
   if (problem !== null) return refuse('bad-request', problem)
   const movesShards = ['join', 'leave', 'move', 'moves'].includes(change.op)
   if (movesShards && isRestoring(latest)) return refuse('conflict', RESTORE_IN_PROGRESS)
-  if (isRecoveryChange(change)) return applyRecovery(latest, change, facts)
+  if (isRecoveryChange(change)) return applyRecovery(latest, change, inputs)
   switch (change.op) {
     case 'join':
-      return join(latest, change, facts)
+      return join(latest, change, inputs)
     case 'leave':
-      return leave(latest, change, facts)
+      return leave(latest, change, inputs)
     case 'move':
-      return move(latest, change, facts)
+      return move(latest, change, inputs)
     case 'moves':
-      return moveMany(latest, change, facts)
+      return moveMany(latest, change, inputs)
     case 'address':
-      return readdress(latest, change, facts)
+      return readdress(latest, change, inputs)
     case 'restore':
-      return restore(latest, change, facts)
+      return restore(latest, change, inputs)
     case 'cancel':
-      return requestCancel(latest, change, facts)
+      return requestCancel(latest, change, inputs)
     default:
       return unreachable(change)
   }
 }
 
-/** What is wrong with a change whatever the groups are, in words; null: nothing. */
+/** Why a change is invalid regardless of the current groups; null if it is valid. */
 export function problemOf(change: AnyChange, shardCount: number, rules: Rules): string | null {
   if (isRecoveryChange(change)) return problemOfRecovery(change, shardCount)
   if (change.op === 'restore') return null
@@ -125,7 +126,7 @@ function problemOfCancel(
   return `shards must be whole numbers from 0 to ${shardCount - 1}`
 }
 
-/** gids of a configuration's groups, ascending. */
+/** The gids of a configuration's groups, ascending. */
 export function gidsOf(groups: Config['groups']): number[] {
   return Object.keys(groups)
     .map(Number)
@@ -140,7 +141,7 @@ export function isPresent(config: Config, gid: number): boolean {
 function join(
   latest: Config,
   { gid, servers }: Extract<AnyChange, { op: 'join' }>,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
   const name = String(gid)
   const urls = servers.map(server => parseBaseUrl(server)?.url ?? '')
@@ -149,30 +150,30 @@ function join(
     if (isSameList(present, urls)) return { type: 'unchanged', config: latest }
     return refuse('conflict', `group ${gid} has joined already, with other servers`)
   }
-  const former = facts.formerServers(gid)
+  const former = inputs.formerServers(gid)
   const { [name]: left = [], ...addresses } = latest.addresses ?? {}
-  const isBack = isSameList(left.filter(isThere), urls)
+  const isBack = isSameList(left.filter(hasAddress), urls)
   const isSame = isBack || (former !== null && isSameList(former, urls))
-  const refusal = former === null ? null : whyNotAgain(gid, isSame, facts)
+  const refusal = former === null ? null : whyNoRejoin(gid, isSame, inputs)
   if (refusal !== null) return refuse('conflict', refusal)
-  const { groupsMax } = facts.rules
+  const { groupsMax } = inputs.rules
   if (Object.keys(latest.groups).length >= groupsMax) {
     return refuse('conflict', `there are ${groupsMax} groups, which is the most`)
   }
-  const cause: Cause = { op: 'join', gid, servers: urls, ...by(facts) }
-  const made = { cause, at: facts.at }
-  // It has the ids with which it left.
+  const cause: Cause = { op: 'join', gid, servers: urls, ...by(inputs) }
+  const made = { cause, at: inputs.at }
+  // A group that rejoins with its former servers keeps its replica ids.
   const changes = isBack
     ? { groups: { ...latest.groups, [name]: filled(left, urls) } }
     : { groups: { ...latest.groups, [name]: urls }, addresses }
   return { type: 'config', config: rebalanced(latest, { ...made, ...changes }) }
 }
 
-/** Why a group that has left does not come back; null: it may. */
-function whyNotAgain(
+/** Why a group that has left may not join again; null if it may. */
+function whyNoRejoin(
   gid: number,
   isSame: boolean,
-  { rules, isSettled }: ChangeFacts,
+  { rules, isSettled }: ChangeInputs,
 ): string | null {
   if (!rules.movesMany) {
     return `group ${gid} has joined and left: gids are never reused`
@@ -184,15 +185,15 @@ function whyNotAgain(
 function leave(
   latest: Config,
   { gid }: Extract<AnyChange, { op: 'leave' }>,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
   if (!isPresent(latest, gid)) {
-    if (facts.formerServers(gid) !== null) return { type: 'unchanged', config: latest }
+    if (inputs.formerServers(gid) !== null) return { type: 'unchanged', config: latest }
     return refuse('unknown-group', `no group ${gid} has ever joined`)
   }
   const { [String(gid)]: _left, ...groups } = latest.groups
   const gids = gidsOf(groups)
-  const keys = facts.lastLeaveKeys ?? 0
+  const keys = inputs.lastLeaveKeys ?? 0
   if (gids.length === 0 && keys > 0) {
     return refuse(
       'conflict',
@@ -200,11 +201,13 @@ function leave(
         'or delete the keys; nothing could be read or written without a group',
     )
   }
-  const cause: Cause = { op: 'leave', gid, ...by(facts) }
-  return { type: 'config', config: rebalanced(latest, { groups, cause, at: facts.at }) }
+  const cause: Cause = { op: 'leave', gid, ...by(inputs) }
+  return { type: 'config', config: rebalanced(latest, { groups, cause, at: inputs.at }) }
 }
 
-/** Even, but for what is pinned; a shard is pinned no more once its group has left. */
+/**
+ * The next configuration, rebalanced around the pinned shards. A leave unpins its group's shards.
+ */
 function rebalanced(
   latest: Config,
   made: Pick<Config, 'groups' | 'addresses' | 'cause' | 'at'>,
@@ -216,34 +219,35 @@ function rebalanced(
   return following(latest, { ...made, shards, pinned })
 }
 
-/** Nothing else is rebalanced: the next join or leave does that. */
+/** Moves only this shard. The next join or leave rebalances. */
 function move(
   latest: Config,
   { shard, gid }: Extract<AnyChange, { op: 'move' }>,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
   if (!isPresent(latest, gid)) return refuse('unknown-group', `there is no group ${gid}`)
   if (latest.shards[shard] === gid) return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'move', shard, gid, ...by(facts) }
+  const cause: Cause = { op: 'move', shard, gid, ...by(inputs) }
   const shards = latest.shards.with(shard, gid)
   const { groups } = latest
-  return { type: 'config', config: following(latest, { groups, shards, cause, at: facts.at }) }
+  return { type: 'config', config: following(latest, { groups, shards, cause, at: inputs.at }) }
 }
 
-/** All go at once, and nothing else does. */
+/** Moves these shards in one configuration, without rebalancing. */
 function moveMany(
   latest: Config,
   { moves, pin }: Extract<AnyChange, { op: 'moves' }>,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
-  if (!facts.rules.movesMany) {
+  if (!inputs.rules.movesMany) {
     return refuse(
       'conflict',
       'several shards move at once, and are pinned, once the upgrade is finished',
     )
   }
-  const stranger = moves.find(({ gid }) => !isPresent(latest, gid))
-  if (stranger !== undefined) return refuse('unknown-group', `there is no group ${stranger.gid}`)
+  const invalidMove = moves.find(({ gid }) => !isPresent(latest, gid))
+  if (invalidMove !== undefined)
+    return refuse('unknown-group', `there is no group ${invalidMove.gid}`)
   const shards = [...latest.shards]
   const pinned = new Set(pinnedOf(latest))
   for (const { shard, gid } of moves) {
@@ -253,45 +257,49 @@ function moveMany(
   }
   const isSame = countMoves(latest.shards, shards) === 0 && isSameSet(pinnedOf(latest), pinned)
   if (isSame) return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'moves', moves, pin, ...by(facts) }
+  const cause: Cause = { op: 'moves', moves, pin, ...by(inputs) }
   const { groups } = latest
-  const made = { groups, shards, cause, at: facts.at }
+  const made = { groups, shards, cause, at: inputs.at }
   const config = following(latest, { ...made, pinned: [...pinned].sort((one, two) => one - two) })
   return { type: 'config', config }
 }
 
 /**
- * Replicas move, come or go; no shard does. Each keeps its id, the place of its address: '' stands where there is
- * none any more.
+ * Adds, removes or readdresses replicas; no shard moves. A replica's id is the index of its
+ * address, so a removed replica leaves ''.
  */
 function readdress(
   latest: Config,
   { gid, servers }: Extract<AnyChange, { op: 'address' }>,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
-  if (!facts.rules.changesAddresses) {
+  if (!inputs.rules.changesAddresses) {
     return refuse('conflict', 'addresses change once the upgrade is finished')
   }
   if (gid !== 0 && !isPresent(latest, gid)) {
     return refuse('unknown-group', `there is no group ${gid}`)
   }
   const present = placesOf(latest, gid)
-  const refusal = present === null ? null : whyNotAll(gid, present.length, servers)
+  const refusal = present === null ? null : whyIncomplete(gid, present.length, servers)
   if (refusal !== null) return refuse('conflict', refusal)
   const all = servers.map(server => parseBaseUrl(server)?.url ?? '')
-  const urls = all.slice(0, all.findLastIndex(isThere) + 1)
+  const urls = all.slice(0, all.findLastIndex(hasAddress) + 1)
   const name = String(gid)
-  const told = latest.addresses?.[name]
-  if (told !== undefined && isSameList(told, urls)) return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'address', gid, servers: urls, ...by(facts) }
+  const recorded = latest.addresses?.[name]
+  if (recorded !== undefined && isSameList(recorded, urls))
+    return { type: 'unchanged', config: latest }
+  const cause: Cause = { op: 'address', gid, servers: urls, ...by(inputs) }
   const shown = filled(urls, latest.groups[name] ?? [])
   const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }
   const addresses = { ...latest.addresses, [name]: urls }
-  const made = { groups, shards: latest.shards, addresses, cause, at: facts.at }
+  const made = { groups, shards: latest.shards, addresses, cause, at: inputs.at }
   return { type: 'config', config: following(latest, made) }
 }
 
-/** Also checked before the change is logged: an older shardmaster could not read the command. */
+/**
+ * Why the cluster version is too old for the change; null if it is not. Also checked before the
+ * change is logged, because an older shardmaster could not read the command.
+ */
 export function whyNotYet(change: AnyChange, rules: Rules): string | null {
   const { op } = change
   const { cancelsMoves, restores } = rules
@@ -303,28 +311,28 @@ export function whyNotYet(change: AnyChange, rules: Rules): string | null {
   return 'cancelling moves needs cluster version 3: see shardctl upgrade'
 }
 
-function restore(latest: Config, change: RestoreChange, facts: ChangeFacts): ChangeResult {
-  const step = whyNotYet(change, facts.rules) ?? restoreStep(latest, change, facts.at)
+function restore(latest: Config, change: RestoreChange, inputs: ChangeInputs): ChangeResult {
+  const step = whyNotYet(change, inputs.rules) ?? restoreStep(latest, change, inputs.at)
   if (typeof step === 'string') return refuse('conflict', step)
   if (change.source !== undefined && latest.identity === undefined)
     return refuse('conflict', 'only a cluster with an identity records the source of a restore')
   const { groups, shards } = latest
-  const made = { groups, shards, cause: { ...change, ...by(facts) }, at: facts.at }
+  const made = { groups, shards, cause: { ...change, ...by(inputs) }, at: inputs.at }
   return { type: 'config', config: following({ ...latest, ...step }, made) }
 }
 
-function requestCancel(latest: Config, change: CancelChange, facts: ChangeFacts): ChangeResult {
-  const tooEarly = whyNotYet(change, facts.rules)
+function requestCancel(latest: Config, change: CancelChange, inputs: ChangeInputs): ChangeResult {
+  const tooEarly = whyNotYet(change, inputs.rules)
   if (tooEarly !== null) return refuse('conflict', tooEarly)
   const { gid, force } = change
-  if (gid !== 0 && !isPresent(latest, gid) && facts.formerServers(gid) === null) {
+  if (gid !== 0 && !isPresent(latest, gid) && inputs.formerServers(gid) === null) {
     return refuse('unknown-group', `no group ${gid} has ever joined`)
   }
   const { groups, shards, epoch = 0 } = latest
-  const cause: Cause = { ...change, ...by(facts) }
+  const cause: Cause = { ...change, ...by(inputs) }
   // The destination may have served a frozen shard, and issued versions in it.
-  const base = force ? { ...latest, epoch: nextEpoch(epoch, facts.at) } : latest
-  return { type: 'config', config: following(base, { groups, shards, cause, at: facts.at }) }
+  const base = force ? { ...latest, epoch: nextEpoch(epoch, inputs.at) } : latest
+  return { type: 'config', config: following(base, { groups, shards, cause, at: inputs.at }) }
 }
 
 /** The configuration that records what a source has cancelled. */
@@ -336,8 +344,10 @@ export function recordCancelled(latest: Config, { gid, handoffs }: Cancelled, at
   return following({ ...latest, holders }, { groups: latest.groups, shards, cause, at })
 }
 
-/** Who leaves one out by mistake does not remove it; null: all are named. */
-export function whyNotAll(
+/**
+ * Rejects a list that is too short, so that no replica is removed by omission. Null if complete.
+ */
+export function whyIncomplete(
   gid: number,
   replicas: number,
   { length }: readonly string[],
@@ -346,13 +356,16 @@ export function whyNotAll(
   return `group ${gid} has ${replicas} replicas: name the address of each, in the order of their ids, and '' for one that is to go`
 }
 
-function isThere(url: string): boolean {
+function hasAddress(url: string): boolean {
   return url !== ''
 }
 
-/** Where there is no replica, its former address: a dead one is no news to anybody. */
+/**
+ * Fills the gaps of removed replicas with their former addresses. Older readers of `groups` expect
+ * no '', and already cope with a dead replica.
+ */
 function filled(urls: readonly string[], former: readonly string[]): readonly string[] {
-  return urls.map((url, id) => url || (former[id] ?? urls.find(isThere) ?? ''))
+  return urls.map((url, id) => url || (former[id] ?? urls.find(hasAddress) ?? ''))
 }
 
 export function pinnedOf({ pinned = [] }: Pick<Config, 'pinned'>): readonly number[] {
@@ -365,7 +378,7 @@ function following(
 ): Config {
   assert(made.shards.length === latest.shards.length, 'the number of shards never changes')
   const pinned = made.pinned ?? pinnedOf(latest)
-  // Also of groups that have left: they still give shards away, and may come back.
+  // Addresses of groups that have left are kept: they still hand off shards, and may rejoin.
   const addresses = made.addresses ?? latest.addresses ?? {}
   return {
     ...(pinned.length === 0 ? {} : { pinned }),
@@ -384,13 +397,13 @@ function following(
   }
 }
 
-/** The owners, and where there is none, whoever was it last. */
+/** Each shard's owner or, if it has none, its last owner. */
 function holdersOf(shards: readonly number[], former: readonly number[]): readonly number[] {
   if (!shards.includes(0)) return shards
   return shards.map((gid, shard) => (gid === 0 ? (former[shard] ?? 0) : gid))
 }
 
-function by({ actor, reason }: ChangeFacts): { actor: string; reason: string } {
+function by({ actor, reason }: ChangeInputs): { actor: string; reason: string } {
   return { actor, reason }
 }
 
@@ -398,16 +411,16 @@ function problemOfServers(
   { op, servers }: Extract<AnyChange, { readonly servers: readonly string[] }>,
   rules: Rules,
 ): string | null {
-  const given = op === 'address' ? servers.filter(isThere) : servers
+  const given = op === 'address' ? servers.filter(hasAddress) : servers
   if (given.length < 1 || servers.length > rules.groupServersMax) {
     return `servers must be 1 to ${rules.groupServersMax} base URLs`
   }
-  const places = new Set<string>()
+  const endpoints = new Set<string>()
   for (const server of given) {
     const parsed = parseBaseUrl(server)
     if (parsed === null) return `not a base URL of a server: ${server.slice(0, 100)}`
-    if (places.has(parsed.identity)) return `named twice among the servers: ${parsed.url}`
-    places.add(parsed.identity)
+    if (endpoints.has(parsed.identity)) return `named twice among the servers: ${parsed.url}`
+    endpoints.add(parsed.identity)
   }
   return null
 }

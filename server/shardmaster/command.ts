@@ -1,6 +1,6 @@
-// How a shardmaster's commands stand in the log, and how a change's outcome is kept in a session.
-// A command carries all that its effect depends on, also the bounds of an expiry: replicas of
-// different versions then still do the same.
+// The encoding of the shardmasters' log commands, and of a change's outcome in a session. A command
+// carries everything that its effect depends on, even the time limits of an expiry, so replicas of
+// different releases apply it alike.
 
 import { unreachable } from '../base/assert.ts'
 import { ByteReader, ByteWriter, DecodeError, fnv1aBytes } from '../base/bytes.ts'
@@ -16,7 +16,7 @@ import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
 export type Command =
-  /** Makes configuration 0; the first one counts. */
+  /** Creates configuration 0. Only the first such command has an effect. */
   | { readonly type: 'init'; readonly shardCount: number; readonly partitioner: Partitioner }
   | {
       readonly type: 'change'
@@ -24,17 +24,17 @@ export type Command =
       readonly actor: string
       readonly reason: string
       readonly ifConfig: number | null
-      /** See ChangeFacts. */
+      /** See ChangeInputs. */
       readonly lastLeaveKeys: number | null
       readonly isSettled: boolean
       readonly session: RequestId
-      /** For the configuration that it makes, unless the cluster has one by then. */
+      /** Goes into the resulting configuration, unless the cluster has an identity by then. */
       readonly identity?: ClusterIdentity
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   | ({ readonly type: 'backupJob' } & JobReport)
-  /** Looks at `limit` sessions after client `after` ('' for the first). */
+  /** Expires idle sessions among the `limit` that follow client `after` ('' to start). */
   | {
       readonly type: 'expire'
       readonly after: string
@@ -43,7 +43,10 @@ export type Command =
       readonly forgetMs: number
     }
 
-  /** A group is known by this data from now on, if it was by `before` until then ('': by none). */
+  /**
+   * Records `life` as the group's incarnation, provided that `before` is still on record ('':
+   * none). See incarnations.ts.
+   */
   | {
       readonly type: 'meet'
       readonly gid: number
@@ -51,7 +54,10 @@ export type Command =
       readonly life: string
     }
   | ({ readonly type: 'cancelled' } & CancelReport)
-  /** The group begins empty as `life`, if it is still known by `before`. Equal: only the flag is used up. */
+  /**
+   * The group starts empty as incarnation `life`, provided that `before` is still on record. If the
+   * two are equal, only the `--begin-empty` flag is used up.
+   */
   | {
       readonly type: 'beginEmpty'
       readonly gid: number
@@ -59,7 +65,7 @@ export type Command =
       readonly life: string
       readonly hasFlag: boolean
     }
-  /** Continues the history after a gap. `formations`: gid → what the group is known by. */
+  /** Continues the history after a gap. `formations`: gid → the incarnation to record. */
   | {
       readonly type: 'rebuild'
       readonly configs: readonly Config[]
@@ -69,7 +75,7 @@ export type Command =
 export type ChangeCommand = Extract<Command, { type: 'change' }>
 export type ExpireCommand = Extract<Command, { type: 'expire' }>
 
-/** What became of a change: the part of the answer that is kept for repeated requests. */
+/** The outcome of a change: the part of the reply that a session keeps for retries. */
 export type Outcome =
   | { readonly type: 'config'; readonly num: number; readonly isNew: boolean }
   | {
@@ -146,7 +152,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command
 }
 
-/** Identifies what a change asks for; actor and reason may differ from one try to the next. */
+/** Identifies what a change requests. Omits actor and reason, which may differ between retries. */
 export function fingerprintOf(command: Pick<ChangeCommand, 'change' | 'ifConfig'>): number {
   const { change, ifConfig } = command
   const content = JSON.stringify(contentOf(change, ifConfig))
@@ -259,7 +265,7 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
   }
 }
 
-/** Null as 0, all else one higher. */
+/** Encodes null as 0, and a number n as n + 1. */
 function writeMaybe(writer: ByteWriter, value: number | null): void {
   writer.uint(value === null ? 0 : value + 1)
 }

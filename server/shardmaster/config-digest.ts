@@ -1,5 +1,5 @@
-// A configuration's content as a short text, by which the audit compares replicas of any release.
-// Changing what goes into it would make a rolling upgrade look like a fork.
+// A short digest of a configuration, by which the audit compares replicas of any release. Changing
+// its inputs would make a rolling upgrade look like a fork.
 
 import { fnv1aBytes } from '../base/bytes.ts'
 import type { Ownership } from '../base/ownership.ts'
@@ -7,7 +7,10 @@ import type { Config } from './config.ts'
 
 const digests = new WeakMap<Config, string>()
 
-/** The time of the decision is included, so unrelated clusters share no digest above configuration 0. */
+/**
+ * The time of the decision is included, so unrelated clusters share no digest above configuration
+ * 0.
+ */
 export function digestOf(config: Config): string {
   const known = digests.get(config)
   if (known !== undefined) return known

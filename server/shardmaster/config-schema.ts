@@ -1,5 +1,5 @@
-// What a configuration must look like wherever it is read: in a message from another replica,
-// in the log and the store (decode.ts), and by a client (client/config-decode.ts).
+// The schema of a configuration, shared by all its readers: peer messages, the log and the store
+// (decode.ts), and clients (client/config-decode.ts).
 
 import { assert } from '../base/assert.ts'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../base/limits.ts'
@@ -32,7 +32,7 @@ export const gid = integer(0, 2 ** 31 - 1)
 /** A gid as the key of an object. */
 const GID_KEY = /^[1-9][0-9]{0,9}$/
 const ANY_GID_KEY = /^(0|[1-9][0-9]{0,9})$/
-/** Any text of people. */
+/** Free text, such as an actor or a reason. */
 export const words = text(MESSAGE_TEXT_MAX)
 export const servers = list(text(2048), SERVERS_MAX)
 
@@ -66,7 +66,7 @@ const cause = union<Cause, 'op'>('op', {
 
 export const gids = list(gid, SHARDS_MAX)
 export const partitioner = oneOf('hash', 'first-byte')
-/** gid → base URLs; 0: the shardmasters. */
+/** Gid → base URLs. Gid 0 is the shardmaster group. */
 export const addresses = mapping(ANY_GID_KEY, servers)
 
 export const abandoned = mapping(GID_KEY, uint)

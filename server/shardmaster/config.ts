@@ -1,6 +1,6 @@
-// Numbered configurations: which group owns which shard. Config 0 has no groups and every shard at
-// gid 0. A configuration never changes once it is decided; the next one has the next number, except
-// after a rebuild.
+// Numbered configurations: which group owns which shard. Configuration 0 has no groups and assigns
+// every shard to gid 0. A decided configuration never changes. Numbers are consecutive, except
+// across a rebuild.
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
@@ -8,16 +8,16 @@ import type { ClusterIdentity } from './identity.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 import type { Restore, RestoreChange } from './restore.ts'
 
-/** How a key finds its shard. `first-byte` is the original course's rule. */
+/** How a key maps to its shard. `first-byte` is the rule of the original course. */
 export type Partitioner = 'hash' | 'first-byte'
 
 export type ShardMove = { readonly shard: number; readonly gid: number }
 
-/** What made a configuration, and who asked for it, why. */
+/** The change that produced a configuration, with who requested it and why. */
 export type Cause =
   | { readonly op: 'init' }
   | (RestoreChange & { readonly actor: string; readonly reason: string })
-  /** The history continues here after a gap. `from`: the newest configuration that anybody knew. */
+  /** The history continues here after a gap. `from`: the newest configuration that survived. */
   | {
       readonly op: 'rebuild'
       readonly from: number
@@ -59,29 +59,30 @@ export type Cause =
 
 export type Config = {
   readonly num: number
-  /** shard → owner's gid, 0 when no group exists. */
+  /** Shard → the owner's gid; 0 if there are no groups. */
   readonly shards: readonly number[]
   /**
-   * shard → the last group other than 0 that owned it, 0 if none ever did. Where all groups left
-   * and another joins, the newcomer fetches the data from here: nothing is lost in between.
+   * Shard → the last group other than 0 that owned it; 0 if none ever did. If all groups leave and
+   * another joins, the new group fetches the data from these holders.
    */
   readonly holders: readonly number[]
-  /** gid (as a decimal string) → base URLs of its replicas; the position is the replica id. */
+  /** Gid (as a decimal string) → base URLs of the group's replicas, indexed by replica id. */
   readonly groups: Readonly<Record<string, readonly string[]>>
   readonly partitioner: Partitioner
-  /** Shards that joins and leaves leave where they are, ascending; missing: none. */
+  /** Shards that joins and leaves do not move, ascending. Missing if there are none. */
   readonly pinned?: readonly number[]
   /**
-   * gid → base URLs by replica id, of groups whose replicas have moved, come or gone; '' where one was removed. 0:
-   * the shardmasters. The group goes by these, and no more by what it was started with. (`groups` names the former
-   * address there, for those who know no removed replicas.) Missing: there is no such group.
+   * Gid → base URLs by replica id, for groups whose replicas have changed since they joined; ''
+   * marks a removed replica, and gid 0 is the shardmaster group. An entry overrides the group's
+   * startup flags. (`groups` keeps a removed replica's former address, for readers that do not
+   * expect ''.) Missing if no group has changed.
    */
   readonly addresses?: Readonly<Record<string, readonly string[]>>
-  /** A floor for versions: epoch.ts. Missing until the first recovery or restore. */
+  /** A floor for key versions: see epoch.ts. Missing until the first recovery or restore. */
   readonly epoch?: number
-  /** gid → the configuration that gave up waiting for shards from that group. */
+  /** Gid → the configuration that gave up waiting for shards from that group. */
   readonly abandoned?: Readonly<Record<string, number>>
-  /** Missing: no restore of the cluster was ever begun. */
+  /** The latest restore of the whole cluster. Missing if none was ever begun. */
   readonly restore?: Restore
   /** Missing until the first change at cluster version 4. */
   readonly identity?: ClusterIdentity
@@ -96,8 +97,8 @@ export function initialConfig(shardCount: number, partitioner: Partitioner): Con
 }
 
 /**
- * Base URLs of a group's replicas by id, '' where one was removed; 0: the shardmasters. Null: nobody has told, or
- * there is no such group.
+ * Base URLs of a group's replicas by id, with '' for a removed one. Gid 0 is the shardmaster group.
+ * Null if the configuration has no addresses for that group.
  */
 export function placesOf(
   { groups, addresses = {} }: Pick<Config, 'groups' | 'addresses'>,
@@ -108,7 +109,7 @@ export function placesOf(
   return Object.hasOwn(groups, name) ? (groups[name] ?? null) : null
 }
 
-/** Ids of the replicas that a group is to have; null: it was not said, and it keeps those that it has. */
+/** The replica ids that a group should have; null if never set, so its membership stays. */
 export function idsOf({ addresses }: Config, gid: number): readonly number[] | null {
   const places = addresses?.[String(gid)]
   if (places === undefined) return null
@@ -121,7 +122,7 @@ export function nodesOf(config: Pick<Config, 'groups' | 'addresses'>): readonly 
   return all.filter(url => url !== '')
 }
 
-/** The shard of a key given as the characters of its UTF-8 bytes. */
+/** The shard of a key, which is given as one character per UTF-8 byte. */
 export function shardOf(key: ByteString, partitioner: Partitioner, shardCount: number): number {
   const hash = partitioner === 'hash' ? fnv1a(key) : key.charCodeAt(0)
   return hash % shardCount

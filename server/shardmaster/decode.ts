@@ -1,5 +1,5 @@
-// JSON of the log and the store back into configurations and changes. Whatever is not exactly what
-// this project writes is a DecodeError: the log or the store is then not what it must be.
+// Encodes configurations for the log and the store, and decodes configurations and changes from
+// there. Malformed JSON is a DecodeError: it means that the log or the store is damaged.
 
 import { DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
@@ -25,7 +25,7 @@ export type ReadRequest = Extract<
   { type: 'plan' | 'balance' | 'query' | 'history' }
 >
 
-/** JSON; `holders` is left out where it is the same as `shards`, which is nearly always. */
+/** As JSON. Omits `holders` if it is the same as `shards`, which it nearly always is. */
 export function encodeConfig(config: Config): Uint8Array {
   const { holders, ...rest } = config
   const isSame = holders === config.shards
@@ -85,7 +85,7 @@ function shardMoves(value: unknown): readonly ShardMove[] {
   })
 }
 
-/** Whether it is one of the requests that the machine gave to the log to be confirmed. */
+/** Whether the value is one of the requests that the machine passes to `context.read`. */
 export function isReadRequest(value: unknown): value is ReadRequest {
   if (typeof value !== 'object' || value === null || !('type' in value)) return false
   return ['plan', 'balance', 'query', 'history'].includes(String(value.type))

@@ -1,5 +1,5 @@
-// What a shardmaster's leader sees to by itself: that there is a configuration 0, and that sessions
-// which nobody uses any more are given up. Both go through the log; proposing twice does no harm.
+// The background tasks of the shardmasters' leader: creating configuration 0, and expiring idle
+// sessions. Both go through the log, and are safe to propose twice.
 
 import {
   INIT_RETRY_MS,
@@ -21,14 +21,14 @@ type Context = MachineContext<ShardmasterReply>
 
 const NEVER = Number.POSITIVE_INFINITY
 
-export class Duties {
+export class BackgroundTasks {
   private readonly state: ShardmasterState
   private readonly initCommand: Uint8Array
   private initAt = NEVER
-  /** Configuration 0 waits for the newest rules. */
+  /** Configuration 0 is held back until the newest cluster version is in effect. */
   private isAwaitingRules = false
   private expiryAt = NEVER
-  /** The client after which the next look at sessions begins, '' for the first. */
+  /** The client after which the next step of the session scan begins; '' to start. */
   private after = ''
 
   constructor(
@@ -39,7 +39,7 @@ export class Duties {
     this.initCommand = encodeCommand({ type: 'init', ...options })
   }
 
-  /** µs of the monotonic clock; Infinity on all but the leader. */
+  /** µs of the monotonic clock; Infinity on followers. */
   get wakeAt(): number {
     return Math.min(this.initAt, this.expiryAt)
   }
@@ -54,7 +54,7 @@ export class Duties {
     this.onTick(context)
   }
 
-  /** Nothing is stored yet: it may as well be by the newest rules from the start. */
+  /** A new cluster has no data to stay compatible with, so it starts at the newest version. */
   private beginCluster({ now, rules }: Context): void {
     rules.change({ rules: rules.newest, without: [] })
     this.isAwaitingRules = rules.current.number < rules.newest
@@ -79,7 +79,7 @@ export class Duties {
     if (this.expiryAt <= micros) this.expire(context)
   }
 
-  /** One step; the next follows soon until all sessions were seen, then after the interval. */
+  /** One step of the session scan. Steps follow quickly until all sessions were seen. */
   private expire(context: Context): void {
     const step = { after: this.after, limit: SESSION_EXPIRY_STEP }
     const seen = previewExpiry(context.store, { ...step, wallMs: context.now.wallMs })

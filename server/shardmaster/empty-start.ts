@@ -1,8 +1,8 @@
-// A group that has lost all its disks begins empty. That is a recovery like any other (recovery.ts),
-// from a log with nothing in it. `--begin-empty` requests it once: after the group has been seen
-// running with that flag, an unmounted volume must not pass for another loss.
+// Lets a group that has lost all its disks start empty. That is a recovery (recovery.ts) from an
+// empty log. `--begin-empty` works only once: after the group has been seen running with that flag,
+// an unmounted volume must not be accepted as another loss.
 //
-// Store: `b` + gid in decimal → nothing, once the flag is used up. Deleted when the group joins.
+// Store: `b` + gid in decimal → an empty value once the flag is used up. Deleted by a join.
 
 import type { Message } from '../base/contract.ts'
 import { CONFIG_POLL_TIMEOUT_MS, GROUP_SILENT_MS, HISTORY_MAX } from '../base/limits.ts'
@@ -12,24 +12,24 @@ import { cancelledIn } from './cancel.ts'
 import { gidsOf, isPresent } from './change.ts'
 import { encodeCommand } from './command.ts'
 import type { ConfigHistory } from './history.ts'
-import { type Callers, readLife } from './incarnations.ts'
+import { type LastContacts, readIncarnation } from './incarnations.ts'
 
 type Poll = Extract<Message, { type: 'configPoll' }>
 type Context = Pick<MachineContext<never>, 'isLeader' | 'now' | 'store' | 'rules' | 'propose'>
 
-/** A silent group that left longer ago is taken to be switched off, with all its shards handed over. */
+/** An unresponsive group that left longer ago is assumed to have handed off all its shards. */
 const DRAINED_AFTER_MS = 3_600_000
 
 export class EmptyStarts {
   private readonly history: ConfigHistory
-  private readonly callers: Callers
-  /** gid → the newest configuration whose moves it has all finished, and when it said so, µs. */
+  private readonly lastContacts: LastContacts
+  /** Gid → the newest configuration whose moves the group has finished, and when it polled, µs. */
   private readonly settled = new Map<number, { readonly num: number; readonly at: number }>()
   private leadsSince = 0
 
-  constructor(history: ConfigHistory, callers: Callers) {
+  constructor(history: ConfigHistory, lastContacts: LastContacts) {
     this.history = history
-    this.callers = callers
+    this.lastContacts = lastContacts
   }
 
   onLeadership({ now }: Context): void {
@@ -48,26 +48,28 @@ export class EmptyStarts {
     if (after > 0)
       this.settled.set(gid, { num: settled ?? Number.POSITIVE_INFINITY, at: now.micros })
     if (!(isNew || hasFlag) || !isPresent(latest, gid)) return
-    const before = readLife(store, gid).id
+    const before = readIncarnation(store, gid).id
     if (before === '' || (hasFlag && isFlagUsed(store, gid))) return
-    const isLost = isNew && !(hasFlag && this.callers.has(gid, now.micros))
+    const isLost = isNew && !(hasFlag && this.lastContacts.has(gid, now.micros))
     if (before === life ? !hasFlag : !isLost) return
     context.propose(encodeCommand({ type: 'beginEmpty', gid, before, life, hasFlag }), null)
   }
 
   /**
-   * The configuration with which the group begins, if `decided` let it. It goes through all moves that
-   * others have not finished, so it fetches what is still at its source. Null: not known here, or yet.
+   * The first configuration for a group whose empty start was decided in configuration `decided`.
+   * The group replays all moves that others have not finished, so it fetches shards that are still
+   * at their source. Null if this replica cannot tell yet: only a leader that has heard the groups
+   * can.
    */
   firstFor(gid: number, decided: number, context: Context): number | null {
     const { isLeader, now, store } = context
     const { history } = this
     if (history.read(store, decided)?.cause.op !== 'recover') return decided
     if (!isLeader || now.micros - this.leadsSince < CONFIG_POLL_TIMEOUT_MS * 1000) return null
-    // Moves that the group itself had finished need no word from a silent peer.
+    // Moves that the group itself had finished need no report from an unresponsive peer.
     const own = this.settled.get(gid)?.num ?? 0
     const finished = Number.isFinite(own) ? own : 0
-    let first = Math.min(decided, Math.max(finished, this.firstOfUnheard(gid, context)))
+    let first = Math.min(decided, Math.max(finished, this.firstForUnreported(gid, context)))
     for (const [other, { num, at }] of this.settled) {
       if (other === gid) continue
       const mayHold = [history.latest, history.read(store, num)].some(
@@ -82,13 +84,16 @@ export class EmptyStarts {
       for (const { config } of cancelledIn(later)?.handoffs ?? [])
         first = Math.min(first, config - 1)
     }
-    // The decision itself moves nothing.
+    // The configuration of the decision itself moves no shard.
     const isIdle = first + 1 >= decided
     return isIdle ? decided : Math.max(first, history.firstFor(store, gid))
   }
 
-  /** A group that this leader has not heard may be in the middle of any move: 0 if there is one. */
-  private firstOfUnheard(gid: number, { now, store }: Context): number {
+  /**
+   * 0 if some other group has not polled this leader, since that group may be in the middle of any
+   * move. Otherwise Infinity.
+   */
+  private firstForUnreported(gid: number, { now, store }: Context): number {
     const { abandoned = {} } = this.history.latest ?? {}
     for (const { groups, num, at } of this.history.newestFirst(store, HISTORY_MAX)) {
       const others = gidsOf(groups).filter(other => other !== gid && (abandoned[other] ?? 0) < num)

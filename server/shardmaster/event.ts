@@ -1,5 +1,6 @@
-// What a shardmaster's state machine tells about itself. Each replica applies the same log and tells
-// the same; `isLeader` says whether it led then, `loggedMs` when its leader logged the command.
+// The events of the shardmasters' state machine. Every replica applies the same log and emits the
+// same events. `isLeader`: whether the emitting replica was the leader. `loggedMs`: the wall time
+// at which the leader logged the command.
 
 import type { Cause } from './config.ts'
 
@@ -21,7 +22,7 @@ export type ShardmasterEvent =
       readonly kind: string
       readonly actor: string
       readonly reason: string
-      /** The latest configuration, which stays. */
+      /** The latest configuration, which remains in effect. */
       readonly config: number
       readonly slot: number
       readonly loggedMs: number
@@ -34,7 +35,7 @@ export type ShardmasterEvent =
       readonly actor: string
       readonly isLeader: boolean
     }
-  /** On the leader: a group knows a later configuration than there is. The shardmasters' data is missing. */
+  /** On the leader: a group knows a configuration that this history lacks, so data was lost. */
   | {
       readonly type: 'historyMissing'
       readonly gid: number

@@ -1,9 +1,12 @@
-// All configurations for ever, in the store: an old one is answered exactly as it was decided.
-// The newest are kept decoded, since they are what groups and clients ask for.
+// Keeps every configuration in the store, so an old one is returned exactly as it was decided. The
+// newest are cached in decoded form, since groups and clients mostly ask for those.
 //
-// Store: `c` + num (8 bytes, big-endian) → JSON of the configuration; `l` → the latest num;
-// `g` + gid (4 bytes, big-endian) → the num in which that group joined last, never deleted; and
-// behind it, once it has come again, how often it joined; `e` → the gaps that rebuilds have left.
+// Store:
+//   `c` + num (8 bytes, big-endian) → the configuration as JSON
+//   `l` → the latest num
+//   `g` + gid (4 bytes, big-endian) → the num of the group's last join, followed by its number of
+//       joins if more than one; never deleted
+//   `e` → the gaps that rebuilds have left
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter } from '../base/bytes.ts'
@@ -18,20 +21,20 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import type { Config } from './config.ts'
 import { decodeConfig, encodeConfig } from './decode.ts'
 
-type Held = { readonly config: Config; readonly bytes: number }
+type CacheEntry = { readonly config: Config; readonly bytes: number }
 
 const LATEST = 'l'
 const GAPS = 'e'
 
 export class ConfigHistory {
   private newest: Config | null = null
-  /** num → configuration, of the highest numbers. */
-  private readonly cache = new Map<number, Held>()
+  /** By num. The highest numbers are kept. */
+  private readonly cache = new Map<number, CacheEntry>()
   private cachedBytes = 0
   /** Ascending: the configurations between `after` and `next` were lost, or never issued. */
   private gaps: { readonly after: number; readonly next: number }[] = []
 
-  /** From this number on there is no gap: the last rebuilt configuration, or 0. */
+  /** The history has no gap from this number on: the last rebuilt configuration, or 0. */
   get first(): number {
     return this.gaps.at(-1)?.next ?? 0
   }
@@ -45,12 +48,12 @@ export class ConfigHistory {
     return this.gaps.find(({ next }) => next === num)?.after ?? num - 1
   }
 
-  /** Null until the group's log has made configuration 0. */
+  /** Null until configuration 0 has been applied. */
   get latest(): Config | null {
     return this.newest
   }
 
-  /** The latest's number, −1 when there is none. */
+  /** The number of the latest configuration; −1 if there is none. */
   get latestNum(): number {
     return this.newest?.num ?? -1
   }
@@ -63,7 +66,8 @@ export class ConfigHistory {
     const gaps = new ByteReader(store.get(GAPS) ?? new Uint8Array())
     while (gaps.remaining > 0) this.gaps.push({ after: gaps.uint(), next: gaps.uint() })
     const latest = store.get(LATEST)
-    if (latest !== undefined) this.newest = this.held(store, new ByteReader(latest).uint()).config
+    if (latest !== undefined)
+      this.newest = this.entryOf(store, new ByteReader(latest).uint()).config
   }
 
   append(transaction: StoreTransaction, config: Config): void {
@@ -76,12 +80,13 @@ export class ConfigHistory {
     transaction.put(configKey(config.num), encoded)
     transaction.put(LATEST, new ByteWriter(8).uint(config.num).done())
     if (config.cause.op === 'join') this.appendJoin(transaction, config.cause.gid, config.num)
-    // As a restarted replica reads it: the next one may copy its fields, and their order is stored.
+    // Keep the decoded form, as a restarted replica would: the next configuration may copy its
+    // fields, and their order affects the stored bytes.
     this.newest = decodeConfig(encoded)
     this.keep(config.num, { config: this.newest, bytes: encoded.length })
   }
 
-  /** Its groups count as having joined there. */
+  /** Records the gap before a rebuilt configuration, whose groups count as having joined in it. */
   private appendGap(transaction: StoreTransaction, { num, groups }: Config): void {
     this.gaps.push({ after: this.latestNum, next: num })
     const writer = new ByteWriter()
@@ -98,19 +103,19 @@ export class ConfigHistory {
     transaction.put(groupKey(gid), (joins === 0 ? writer : writer.uint(joins + 1)).done())
   }
 
-  /** The servers with which a group has joined last, also if it has left; null: it never has. */
+  /** The servers with which a group last joined, even if it has left; null if it never joined. */
   formerServers(store: StoreReader, gid: number): readonly string[] | null {
     const { num, joins } = readJoins(store, gid)
     if (joins === 0) return null
-    const { cause, groups } = this.held(store, num).config
+    const { cause, groups } = this.entryOf(store, num).config
     if (cause.op === 'rebuild') return groups[gid] ?? null
     assert(cause.op === 'join', 'a group joined where it is said to have')
     return cause.servers
   }
 
   /**
-   * The configuration with which a group begins that knows none. Where its gid was used before, that is the
-   * last without it: what came earlier concerns another life of the gid, whose data is gone.
+   * The first configuration for a group that has none. If its gid was used before, that is the last
+   * configuration without the group: earlier ones concern a former incarnation, whose data is gone.
    */
   firstFor(store: StoreReader, gid: number): number {
     const { num, joins } = readJoins(store, gid)
@@ -119,28 +124,30 @@ export class ConfigHistory {
     return isPresent ? num - 1 : this.latestNum
   }
 
-  /** A configuration that was decided; null for a number that there is not (yet), or that was lost. */
+  /** A decided configuration; null if the number does not exist yet, or lies in a gap. */
   read(store: StoreReader, num: number): Config | null {
     if (!(Number.isInteger(num) && num >= 0 && num <= this.latestNum)) return null
     if (this.successor(num - 1) !== num) return null
-    return num === this.newest?.num ? this.newest : this.held(store, num).config
+    return num === this.newest?.num ? this.newest : this.entryOf(store, num).config
   }
 
-  /** From `num` + 1 on, or from the last rebuild if that is later: as many as one message may carry. */
+  /**
+   * As many configurations as fit in one message, from `num` + 1 or from the last rebuild if later.
+   */
   after(store: StoreReader, num: number): readonly Config[] {
     const configs: Config[] = []
     let bytes = 0
     for (let next = Math.max(num + 1, this.first); next <= this.latestNum; next++) {
-      const held = this.held(store, next)
-      bytes += held.bytes
+      const entry = this.entryOf(store, next)
+      bytes += entry.bytes
       const isFull = bytes > CONFIGS_REPLY_BYTES_MAX || configs.length >= CONFIGS_PER_POLL
       if (isFull && configs.length > 0) break
-      configs.push(held.config)
+      configs.push(entry.config)
     }
     return configs
   }
 
-  /** The newest first, up to `limit`; fewer where they are very large. */
+  /** Up to `limit` configurations, newest first; fewer if they are very large. */
   newestFirst(store: StoreReader, limit: number): readonly Config[] {
     const configs: Config[] = []
     let bytes = 0
@@ -149,29 +156,29 @@ export class ConfigHistory {
       num >= 0 && configs.length < limit;
       num = this.predecessor(num)
     ) {
-      const held = this.held(store, num)
-      bytes += held.bytes
+      const entry = this.entryOf(store, num)
+      bytes += entry.bytes
       if (bytes > HISTORY_BYTES_MAX && configs.length > 0) break
-      configs.push(held.config)
+      configs.push(entry.config)
     }
     return configs
   }
 
-  private held(store: StoreReader, num: number): Held {
+  private entryOf(store: StoreReader, num: number): CacheEntry {
     const known = this.cache.get(num)
     if (known !== undefined) return known
     const encoded = store.get(configKey(num))
     assert(encoded !== undefined, 'no configuration is missing up to the latest')
-    const held = { config: decodeConfig(encoded), bytes: encoded.length }
-    assert(held.config.num === num, 'a configuration stands under its number')
-    this.keep(num, held)
-    return held
+    const entry = { config: decodeConfig(encoded), bytes: encoded.length }
+    assert(entry.config.num === num, 'a configuration stands under its number')
+    this.keep(num, entry)
+    return entry
   }
 
-  /** The highest numbers stay; the latest always does. */
-  private keep(num: number, held: Held): void {
-    this.cache.set(num, held)
-    this.cachedBytes += held.bytes
+  /** Caches a configuration, evicting the lowest numbers but never the latest. */
+  private keep(num: number, entry: CacheEntry): void {
+    this.cache.set(num, entry)
+    this.cachedBytes += entry.bytes
     while (this.cachedBytes > CONFIG_CACHE_BYTES_MAX || this.cache.size > CONFIG_CACHE_MAX) {
       const lowest = Math.min(...this.cache.keys())
       if (lowest === this.latestNum) return
@@ -181,7 +188,7 @@ export class ConfigHistory {
   }
 }
 
-/** `joins`: how often the group has joined; `num`: when last. */
+/** `joins`: how often the group has joined. `num`: the configuration of its last join. */
 function readJoins(
   store: StoreReader,
   gid: number,

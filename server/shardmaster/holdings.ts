@@ -1,5 +1,6 @@
-// Which shards each group said it holds in its latest poll. Not replicated, and up to a poll old:
-// it guides clients to the source of an unfinished move, and checks an operator's request.
+// The shards that each group reported holding in its latest poll. Not replicated, and up to one
+// poll old. Used to guide clients to the source of an unfinished move, and to check a forced
+// cancellation.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import { type Config, placesOf } from './config.ts'
@@ -23,8 +24,8 @@ export class Holdings {
     if (gid !== 0) this.reports.set(gid, { at: micros, held })
   }
 
-  /** `leavers`: the addresses of groups that have left. */
-  pending(latest: Config, leavers: Config['groups'], micros: number): readonly PendingHandoff[] {
+  /** `departed`: the addresses of groups that have left. */
+  pending(latest: Config, departed: Config['groups'], micros: number): readonly PendingHandoff[] {
     return [...this.recent(micros)].flatMap(([from, { held }]) => {
       const byOwner = new Map<number, number[]>()
       for (const { shard } of held) {
@@ -33,12 +34,12 @@ export class Holdings {
         if (!byOwner.has(to)) byOwner.set(to, [])
         byOwner.get(to)?.push(shard)
       }
-      const servers = placesOf(latest, from) ?? leavers[from] ?? []
+      const servers = placesOf(latest, from) ?? departed[from] ?? []
       return [...byOwner].map(([to, shards]) => ({ from, to, shards, servers }))
     })
   }
 
-  /** Evidence that a forced cancellation would give a shard two owners; null: there is none. */
+  /** Evidence that a forced cancellation would give a shard two owners; null if there is none. */
   objectionTo(change: AnyChange, micros: number): string | null {
     if (change.op !== 'cancel' || !change.force) return null
     const { gid } = change

@@ -1,6 +1,6 @@
-// When the cluster was last backed up, as reported by whoever made the backup. It is replicated, so the alert on its
-// age survives restarts and elections. From cluster version 4 on each job has its own deadline, so that one job's
-// backups do not hide that another has stopped.
+// When the cluster was last backed up, as reported by the backup process. The record is replicated,
+// so the alert on its age survives restarts and elections. From cluster version 4 on each job has
+// its own deadline, so that one job's backups do not hide that another has stopped.
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
@@ -8,7 +8,7 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 type Deadline = {
   /** When the backup was reported, ms since 1970 by the shardmasters' clock. */
   readonly at: number
-  /** The age at which the next one is overdue; 0: never. */
+  /** The age at which the next backup is overdue; 0: never. */
   readonly alertAfterMs: number
 }
 
@@ -17,7 +17,7 @@ export type BackupJob = Deadline & { readonly name: string }
 /** The last backup of any job. Its deadline is the earliest of all jobs. */
 export type LastBackup = Deadline & { readonly jobs: readonly BackupJob[] }
 
-/** `alertAfterMs`: null retires the job; otherwise it has just made a backup. */
+/** Reports that the job has just made a backup or, if `alertAfterMs` is null, retires the job. */
 export type JobReport = { readonly job: string; readonly alertAfterMs: number | null }
 
 export const JOB_NAME_CHARS_MAX = 64
@@ -30,8 +30,8 @@ const JOBS_KEY = 'backupJobs'
 const HOUR_MS = 3_600_000
 
 /**
- * The job of a report without a name, from an older shardctl or an older cluster version. The default deadlines map
- * to shardctl's default names, so a job keeps its record through an upgrade.
+ * The job of a report without a name, from an older shardctl or an older cluster version. The
+ * default deadlines map to shardctl's default names, so a job keeps its record through an upgrade.
  */
 export function jobOfUnnamed(alertAfterMs: number): string {
   return alertAfterMs > 0 && alertAfterMs <= HOUR_MS ? 'follow' : 'scheduled'
@@ -50,7 +50,7 @@ export function readLastBackup(store: StoreReader): LastBackup | null {
   return { ...last, jobs }
 }
 
-/** All that cluster version 3 stores. */
+/** The only record that cluster version 3 stores. */
 export function writeLastBackup(transaction: StoreTransaction, last: Deadline): void {
   transaction.put(KEY, new ByteWriter().uint(last.at).uint(last.alertAfterMs).done())
 }

@@ -1,5 +1,6 @@
-// Groups that have left and still report shards. They serve them until they are copied, which may take hours, and
-// are to be watched for so long. Not part of the replicated state: the leader hears all reports, others some.
+// Tracks groups that have left but still report shards. Such a group serves its shards until they
+// are copied, which may take hours, and must be monitored until then. Not replicated: the leader
+// receives all polls, and followers only some.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
@@ -9,35 +10,35 @@ import type { ConfigHistory } from './history.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store'>
 
-export class Leavers {
+export class DepartedGroups {
   private readonly history: ConfigHistory
-  /** gid → where its replicas were last, and when it reported a shard, µs. */
-  private readonly heard = new Map<number, { places: readonly string[]; at: number }>()
+  /** Gid → the group's last addresses, and when it last reported a shard, µs. */
+  private readonly groups = new Map<number, { addresses: readonly string[]; at: number }>()
 
   constructor(history: ConfigHistory) {
     this.history = history
   }
 
-  /** Each group's poll also tells the time. `shards`: how many it reports. */
+  /** Any group's poll also expires old entries. `shards`: how many shards the group reports. */
   onPoll(gid: number, shards: number, { now: { micros }, store }: Context): void {
     const { latest } = this.history
     if (latest === null) return
-    for (const [other, { at }] of this.heard) {
+    for (const [other, { at }] of this.groups) {
       const isSilent = micros - at >= GROUP_SILENT_MS * 1000
-      if (isSilent || isPresent(latest, other)) this.heard.delete(other)
+      if (isSilent || isPresent(latest, other)) this.groups.delete(other)
     }
     if (shards === 0 || isPresent(latest, gid)) return
-    const places = this.heard.get(gid)?.places ?? this.lastPlacesOf(gid, store)
-    if (places !== null) this.heard.set(gid, { places, at: micros })
+    const addresses = this.groups.get(gid)?.addresses ?? this.lastAddressesOf(gid, store)
+    if (addresses !== null) this.groups.set(gid, { addresses, at: micros })
   }
 
-  /** gid → base URLs by replica id, '' where there is none. */
-  places(): Config['groups'] {
-    return Object.fromEntries([...this.heard].map(([gid, { places }]) => [gid, places]))
+  /** Gid → base URLs by replica id, with '' for a removed replica. */
+  addresses(): Config['groups'] {
+    return Object.fromEntries([...this.groups].map(([gid, { addresses }]) => [gid, addresses]))
   }
 
-  /** Null: it has never joined. */
-  private lastPlacesOf(gid: number, store: Context['store']): readonly string[] | null {
+  /** Null if the group never joined. */
+  private lastAddressesOf(gid: number, store: Context['store']): readonly string[] | null {
     if (this.history.formerServers(store, gid) === null) return null
     for (let num = this.history.latestNum; num >= 0; num--) {
       const config = this.history.read(store, num)

@@ -1,7 +1,7 @@
-// The shardmaster as a state machine on its group's log: changes and session expiry are commands,
-// the latest configuration is read with a quorum's confirmation (H10 of the pitfalls: a deposed
-// leader never answers an old one as the latest), a numbered one is answered by any replica that
-// has applied it, since it never changes.
+// The shardmasters' state machine: dispatches requests, messages and timers to its components.
+// Changes and session expiry are log commands. Reading the latest configuration needs a quorum's
+// confirmation, so a deposed leader never returns an old one as the latest. A numbered
+// configuration never changes, so any replica that has applied it can return it.
 
 import { assert, unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
@@ -18,21 +18,21 @@ import type { Ownership } from '../base/ownership.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import { RULES } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
-import { Audience } from './audience.ts'
+import { Subscribers } from './audience.ts'
 import { planBalance } from './balance.ts'
 import type { CancelReport } from './cancel.ts'
-import { problemOf, whyNotAll, whyNotYet } from './change.ts'
+import { problemOf, whyIncomplete, whyNotYet } from './change.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
 import { ownershipAt } from './config-digest.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
-import { Duties } from './duties.ts'
+import { BackgroundTasks } from './duties.ts'
 import { EmptyStarts } from './empty-start.ts'
 import { Holdings, type PendingHandoff } from './holdings.ts'
 import { type ClusterIdentity, newIdentity } from './identity.ts'
-import { Callers, isOther } from './incarnations.ts'
+import { isOtherIncarnation, LastContacts } from './incarnations.ts'
 import { jobOfUnnamed, NO_JOBS_YET } from './last-backup.ts'
-import { Leavers } from './leavers.ts'
+import { DepartedGroups } from './leavers.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
 import { Rebuild } from './rebuild/rebuild.ts'
@@ -43,19 +43,19 @@ import { ShardmasterState } from './state.ts'
 import { type TokenAction, versionRefusal } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 
-/** What configuration 0 is made with. Once there is one, the log's word counts and not these. */
+/** `shardCount` and `partitioner` are ignored once configuration 0 exists. */
 export type ShardmasterOptions = {
   /** 1 … SHARDS_MAX. */
   readonly shardCount: number
   readonly partitioner: Partitioner
-  /** Newer rules begin at the operator's word alone. */
+  /** A newer cluster version is activated only by an operator, never automatically. */
   readonly isUpgradeHeld?: boolean
   /** Base URLs of the shardmasters by replica id. */
   readonly peers?: readonly string[]
 }
 
-/** Keys of the replica begin with the character before it: see replica/store-meta.ts. */
-const BEHIND_OWN = '"'
+/** The first key of the state machine. Lower keys are the replica's: see replica/store-meta.ts. */
+const FIRST_KEY = '"'
 
 type BackupReport = Extract<ShardmasterRequest, { type: 'backupMade' | 'backupJob' }>
 type Context = MachineContext<ShardmasterReply>
@@ -74,21 +74,21 @@ export function createShardmasterMachine(options: ShardmasterOptions): Shardmast
 
 export class ShardmasterMachine implements Machine<ShardmasterRequest, ShardmasterReply> {
   private readonly state = new ShardmasterState()
-  private readonly callers = new Callers()
-  private readonly emptyStarts = new EmptyStarts(this.state.history, this.callers)
-  private readonly audience = new Audience(this.state.history, this.emptyStarts)
+  private readonly lastContacts = new LastContacts()
+  private readonly emptyStarts = new EmptyStarts(this.state.history, this.lastContacts)
+  private readonly subscribers = new Subscribers(this.state.history, this.emptyStarts)
   private readonly sizes = new ReportedSizes()
   private readonly holdings = new Holdings()
-  readonly leavers = new Leavers(this.state.history)
+  readonly departed = new DepartedGroups(this.state.history)
   readonly tokens = this.state.tokens
   private readonly rebuild: Rebuild
   private readonly guard = new RecoveryGuard()
-  private readonly duties: Duties
+  private readonly tasks: BackgroundTasks
   private readonly upgrade: Upgrade
 
   constructor(options: ShardmasterOptions) {
     this.rebuild = new Rebuild(this.state.history, options.peers ?? [])
-    this.duties = new Duties(this.state, options)
+    this.tasks = new BackgroundTasks(this.state, options)
     this.upgrade = new Upgrade(this.state.history, options.isUpgradeHeld ?? false)
   }
 
@@ -102,7 +102,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         this.onChange(id, request, context)
         break
       case 'watch':
-        this.audience.onWatch(id, request.after, context)
+        this.subscribers.onWatch(id, request.after, context)
         break
       case 'query':
         this.onQuery(id, request, context)
@@ -157,11 +157,14 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     context: Context,
   ): ShardmasterReply | null {
     const { isLeader } = context
-    const place = { applied, transaction, isLeader, tell: context.event.bind(context) }
-    return this.state.apply(decodeCommand(command.rest()), place)
+    const applyContext = { applied, transaction, isLeader, emit: context.event.bind(context) }
+    return this.state.apply(decodeCommand(command.rest()), applyContext)
   }
 
-  /** The lost majority may have given its number to another configuration. If it was decided, groups report it. */
+  /**
+   * The lost majority may have given this command's configuration number to another configuration.
+   * If the command was in fact decided, the groups report its result.
+   */
   omitsUndecided(command: Uint8Array, version: number): boolean {
     const { type } = decodeCommand(command)
     const takesNumber =
@@ -169,16 +172,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return takesNumber && RULES[version]?.rebuildsHistory === true
   }
 
-  /** All but what the replica itself keeps, which is not of one slot. */
+  /** Skips the replica's own keys, which are not a function of the applied slot. */
   partOf(transaction: StoreTransaction, { after }: PartAsked): Part {
-    const from = after === '' ? BEHIND_OWN : `${after}\0`
+    const from = after === '' ? FIRST_KEY : `${after}\0`
     return partOf(transaction.range({ from, to: '\xff' }))
   }
 
   onApplied(context: Context): void {
-    this.duties.onApplied(context)
+    this.tasks.onApplied(context)
     this.rebuild.onApplied(context)
-    this.audience.tellNews(context)
+    this.subscribers.notifyNew(context)
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
@@ -221,23 +224,24 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
     this.holdings.onPoll(gid, message.sizes, context.now.micros)
     this.guard.onPoll(gid, message, context)
-    this.leavers.onPoll(gid, message.sizes.length, context)
+    this.departed.onPoll(gid, message.sizes.length, context)
     const isTrusted = this.rebuild.onPoll(gid, message, context)
     if (isTrusted) this.emptyStarts.onPoll(gid, message, context)
-    const isUnknown = isTrusted && isOther(gid, message, latest, this.asking(context))
-    // Passed on by another replica of this group, which answers it itself.
+    const isUnknown =
+      isTrusted && isOtherIncarnation(gid, message, latest, this.pollContext(context))
+    // Forwarded by another shardmaster, which responds to the group itself.
     if (from.gid === context.self.gid) return
     const { leader, self, rules } = context
     const isForLeader =
       message.sizes.length > 0 || message.isNew === true || message.after > latestNum
     if (!context.isLeader && leader !== null && (isForLeader || rules.current.recovers)) {
-      // A group asks any replica; the one that plans and refuses is the leader.
+      // A group polls any shardmaster, but the leader needs the reports to plan and check changes.
       const passed = rules.current.movesMany ? { ...message, gid } : message
       context.send([{ gid: self.gid, replica: leader }], passed)
     }
     if (!isTrusted) return
-    if (isUnknown) return this.audience.turnAway(from, message, context)
-    this.audience.onPoll({ gid: from.gid, replica: from.replica }, message.after, context)
+    if (isUnknown) return this.subscribers.rejectPoll(from, message, context)
+    this.subscribers.onPoll({ gid: from.gid, replica: from.replica }, message.after, context)
   }
 
   private onCancelled(report: CancelReport, context: Context): void {
@@ -245,18 +249,20 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (!isLeader || !rules.current.cancelsMoves) return
     const { latestNum, first } = this.state.history
     if (report.base !== latestNum || this.rebuild.refusal(context) !== null) return
-    // A rebuild has voided these already.
+    // A rebuild has already voided these moves.
     if (report.handoffs.some(({ config }) => config < first)) return
     context.propose(encodeCommand({ ...report, type: 'cancelled' }), null)
   }
 
   private pending({ now }: Context): readonly PendingHandoff[] {
     const { latest } = this.state.history
-    return latest === null ? [] : this.holdings.pending(latest, this.leavers.places(), now.micros)
+    return latest === null
+      ? []
+      : this.holdings.pending(latest, this.departed.addresses(), now.micros)
   }
 
-  private asking({ rules, store, isLeader, now, propose }: Context) {
-    return { rules, store, isLeader, now, propose, callers: this.callers }
+  private pollContext({ rules, store, isLeader, now, propose }: Context) {
+    return { rules, store, isLeader, now, propose, lastContacts: this.lastContacts }
   }
 
   onLeadership(context: Context): void {
@@ -264,21 +270,21 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.emptyStarts.onLeadership(context)
     this.upgrade.onLeadership(context)
     this.guard.onLeadership(context)
-    this.duties.onLeadership(context)
+    this.tasks.onLeadership(context)
   }
 
   onTick(context: Context): void {
-    this.audience.tellNews(context)
-    this.audience.tellLate(context)
-    this.duties.onTick(context)
+    this.subscribers.notifyNew(context)
+    this.subscribers.notifyTimedOut(context)
+    this.tasks.onTick(context)
     this.upgrade.tick(context)
     this.rebuild.tick(context)
   }
 
   wakeAt(): number {
     return Math.min(
-      this.audience.wakeAt,
-      this.duties.wakeAt,
+      this.subscribers.wakeAt,
+      this.tasks.wakeAt,
       this.upgrade.wakeAt,
       this.rebuild.wakeAt,
     )
@@ -289,7 +295,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return latest === null ? null : idsOf(latest, 0)
   }
 
-  /** Groups are answered at the address that they wrote from. */
+  /** No URL is needed: responses go to the address that a group's message came from. */
   urlOf(): string | null {
     return null
   }
@@ -314,7 +320,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       ...(this.state.lastBackup && { lastBackup: this.state.lastBackup }),
       isDataMissing: this.rebuild.problem !== null,
       problem: this.rebuild.problem,
-      ...this.audience.counts,
+      ...this.subscribers.counts,
     }
   }
 
@@ -326,8 +332,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     }
     const detail =
       problemOf(request.change, latest.shards.length, context.rules.current) ??
-      problemOfAsking(request) ??
-      this.problemOfOwn(request, latest, context)
+      problemOfRequest(request) ??
+      this.problemOfOwnAddresses(request, latest, context)
     if (detail !== null) {
       context.reply(id, { type: 'refused', kind: 'bad-request', detail, latest: latest.num })
       return
@@ -360,17 +366,23 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     refuseUnlessTaken(id, context.propose(encodeCommand(command), id), context)
   }
 
-  /** Not while a group lags in the upgrade: it could adopt no further configuration, not even one that repairs it. */
+  /**
+   * Null while a group lags in the upgrade: that group could not adopt a configuration with an
+   * identity, not even one that repairs it.
+   */
   private identityToPropose(latest: Config, context: Context): ClusterIdentity | null {
     if (latest.identity !== undefined || context.life === null) return null
     if (!this.upgrade.isEverywhere('hasIdentity', context)) return null
     return newIdentity(context.life, context.now.wallMs, latest.num === 0)
   }
 
-  /** No configuration has told yet how many shardmasters there are. */
-  private problemOfOwn({ change }: ChangeRequest, latest: Config, { rules }: Context) {
+  /**
+   * Checks the shardmasters' first address change against their membership, since no configuration
+   * lists them yet.
+   */
+  private problemOfOwnAddresses({ change }: ChangeRequest, latest: Config, { rules }: Context) {
     if (change.op !== 'address' || change.gid !== 0 || placesOf(latest, 0) !== null) return null
-    return whyNotAll(0, rules.members().length, change.servers)
+    return whyIncomplete(0, rules.members().length, change.servers)
   }
 
   private onQuery(
@@ -434,7 +446,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     switch (request.type) {
       case 'query': {
         const { problem } = this.rebuild
-        // Clients would conclude that no group has joined.
+        // Returning configuration 0 would tell clients that no group has joined.
         if (problem !== null && latest.num === 0)
           return { type: 'refused', kind: 'conflict', detail: problem, latest: 0 }
         const config = history.read(store, request.num)
@@ -450,7 +462,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       }
       case 'plan':
       case 'balance': {
-        const facts = {
+        const inputs = {
           formerServers: (gid: number) => history.formerServers(store, gid),
           lastLeaveKeys: this.sizes.keys(),
           isSettled: this.sizes.isSettled(latest),
@@ -460,8 +472,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         }
         const plan =
           request.type === 'plan'
-            ? planChange(latest, request.change, facts)
-            : planBalance(latest, request.by, facts)
+            ? planChange(latest, request.change, inputs)
+            : planBalance(latest, request.by, inputs)
         return 'type' in plan ? { ...plan, latest: latest.num } : { type: 'plan', plan }
       }
       default:
@@ -470,7 +482,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 }
 
-/** Definite: nothing was done. A leader without a configuration has not begun its work. */
+/** A definite rejection. Also used by a leader that has no configuration yet. */
 function refuseAsFollower(id: number, context: Context): void {
   const leader = context.isLeader ? null : context.leader
   context.reply(id, { type: 'notLeader', leader })
@@ -481,20 +493,20 @@ function refuseUnlessTaken(id: number, taken: Taken, context: Context): void {
   if (taken === 'notLeader') refuseAsFollower(id, context)
 }
 
-/** What is wrong with who asks and how, in words; the log could not hold it. */
-function problemOfAsking({ session, ifConfig, actor, reason }: ChangeRequest): string | null {
+/** Why the session, condition, actor or reason of a request cannot be logged; null if all can. */
+function problemOfRequest({ session, ifConfig, actor, reason }: ChangeRequest): string | null {
   if (!CLIENT.test(session.client)) {
     return `client must be 1 to ${CLIENT_ID_LENGTH_MAX} of A-Za-z0-9._-`
   }
-  if (!isCounting(session.number) || session.number < 1) return 'request number must be at least 1'
-  if (!isCounting(session.acked)) return 'acknowledged number must be at least 0'
-  if (ifConfig !== null && !isCounting(ifConfig)) return 'If-Match is not a configuration number'
+  if (!isLoggable(session.number) || session.number < 1) return 'request number must be at least 1'
+  if (!isLoggable(session.acked)) return 'acknowledged number must be at least 0'
+  if (ifConfig !== null && !isLoggable(ifConfig)) return 'If-Match is not a configuration number'
   if (actor.length > ACTOR_LENGTH_MAX) return `actor: at most ${ACTOR_LENGTH_MAX} characters`
   const isTooLong = reason.length > REASON_LENGTH_MAX
   return isTooLong ? `reason: at most ${REASON_LENGTH_MAX} characters` : null
 }
 
-/** One less than the largest: the log writes some numbers one higher. */
-function isCounting(value: number): boolean {
+/** Excludes the largest safe integer, because the log encodes some numbers as n + 1. */
+function isLoggable(value: number): boolean {
   return Number.isSafeInteger(value + 1) && Number.isInteger(value) && value >= 0
 }

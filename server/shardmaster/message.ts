@@ -1,5 +1,5 @@
-// What groups and shardmasters say to each other about the rules that the cluster goes by; declared as in
-// paxos/message.ts.
+// The messages by which groups and shardmasters agree on the cluster version (`rules`). They are
+// declared as in paxos/message.ts.
 
 import type { Address } from '../base/contract.ts'
 import { GROUP_SERVERS_MAX, GROUPS_MAX } from '../base/limits.ts'
@@ -14,9 +14,11 @@ export const addresses = list(
 )
 
 export const UPGRADE_MESSAGES = {
-  /** Group `gid` goes by `rules`, and its members know these. Shardmasters pass it to their leader. */
+  /**
+   * A group's cluster version, and the newest that each member supports. Forwarded to the leader.
+   */
   groupRules: message({ gid: uint, rules: uint, members: memberRules }, ['clusterRules']),
-  /** What the shardmasters go by, and so all groups are to. */
+  /** The shardmasters' cluster version, which all groups must adopt. */
   clusterRules: message({ rules: uint, without: addresses }),
 }
 

@@ -1,5 +1,5 @@
-// What clients ask a shardmaster, and what they are told. Changes go through the group's log; a
-// query of the latest configuration is a linearizable read; an old configuration never changes.
+// The requests that a shardmaster serves, and its replies. Changes go through the log, and a query
+// of the latest configuration is a linearizable read.
 
 import type { Address } from '../base/contract.ts'
 import type { MemberRules } from '../base/machine.ts'
@@ -18,17 +18,20 @@ export type Change =
   | { readonly op: 'join'; readonly gid: number; readonly servers: readonly string[] }
   | { readonly op: 'leave'; readonly gid: number }
   | { readonly op: 'move'; readonly shard: number; readonly gid: number }
-  /** Several in one configuration. `pin`: later joins and leaves leave them there, or do again; null: as before. */
+  /**
+   * Several moves in one configuration. `pin`: true pins the shards against later joins and leaves,
+   * false unpins them, null keeps their pins as they are.
+   */
   | { readonly op: 'moves'; readonly moves: readonly ShardMove[]; readonly pin: boolean | null }
-  /** The group's replicas are at these addresses from now on; 0: the shardmasters. */
+  /** Sets the addresses of a group's replicas. Gid 0 is the shardmaster group. */
   | { readonly op: 'address'; readonly gid: number; readonly servers: readonly string[] }
   /** Asks the sources to keep shards that they have not handed over yet. */
   | CancelChange
 
-/** With those that nodes request, and clients do not. */
+/** Includes the changes that only nodes request. */
 export type AnyChange = Change | RecoveryChange | RestoreChange
 
-/** What is to be even: requests a second, or bytes. */
+/** What a balancing plan evens out: requests a second, or stored bytes. */
 export type Weight = 'load' | 'bytes'
 
 export type ShardmasterRequest =
@@ -37,27 +40,30 @@ export type ShardmasterRequest =
       readonly change: AnyChange
       readonly actor: string
       readonly reason: string
-      /** Refused with `conditionFailed` unless this is the latest configuration; null: any. */
+      /** Rejected with `conditionFailed` unless this is the latest number; null: unconditional. */
       readonly ifConfig: number | null
       readonly session: RequestId
     }
-  /** The plan of a change: decided nowhere, changes nothing. Linearizable. */
+  /** A dry run of a change. Linearizable. */
   | { readonly type: 'plan'; readonly change: AnyChange }
-  /** A plan of moves that even out what the groups bear. Linearizable. */
+  /** A plan of moves that even out the groups' load or bytes. Linearizable. */
   | { readonly type: 'balance'; readonly by: Weight }
-  /** −1, or a number above the latest: the latest, linearizable. Otherwise that one. */
+  /** Configuration `num`. −1, or a number above the latest, reads the latest linearizably. */
   | { readonly type: 'query'; readonly num: number }
   /** The newest `limit` configurations, newest first. Linearizable. */
   | { readonly type: 'history'; readonly limit: number }
-  /** The next configuration after `after`, from this replica's own state, as soon as it has it. */
+  /** The configuration after `after`, as soon as this replica has applied it. */
   | { readonly type: 'watch'; readonly after: number }
-  /** Null only asks for the table's revision. Linearizable. */
+  /** Changes the token table. A null action only reads its revision, linearizably. */
   | { readonly type: 'tokens'; readonly action: TokenAction | null }
   /** The unfinished moves, as the groups last reported them to the leader. */
   | { readonly type: 'handoffs' }
   /** The preview of a rebuild. Without a leader, any replica responds. */
   | { readonly type: 'planRebuild' }
-  /** Rebuilds the state from the groups, if that is needed. `servers`: of the shardmasters; []: as before. */
+  /**
+   * Rebuilds the state from the groups, if needed. `servers`: the shardmasters' new addresses, or
+   * [] to keep them.
+   */
   | {
       readonly type: 'rebuild'
       readonly without: readonly number[]
@@ -68,9 +74,9 @@ export type ShardmasterRequest =
   /** A backup was just made; see LastBackup. */
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   | ({ readonly type: 'backupJob' } & JobReport)
-  /** Which rules the replicas know, and what newer ones wait for. */
+  /** Which cluster versions the replicas support, and which replicas an upgrade waits for. */
   | { readonly type: 'upgrade' }
-  /** Takes up the newest rules now, without waiting for these replicas. */
+  /** Activates the newest cluster version now, without waiting for these replicas. */
   | { readonly type: 'finishUpgrade'; readonly without: readonly Address[] }
 
 export type PlannedMove = {
@@ -82,10 +88,10 @@ export type PlannedMove = {
   readonly bytes: number | null
 }
 
-/** From how moves went lately. */
+/** An estimate of a plan's duration, based on recent moves. */
 export type Forecast = {
   readonly seconds: number
-  /** The longest for which requests for one shard wait, ms. */
+  /** The longest time that requests for one shard will wait, ms. */
   readonly pauseMs: number
 }
 
@@ -100,17 +106,16 @@ export type Plan = {
     readonly before: number
     readonly after: number
   }[]
-  /** The fewest moves with which an even assignment can be reached from here (equal to moves.length
-   * for join and leave). */
+  /** The fewest moves that reach an even assignment. Equals `moves.length` for a join or leave. */
   readonly movesMin: number
   readonly warnings: readonly string[]
-  /** Missing where nothing moves, or sizes are not known. */
+  /** Missing if nothing moves, or if sizes are unknown. */
   readonly forecast?: Forecast
-  /** Of a balancing plan: why it makes these moves, in sentences. */
+  /** Balancing plans only: sentences that explain the moves. */
   readonly explanation?: readonly string[]
-  /** Of a balancing plan: shards that alone exceed a group's share, each with its owner after the plan. */
+  /** Balancing plans only: shards that alone exceed a group's share, each with its new owner. */
   readonly heavy?: readonly ShardMove[]
-  /** Of a plan that evens out: what each group bears. */
+  /** Balancing plans only: each group's load or bytes. */
   readonly weights?: readonly {
     readonly gid: number
     readonly before: number
@@ -118,7 +123,7 @@ export type Plan = {
   }[]
 }
 
-/** `rules`: null where the group has not told. */
+/** `rules`: the group's cluster version; null if it has not reported. */
 export type GroupUpgrade = {
   readonly gid: number
   readonly rules: number | null
@@ -126,18 +131,18 @@ export type GroupUpgrade = {
 }
 
 export type UpgradeView = {
-  /** That the cluster goes by, and the newest that this release knows: see base/rules.ts. */
+  /** The cluster version in effect. `newest` is the highest that this release supports. */
   readonly rules: number
   readonly newest: number
-  /** The shardmasters as group 0, and all that have joined. */
+  /** The shardmasters as group 0, and all joined groups. */
   readonly groups: readonly GroupUpgrade[]
-  /** Replicas that are silent, or do not know the newest rules. */
+  /** Replicas that have not reported, or do not support the newest version. */
   readonly waitsFor: readonly Address[]
-  /** Replicas that were given up. */
+  /** Replicas that an operator has excluded from the upgrade. */
   readonly without: readonly Address[]
-  /** The newest rules begin at the operator's word alone. */
+  /** The newest version is activated only by an operator. */
   readonly isHeld: boolean
-  /** ms until the newest rules begin by themselves; null: they do not, or not yet. */
+  /** ms until the newest version is activated automatically; null if that is not scheduled. */
   readonly startsInMs: number | null
 }
 
@@ -150,7 +155,7 @@ export type ShardmasterReply =
   | { readonly type: 'history'; readonly configs: readonly Config[] }
   | { readonly type: 'plan'; readonly plan: Plan }
   | { readonly type: 'handoffs'; readonly handoffs: readonly PendingHandoff[] }
-  /** Definite: the change cannot be made; `status` tells which kind of refusal. */
+  /** Definite: the change cannot be made. */
   | {
       readonly type: 'refused'
       readonly kind: 'unknown-group' | 'conflict' | 'bad-request'
@@ -165,5 +170,5 @@ export type ShardmasterReply =
   /** Definite: nothing was done here; `leader` is a replica id or null when unknown. */
   | { readonly type: 'notLeader'; readonly leader: number | null }
   | { readonly type: 'overloaded' }
-  /** Indefinite: it may take effect yet; repeat with the same request number. */
+  /** Indefinite: the request may still take effect. Retry with the same request number. */
   | { readonly type: 'unknown' }

@@ -1,10 +1,11 @@
-// Makes a balancing plan last. Pinning only the shards that move is not enough: a hot shard usually stays where it is,
-// and the next join or leave would fill its group again (rebalance.ts spares only groups with a pinned shard).
+// Makes a balancing plan last by pinning. Pinning only the shards that move is not enough: a hot
+// shard usually stays where it is, and the next join or leave would fill its group again
+// (rebalance.ts spares only groups with a pinned shard).
 
 import type { ShardMove } from './config.ts'
 import type { Plan } from './operation.ts'
 
-/** How the warning begins that the next join or leave may undo a plan. */
+/** The start of the warning that the next join or leave may undo a plan. */
 export const UNEVEN = 'leaves the groups uneven'
 export const NOTHING_CHANGES = 'nothing changes'
 

@@ -1,10 +1,10 @@
-// The dry run of a change: what it would make of the latest configuration, and what an operator
-// should know before. It runs the very function that the log runs, so what is shown is what happens.
+// The dry run of a change: its moves, and warnings for the operator. It calls the same
+// `applyChange` as the log does, so the preview matches what happens.
 
 import { type CancelChange, selectionOf } from './cancel.ts'
 import {
   applyChange,
-  type ChangeFacts,
+  type ChangeInputs,
   gidsOf,
   isPresent,
   pinnedOf,
@@ -17,19 +17,19 @@ import type { AnyChange, Plan, PlannedMove } from './operation.ts'
 import { UNEVEN } from './pinned-balance.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
-import { wordsOfReplicas } from './survival.ts'
+import { describeReplicaChange } from './survival.ts'
 
-export type PlanFacts = Omit<ChangeFacts, 'actor' | 'reason' | 'at'> & {
+export type PlanInputs = Omit<ChangeInputs, 'actor' | 'reason' | 'at'> & {
   readonly sizes: Pick<ReportedSizes, 'of' | 'paceOf'>
   readonly pending?: readonly PendingHandoff[]
 }
 
 /** What `change` would do, or why it would be refused. */
-export function planChange(latest: Config, change: AnyChange, facts: PlanFacts): Plan | Refusal {
-  const result = applyChange(latest, change, { ...facts, actor: '', reason: '', at: latest.at })
+export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs): Plan | Refusal {
+  const result = applyChange(latest, change, { ...inputs, actor: '', reason: '', at: latest.at })
   if (result.type === 'refused') return result
   const { shards, groups } = result.config
-  const { sizes, pending = [] } = facts
+  const { sizes, pending = [] } = inputs
   const moves = movesBetween(latest.shards, shards, sizes)
   const forecast = forecastOf(moves, sizes)
   const fewest = rebalance(latest.shards, gidsOf(groups), pinnedOf(result.config))
@@ -44,7 +44,7 @@ export function planChange(latest: Config, change: AnyChange, facts: PlanFacts):
     ...(forecast === null ? {} : { forecast }),
     warnings:
       change.op === 'address' && result.type === 'config'
-        ? wordsOfReplicas(latest, result.config, change.gid)
+        ? describeReplicaChange(latest, result.config, change.gid)
         : warningsOf(result.type === 'unchanged', { latest, change, moves, rows, pending }),
   }
 }
@@ -52,7 +52,7 @@ export function planChange(latest: Config, change: AnyChange, facts: PlanFacts):
 function movesBetween(
   before: readonly number[],
   after: readonly number[],
-  sizes: PlanFacts['sizes'],
+  sizes: PlanInputs['sizes'],
 ): PlannedMove[] {
   const moves: PlannedMove[] = []
   for (const [shard, to] of after.entries()) {
@@ -73,7 +73,7 @@ export function groupsBetween(before: Config, after: Config): Plan['groups'] {
   }))
 }
 
-type Seen = {
+type WarningInputs = {
   readonly latest: Config
   readonly change: AnyChange
   readonly moves: readonly PlannedMove[]
@@ -81,27 +81,27 @@ type Seen = {
   readonly pending: readonly PendingHandoff[]
 }
 
-function warningsOf(isUnchanged: boolean, seen: Seen): string[] {
-  if (isUnchanged) return [`nothing changes: ${whyUnchanged(seen.change)}`]
-  const { change, moves } = seen
-  if (change.op === 'cancel') return warningsOfCancel(change, seen)
+function warningsOf(isUnchanged: boolean, inputs: WarningInputs): string[] {
+  if (isUnchanged) return [`nothing changes: ${whyUnchanged(inputs.change)}`]
+  const { change, moves } = inputs
+  if (change.op === 'cancel') return warningsOfCancel(change, inputs)
   const warnings: string[] = []
-  if (change.op === 'leave') warnings.push(...warningsOfLeave(change.gid, seen))
-  if (change.op === 'move' || change.op === 'moves') warnings.push(...warningsOfMove(seen))
-  const fetched = moves.filter(move => move.from === 0 && seen.latest.holders[move.shard] !== 0)
+  if (change.op === 'leave') warnings.push(...warningsOfLeave(change.gid, inputs))
+  if (change.op === 'move' || change.op === 'moves') warnings.push(...warningsOfMove(inputs))
+  const fetched = moves.filter(move => move.from === 0 && inputs.latest.holders[move.shard] !== 0)
   if (fetched.length > 0) {
-    const holders = new Set(fetched.map(move => seen.latest.holders[move.shard] ?? 0))
+    const holders = new Set(fetched.map(move => inputs.latest.holders[move.shard] ?? 0))
     const gids = [...holders].sort((left, right) => left - right)
     warnings.push(`fetches ${shardsIn(fetched.length)} from groups that have left: ${listOf(gids)}`)
   }
   const moved = moves.filter(isBetweenGroups)
-  if (moved.length > 0) warnings.push(wordsOfMoves(moved))
+  if (moved.length > 0) warnings.push(describeMoves(moved))
   return warnings
 }
 
 /** The warning that only summarizes the plan's moves, if the plan has one. */
 export function movesSummaryOf({ moves, warnings }: Plan): string | undefined {
-  const summary = wordsOfMoves(moves.filter(isBetweenGroups))
+  const summary = describeMoves(moves.filter(isBetweenGroups))
   return warnings.find(warning => warning === summary)
 }
 
@@ -117,7 +117,7 @@ function whyUnchanged(change: AnyChange): string {
   return 'these shards are there already'
 }
 
-function warningsOfCancel(change: CancelChange, { latest, pending }: Seen): string[] {
+function warningsOfCancel(change: CancelChange, { latest, pending }: WarningInputs): string[] {
   const names = selectionOf(change)
   const warnings = pending.flatMap(({ from, to, shards }) => {
     const { length } = shards.filter(shard => names(shard, to))
@@ -135,7 +135,7 @@ function warningsOfCancel(change: CancelChange, { latest, pending }: Seen): stri
   ]
 }
 
-function warningsOfLeave(gid: number, { moves, rows, pending }: Seen): string[] {
+function warningsOfLeave(gid: number, { moves, rows, pending }: WarningInputs): string[] {
   const awaited = pending.flatMap(({ to, shards }) => (to === gid ? shards : []))
   if (rows.length > 1 && awaited.length > 0 && awaited.length === moves.length) {
     return [
@@ -156,7 +156,7 @@ function warningsOfLeave(gid: number, { moves, rows, pending }: Seen): string[] 
   ]
 }
 
-function warningsOfMove({ rows, change, moves }: Seen): string[] {
+function warningsOfMove({ rows, change, moves }: WarningInputs): string[] {
   if (change.op === 'moves' && change.pin === true) return []
   const after = rows.map(row => row.after)
   const most = after.reduce((left, right) => Math.max(left, right), 0)
@@ -168,7 +168,7 @@ function warningsOfMove({ rows, change, moves }: Seen): string[] {
   ]
 }
 
-function wordsOfMoves(moved: readonly PlannedMove[]): string {
+function describeMoves(moved: readonly PlannedMove[]): string {
   const from = gidsIn(moved, 'from')
   const to = gidsIn(moved, 'to')
   const keys = sumOf(moved, 'keys')
@@ -176,14 +176,14 @@ function wordsOfMoves(moved: readonly PlannedMove[]): string {
   const size =
     keys === null || bytes === null ? 'size not fully known' : `${keys} keys, ${bytes} bytes`
   const shards = shardsIn(moved.length)
-  return `moves ${shards} (${size}) from ${wordsOfGids(from)} to ${wordsOfGids(to)}`
+  return `moves ${shards} (${size}) from ${describeGids(from)} to ${describeGids(to)}`
 }
 
 function gidsIn(moves: readonly PlannedMove[], side: 'from' | 'to'): number[] {
   return [...new Set(moves.map(move => move[side]))].sort((left, right) => left - right)
 }
 
-/** Null when a part of it is unknown. */
+/** Null if any move's size is unknown. */
 function sumOf(moves: readonly PlannedMove[], field: 'keys' | 'bytes'): number | null {
   let sum = 0
   for (const move of moves) {
@@ -198,11 +198,11 @@ function shardsIn(count: number): string {
   return count === 1 ? '1 shard' : `${count} shards`
 }
 
-function wordsOfGids(gids: readonly number[]): string {
+function describeGids(gids: readonly number[]): string {
   return gids.length === 1 ? `group ${listOf(gids)}` : `groups ${listOf(gids)}`
 }
 
-/** A few in full; of many the first and the number. */
+/** Lists the first eight gids, and counts the rest. */
 function listOf(gids: readonly number[]): string {
   if (gids.length <= 8) return gids.join(', ')
   return `${gids.slice(0, 8).join(', ')} and ${gids.length - 8} more`

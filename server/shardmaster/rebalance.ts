@@ -1,43 +1,46 @@
-// Spreads shards over groups: even within one, with the fewest moves, the same everywhere.
-// An even assignment gives `extra` groups one shard more than the rest. A move is saved for every
-// shard that stays, so the larger shares go first to groups that hold a larger share already; what
-// then exceeds a share has to move in any case (H11 of the pitfalls: no order but the gids' own).
+// Assigns shards to groups after a join or leave. Shard counts differ by at most one, as few shards
+// as possible move, and ties are broken by gid alone, so every replica gets the same result.
 //
-// Pinned shards stay. A group that has some is given no others as long as there are groups without: a shard is
-// mostly pinned so that it has its group for itself.
+// First each group gets a quota. If the shards do not divide evenly, the larger quotas go first to
+// groups that already hold that many, since each such group saves a move. Then every group keeps
+// its shards up to its quota, and the remaining shards fill the open quotas in gid order.
+//
+// Pinned shards never move, and may make the result uneven. A group with a pinned shard does not
+// grow while any group has none, since a shard is usually pinned to give it a group to itself.
 
 import { assert } from '../base/assert.ts'
 
 /**
- * The new owners, shard → gid, for `shards` (shard → gid) and the groups that there are from now
- * on, ascending. All shards go to gid 0 when there are none. `pinned`: shards of these groups that stay.
+ * Returns the new owners, shard → gid. `shards`: the current owners. `gids`: the groups from now
+ * on, ascending; if there are none, all shards go to gid 0. `pinned`: shards of these groups that
+ * must not move.
  */
 export function rebalance(
   shards: readonly number[],
   gids: readonly number[],
   pinned: readonly number[] = [],
 ): number[] {
-  const places = placesOf(gids)
+  const indexes = indexesOf(gids)
   const next = new Array<number>(shards.length).fill(0)
   if (gids.length === 0) return next
   const pins = countsOf(
     pinned.map(shard => shards[shard] ?? 0),
-    places,
+    indexes,
   )
-  const left = sharesOf(countsOf(shards, places), pins, shards.length)
+  const left = quotasOf(countsOf(shards, indexes), pins, shards.length)
   const keep = (shard: number, gid: number): boolean => {
-    const place = places.get(gid)
-    if (place === undefined || left[place] === 0) return false
-    left[place] = (left[place] ?? 0) - 1
+    const index = indexes.get(gid)
+    if (index === undefined || left[index] === 0) return false
+    left[index] = (left[index] ?? 0) - 1
     next[shard] = gid
     return true
   }
   for (const shard of pinned) keep(shard, shards[shard] ?? 0)
-  const homeless: number[] = []
+  const unassigned: number[] = []
   for (const [shard, gid] of shards.entries()) {
-    if (next[shard] === 0 && !keep(shard, gid)) homeless.push(shard)
+    if (next[shard] === 0 && !keep(shard, gid)) unassigned.push(shard)
   }
-  settle(next, homeless, { gids, left })
+  assignRest(next, unassigned, { gids, left })
   return next
 }
 
@@ -48,85 +51,87 @@ export function countMoves(before: readonly number[], after: readonly number[]):
   return moves
 }
 
-/** gid → shards that it owns; gid 0 included where it owns any. */
+/** Gid → the number of shards that it owns. Includes gid 0 if that owns any. */
 export function countShards(shards: readonly number[]): Map<number, number> {
   const counts = new Map<number, number>()
   for (const gid of shards) counts.set(gid, (counts.get(gid) ?? 0) + 1)
   return counts
 }
 
-/** gid → its place in the list. */
-function placesOf(gids: readonly number[]): Map<number, number> {
-  const places = new Map<number, number>()
+/** Gid → its index in the list. */
+function indexesOf(gids: readonly number[]): Map<number, number> {
+  const indexes = new Map<number, number>()
   let last = 0
-  for (const [place, gid] of gids.entries()) {
+  for (const [index, gid] of gids.entries()) {
     assert(gid > last, 'gids are positive and ascending')
-    places.set(gid, place)
+    indexes.set(gid, index)
     last = gid
   }
-  return places
+  return indexes
 }
 
-/** Shards per group, by place; shards of groups that are gone count nowhere. */
-function countsOf(shards: readonly number[], places: ReadonlyMap<number, number>): number[] {
-  const counts = new Array<number>(places.size).fill(0)
+/** Shards per group, by index. Shards of groups that have left are not counted. */
+function countsOf(shards: readonly number[], indexes: ReadonlyMap<number, number>): number[] {
+  const counts = new Array<number>(indexes.size).fill(0)
   for (const gid of shards) {
-    const place = places.get(gid)
-    if (place !== undefined) counts[place] = (counts[place] ?? 0) + 1
+    const index = indexes.get(gid)
+    if (index !== undefined) counts[index] = (counts[index] ?? 0) + 1
   }
   return counts
 }
 
 /**
- * The number of shards that each group shall have, by place: as many as all others, but no fewer than are
- * pinned there, and no more than now where some are. Among equals the lower gid first.
+ * The quota of each group, by index. A binary search finds the highest common level at which the
+ * quotas fit in `shardCount`. A quota is at least the group's pinned shards and, while some group
+ * has no pins, a group with pins gets at most its current count. The remainder goes to groups above
+ * their quota first, then to the lower gid.
  */
-function sharesOf(
+function quotasOf(
   counts: readonly number[],
   pins: readonly number[],
   shardCount: number,
 ): number[] {
-  const isFree = pins.includes(0)
-  const shareAt = (level: number, place: number): number => {
-    const least = pins[place] ?? 0
-    const most = isFree && least > 0 ? (counts[place] ?? 0) : shardCount
+  const hasUnpinnedGroup = pins.includes(0)
+  const quotaAt = (level: number, index: number): number => {
+    const least = pins[index] ?? 0
+    const most = hasUnpinnedGroup && least > 0 ? (counts[index] ?? 0) : shardCount
     return Math.min(Math.max(level, least), most)
   }
-  const sharesAt = (level: number) => counts.map((_, place) => shareAt(level, place))
-  const sumAt = (level: number) => sharesAt(level).reduce((sum, share) => sum + share, 0)
+  const quotasAt = (level: number) => counts.map((_, index) => quotaAt(level, index))
+  const sumAt = (level: number) => quotasAt(level).reduce((sum, quota) => sum + quota, 0)
   let level = 0
   for (let above = shardCount + 1; above - level > 1; ) {
     const middle = Math.floor((level + above) / 2)
     if (sumAt(middle) <= shardCount) level = middle
     else above = middle
   }
-  const shares = sharesAt(level)
+  const quotas = quotasAt(level)
   let extra = shardCount - sumAt(level)
   for (const isLarge of [true, false]) {
-    for (const [place, count] of counts.entries()) {
-      if (extra === 0) return shares
-      const share = shares[place] ?? 0
-      if (count > share !== isLarge || shareAt(level + 1, place) === share) continue
-      shares[place] = share + 1
+    for (const [index, count] of counts.entries()) {
+      if (extra === 0) return quotas
+      const quota = quotas[index] ?? 0
+      if (count > quota !== isLarge || quotaAt(level + 1, index) === quota) continue
+      quotas[index] = quota + 1
       extra -= 1
     }
   }
-  return shares
+  return quotas
 }
 
-/** Gives each homeless shard to the first group with something left of its share. */
-function settle(
+/** Gives each unassigned shard to the first group with quota left. */
+function assignRest(
   next: number[],
-  homeless: readonly number[],
-  room: { readonly gids: readonly number[]; readonly left: readonly number[] },
+  unassigned: readonly number[],
+  open: { readonly gids: readonly number[]; readonly left: readonly number[] },
 ): void {
   let taken = 0
-  for (const [place, gid] of room.gids.entries()) {
-    for (let count = room.left[place] ?? 0; count > 0; count--) {
-      const shard = homeless[taken++]
+  for (const [index, gid] of open.gids.entries()) {
+    for (let count = open.left[index] ?? 0; count > 0; count--) {
+      const shard = unassigned[taken++]
       assert(shard !== undefined, 'shares add up to the number of shards')
       next[shard] = gid
     }
   }
-  assert(taken === homeless.length, 'every shard finds a group')
+  assert(taken === unassigned.length, 'every shard finds a group')
 }

@@ -5,8 +5,9 @@ import { list, nullable, text, uint, union, variant } from '../base/schema.ts'
 
 export type RecoveryChange =
   /**
-   * The group continues from one replica, whose log is `formation`; the configuration has that log's new name.
-   * `replica` null: it continues with all replicas of that log, which keeps its name.
+   * The group continues from one replica, whose log has the id `formation`. In the resulting
+   * configuration, `formation` is that log's new id. If `replica` is null, the group continues with
+   * all replicas of that log, which keeps its id.
    */
   | {
       readonly op: 'recover'
@@ -14,9 +15,9 @@ export type RecoveryChange =
       readonly replica: number | null
       readonly formation: string
     }
-  /** Those of these shards that are lost are served again, empty. */
+  /** Serves these shards again, empty, if they are lost. */
   | { readonly op: 'reopen'; readonly shards: readonly number[] }
-  /** A group that has left will never hand over what it may still have. */
+  /** Stops waiting for shards from a group that has left. */
   | { readonly op: 'abandon'; readonly gid: number }
 
 export const RECOVERY_FIELDS = {

@@ -1,11 +1,12 @@
-// The shardmasters' leader refuses to give up a group that it still hears. Only a group's leader polls, and it steps
-// down without a majority: so a poll shows that a majority is alive, whatever the operator can reach.
+// Rejects the recovery or abandonment of a group that is still alive. Only a group's leader polls,
+// and a leader steps down without a majority. So a recent poll proves that a majority is alive,
+// even if the operator cannot reach it.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { isSupersededBy, rootLogId } from '../paxos/forced-recovery.ts'
 import type { Config } from './config.ts'
-import { readLife, UNKNOWN_LIFE } from './incarnations.ts'
+import { readIncarnation, UNKNOWN_INCARNATION } from './incarnations.ts'
 import type { AnyChange, ShardmasterReply } from './operation.ts'
 import { NEEDS_VERSION_3 } from './recovery.ts'
 import { isRecoveryChange, type RecoveryChange } from './recovery-change.ts'
@@ -16,20 +17,20 @@ type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
 export const RETRY_HINT = `if it has just failed, retry in ${GROUP_SILENT_MS / 1000} s`
 
 export class RecoveryGuard {
-  /** gid → its last poll, µs. */
-  private readonly heard = new Map<number, number>()
-  /** Followers pass polls on to the leader, so only a leader hears all. µs. */
+  /** Gid → the time of its last poll, µs. */
+  private readonly polledAt = new Map<number, number>()
+  /** When leadership last changed, µs. Only the leader receives all polls. */
   private leadsSince = 0
 
   onLeadership({ now }: Context): void {
     this.leadsSince = now.micros
   }
 
-  /** Polls of a log that was replaced, or of one that has formed on empty disks, do not count. */
+  /** Ignores polls from an incarnation that was replaced, or that bootstrapped on empty disks. */
   onPoll(gid: number, poll: { life?: string; after: number }, { now, store }: Context): void {
-    const { id } = readLife(store, gid)
+    const { id } = readIncarnation(store, gid)
     const { life = poll.after < 0 ? '' : id } = poll
-    if (id === '' || id === life || isSupersededBy(id, life)) this.heard.set(gid, now.micros)
+    if (id === '' || id === life || isSupersededBy(id, life)) this.polledAt.set(gid, now.micros)
   }
 
   /** Why the change must not be proposed now; null if it may be. */
@@ -46,15 +47,15 @@ export class RecoveryGuard {
   private whyNot(change: RecoveryChange, context: Context): string | null {
     if (!context.rules.current.recovers) return NEEDS_VERSION_3
     if (change.op !== 'recover' || change.replica === null) return null
-    const { id } = readLife(context.store, change.gid)
-    if (id === '' || id === UNKNOWN_LIFE || rootLogId(id) === rootLogId(change.formation))
+    const { id } = readIncarnation(context.store, change.gid)
+    if (id === '' || id === UNKNOWN_INCARNATION || rootLogId(id) === rootLogId(change.formation))
       return null
     return `replica ${change.gid}/${change.replica} does not have the data that its group is known by`
   }
 
   private signOfLife(gid: number, { now }: Context): string | null {
     const since = now.micros - GROUP_SILENT_MS * 1000
-    if ((this.heard.get(gid) ?? since) > since) {
+    if ((this.polledAt.get(gid) ?? since) > since) {
       return `the shardmasters still hear a majority of group ${gid}, so nothing is lost: check the network`
     }
     if (this.leadsSince <= since) return null

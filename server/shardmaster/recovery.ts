@@ -1,15 +1,24 @@
-// The operator's decisions after a group has lost data. Each makes a configuration with a new epoch and moves no
-// shard; the groups act on it (shardkv/recovery/).
+// Applies an operator's decision after a group has lost data. Each decision makes a configuration
+// that moves no shard, and raises the epoch so that no lost key version is issued again. The groups
+// act on the configuration's cause (shardkv/recovery/):
+//
+//   recover  the group continues from one surviving replica, or from new data directories, and
+//            that incarnation replaces the recorded one (incarnations.ts)
+//   reopen   lost shards are served again, empty
+//   abandon  groups stop waiting for shards from a group that has left
+//
+// recovery-guard.ts first checks that the group is really down. The loss of the shardmasters' own
+// data is handled in rebuild/.
 
 import { recoveredLogId } from '../paxos/forced-recovery.ts'
-import type { ChangeFacts, ChangeResult, Refusal } from './change.ts'
+import type { ChangeInputs, ChangeResult, Refusal } from './change.ts'
 import { type Config, placesOf } from './config.ts'
 import { nextEpoch } from './epoch.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 
 export const NEEDS_VERSION_3 = 'this needs cluster version 3: see shardctl upgrade'
 
-/** What is wrong with it whatever the groups are; null: nothing. */
+/** Why the change is invalid regardless of the current groups; null if it is valid. */
 export function problemOfRecovery(change: RecoveryChange, shardCount: number): string | null {
   if (change.op !== 'reopen') {
     return change.gid >= 1 && change.gid < 2 ** 31 ? null : 'gid must be that of a shardkv group'
@@ -22,11 +31,11 @@ export function problemOfRecovery(change: RecoveryChange, shardCount: number): s
 export function applyRecovery(
   latest: Config,
   change: RecoveryChange,
-  facts: ChangeFacts,
+  inputs: ChangeInputs,
 ): ChangeResult {
-  if (!facts.rules.recovers) return conflict(NEEDS_VERSION_3)
-  const { actor, reason } = facts
-  const at = Math.max(latest.at, facts.at)
+  if (!inputs.rules.recovers) return conflict(NEEDS_VERSION_3)
+  const { actor, reason } = inputs
+  const at = Math.max(latest.at, inputs.at)
   const num = latest.num + 1
   const epoch = nextEpoch(latest.epoch ?? 0, at)
   const next = { ...latest, num, at, epoch, cause: { ...change, actor, reason } }
@@ -36,10 +45,10 @@ export function applyRecovery(
     if (Object.hasOwn(latest.groups, gid)) {
       return conflict(`group ${gid} has not left: recover it, or let it leave first`)
     }
-    if (facts.formerServers(gid) === null) return unknown(gid)
+    if (inputs.formerServers(gid) === null) return unknown(gid)
     return { type: 'config', config: { ...next, abandoned: { ...latest.abandoned, [gid]: num } } }
   }
-  const places = placesOf(latest, gid) ?? facts.formerServers(gid)
+  const places = placesOf(latest, gid) ?? inputs.formerServers(gid)
   if (places === null) return unknown(gid)
   const { replica } = change
   if (replica === null) return { type: 'config', config: next }

@@ -1,5 +1,6 @@
-// A restore of the whole cluster is framed by two configurations. Groups that have adopted the first refuse all
-// clients; the second makes everything visible, or has the groups discard it. No shard moves in between.
+// A restore of the whole cluster is framed by two configurations. Groups that have adopted the
+// first reject all clients. The second makes the restored data visible, or has the groups discard
+// it. No shard moves in between.
 
 import { MESSAGE_TEXT_MAX } from '../base/limits.ts'
 import { integer, object, oneOf, optional, text, uint } from '../base/schema.ts'
@@ -15,7 +16,7 @@ export const BACKUP_VERSION_MAX = 2 ** 53 - 2 ** 50
 export type Restore = {
   /** The checksum of the backup. */
   readonly backup: string
-  /** The configuration that began it. */
+  /** The number of the configuration that began the restore. */
   readonly since: number
   readonly phase: (typeof RESTORE_PHASES)[number]
   /** The cluster that was backed up: its identity, or else its name. From cluster version 4. */
@@ -63,12 +64,17 @@ export function isRestoring(config: Pick<Latest, 'restore'> | null): boolean {
   return config?.restore?.phase === 'loading'
 }
 
-/** Such a join is refused outside the log: a new group retries it under one request number, which would keep a refusal. */
+/**
+ * A join during a restore is rejected outside the log: a new group retries under one request
+ * number, and its session would repeat a logged rejection for ever.
+ */
 export function joinMustWait(latest: Latest, gid: number): boolean {
   return isRestoring(latest) && !Object.hasOwn(latest.groups, gid)
 }
 
-/** What the step sets in the next configuration, or why it is refused. Each step resets all watches. */
+/**
+ * What the step sets in the next configuration, or why it is refused. Each step resets all watches.
+ */
 export function restoreStep(
   latest: Latest,
   { step, backup, version, source }: RestoreChange,

@@ -1,5 +1,5 @@
-// The shardmaster's sessions, in the store under `s` + client. Which of them have been idle too long
-// is decided by the wall time in the log, a bounded number at a time, so that all replicas agree.
+// The shardmasters' sessions, stored under `s` + client. Expiry uses the wall time in the log, so
+// all replicas agree, and scans a bounded number of sessions per command.
 
 import { SESSION_FORGET_MS, SESSION_IDLE_MS } from '../base/limits.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
@@ -29,7 +29,10 @@ export function countSessions(store: StoreReader): number {
   return count
 }
 
-/** Retires or forgets those of a step that are idle too long at `wallMs`; returns how many are gone. */
+/**
+ * One step of expiry. An idle session first loses its kept replies (`retire`), and is later deleted
+ * (`forget`). Returns how many sessions were deleted.
+ */
 export function expireSessions(
   transaction: StoreTransaction,
   bounds: Bounds,
@@ -38,16 +41,18 @@ export function expireSessions(
   const { seen } = readStep(transaction, bounds)
   let forgotten = 0
   for (const [client, session] of seen) {
-    const fate = fateOf(session, bounds, wallMs)
-    if (fate === 'retire') writeSession(transaction, client, retired(session))
-    if (fate !== 'forget') continue
+    const action = actionFor(session, bounds, wallMs)
+    if (action === 'retire') writeSession(transaction, client, retired(session))
+    if (action !== 'forget') continue
     transaction.delete(PREFIX + client)
     forgotten += 1
   }
   return forgotten
 }
 
-/** Whether a step would change anything, and where the next one begins: saves an idle log. */
+/**
+ * Whether a step would change anything, and where the next begins. Avoids logging useless steps.
+ */
 export function previewExpiry(
   store: StoreReader,
   at: { readonly after: string; readonly limit: number; readonly wallMs: number },
@@ -56,17 +61,17 @@ export function previewExpiry(
   const { seen, next } = readStep(store, bounds)
   return {
     next,
-    isNeeded: seen.some(([, session]) => fateOf(session, bounds, at.wallMs) !== 'keep'),
+    isNeeded: seen.some(([, session]) => actionFor(session, bounds, at.wallMs) !== 'keep'),
   }
 }
 
-function fateOf(session: Session, bounds: Bounds, wallMs: number): 'keep' | 'retire' | 'forget' {
+function actionFor(session: Session, bounds: Bounds, wallMs: number): 'keep' | 'retire' | 'forget' {
   const idleMs = wallMs - session.activeAt
   if (idleMs > bounds.forgetMs) return 'forget'
   return idleMs > bounds.idleMs && session.kept.length > 0 ? 'retire' : 'keep'
 }
 
-/** Read in full before anything is written: a range is not iterated while it changes. */
+/** Reads the whole step first, because a range must not be modified while it is iterated. */
 function readStep(
   store: StoreReader,
   { after, limit }: Pick<Bounds, 'after' | 'limit'>,

@@ -1,6 +1,6 @@
-// What groups last told of their shards, and of how moves go. Not part of the replicated state: it serves
-// plans, and as evidence that the leader logs with a change. What is known of a shard goes with it,
-// whichever group holds it.
+// The shard sizes and copy rates that groups last reported. Not replicated: plans use them, and the
+// leader logs the values that a change depends on. Sizes are kept per shard, so they survive a
+// move.
 
 import type { Message } from '../base/contract.ts'
 import type { Config } from './config.ts'
@@ -12,12 +12,12 @@ export type ShardSize = Poll['sizes'][number]
 export type Pace = NonNullable<Poll['pace']>
 
 export class ReportedSizes {
-  /** `by`: the group that said so. */
+  /** By shard. `by`: the group that reported the size. */
   private readonly sizes = new Map<number, ShardSize & { readonly by: number }>()
   private readonly paces = new Map<number, Pace>()
   private keysTotal = 0
 
-  /** The newest report of a shard counts. */
+  /** A shard's newest report replaces earlier ones. */
   take(by: number, { sizes, pace }: Pick<Poll, 'sizes' | 'pace'>, shardCount: number): void {
     if (pace !== undefined) this.paces.set(by, pace)
     for (const size of sizes) {
@@ -31,17 +31,17 @@ export class ReportedSizes {
     return this.sizes.get(shard) ?? null
   }
 
-  /** How the group expects a move to go; null: it has not said. */
+  /** The copy rate and pause that the group expects of a move; null if it has not reported them. */
   paceOf(gid: number): Pace | null {
     return this.paces.get(gid) ?? null
   }
 
-  /** Keys in all shards that were reported; null when none was. */
+  /** The total of keys in all reported shards; null if no shard was reported. */
   keys(): number | null {
     return this.sizes.size === 0 ? null : this.keysTotal
   }
 
-  /** Whether each shard was last reported by its owner: none is on its way. */
+  /** Whether each shard was last reported by its owner, so that no handoff is in progress. */
   isSettled({ shards }: Pick<Config, 'shards'>): boolean {
     return shards.every((gid, shard) => this.sizes.get(shard)?.by === gid)
   }

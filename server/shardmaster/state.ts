@@ -1,6 +1,6 @@
-// The shardmaster's replicated state and what each command of the log does to it. A change is run
-// at most once per request number; its outcome, refusals included, is kept with the session, so a
-// late duplicate cannot succeed after its client was told that it failed.
+// The shardmasters' replicated state, and the effect of each log command on it. A change runs at
+// most once per request number. The session keeps its outcome, even a rejection, so a late
+// duplicate cannot succeed after its client was told that it failed.
 
 import { assert, unreachable } from '../base/assert.ts'
 import type { Applied } from '../base/machine.ts'
@@ -22,7 +22,13 @@ import { digestOf } from './config-digest.ts'
 import { isFlagUsed, setFlagUsed } from './empty-start.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { ConfigHistory } from './history.ts'
-import { applyMeet, forgetLife, readLife, replaceLife, restoreLife } from './incarnations.ts'
+import {
+  applyMeet,
+  forgetIncarnation,
+  readIncarnation,
+  replaceIncarnation,
+  restoreIncarnation,
+} from './incarnations.ts'
 import {
   applyJobReport,
   type JobReport,
@@ -35,12 +41,12 @@ import { countMoves } from './rebalance.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
 import { type TokenAction, TokenTable } from './tokens.ts'
 
-/** Where a command stands and what it may write to and tell. */
-export type Place = {
+/** What a command is applied with: its slot and time, the store transaction, and the event sink. */
+export type ApplyContext = {
   readonly applied: Applied
   readonly transaction: StoreTransaction
   readonly isLeader: boolean
-  readonly tell: (event: ShardmasterEvent) => void
+  readonly emit: (event: ShardmasterEvent) => void
 }
 
 export class ShardmasterState {
@@ -60,102 +66,106 @@ export class ShardmasterState {
     this.sessions = countSessions(store)
   }
 
-  /** What its waiter is to be told; null for commands that nobody waits for. */
-  apply(command: Command, place: Place): ShardmasterReply | null {
+  /** Returns the reply to the command's request; null for commands that have no requester. */
+  apply(command: Command, context: ApplyContext): ShardmasterReply | null {
     switch (command.type) {
       case 'init':
-        this.init(initialConfig(command.shardCount, command.partitioner), place)
+        this.init(initialConfig(command.shardCount, command.partitioner), context)
         return null
       case 'change':
-        return this.change(command, place)
+        return this.change(command, context)
       case 'expire':
-        this.expire(command, place)
+        this.expire(command, context)
         return null
       case 'backupMade':
-        writeLastBackup(place.transaction, { at: place.applied.wallMs, ...command })
-        return this.backupRecorded(place)
+        writeLastBackup(context.transaction, { at: context.applied.wallMs, ...command })
+        return this.backupRecorded(context)
       case 'backupJob':
-        return this.reportJob(command, place)
+        return this.reportJob(command, context)
       case 'tokens':
-        return this.changeTokens(command.action, place)
+        return this.changeTokens(command.action, context)
       case 'cancelled': {
         const { latest } = this.history
         if (latest?.num !== command.base) return null
-        this.append(recordCancelled(latest, command, place.applied.wallMs), place)
+        this.append(recordCancelled(latest, command, context.applied.wallMs), context)
         return null
       }
       case 'rebuild':
-        this.rebuild(command, place)
+        this.rebuild(command, context)
         return null
       case 'beginEmpty':
-        this.beginEmpty(command, place)
+        this.beginEmpty(command, context)
         return null
       case 'meet':
-        applyMeet(place.transaction, command, this.history.latestNum)
+        applyMeet(context.transaction, command, this.history.latestNum)
         return null
       default:
         return unreachable(command)
     }
   }
 
-  private reportJob(report: JobReport, place: Place): ShardmasterReply {
-    const { wallMs, rules } = place.applied
-    const detail = applyJobReport(place.transaction, report, {
+  private reportJob(report: JobReport, context: ApplyContext): ShardmasterReply {
+    const { wallMs, rules } = context.applied
+    const detail = applyJobReport(context.transaction, report, {
       wallMs,
       jobsMax: rules.backupJobsMax,
     })
-    if (detail === null) return this.backupRecorded(place)
+    if (detail === null) return this.backupRecorded(context)
     return { type: 'refused', kind: 'bad-request', detail, latest: this.history.latest?.num ?? 0 }
   }
 
-  private backupRecorded({ transaction, applied }: Place): ShardmasterReply {
+  private backupRecorded({ transaction, applied }: ApplyContext): ShardmasterReply {
     this.lastBackup = readLastBackup(transaction)
     return { type: 'backupRecorded', at: applied.wallMs }
   }
 
-  /** Two leaders may each have proposed it, with different options: the first one counts. */
-  private init(config: Config, place: Place): void {
-    if (this.history.latest === null) this.append(config, place)
+  /** Two leaders may each have proposed configuration 0, with different options. The first wins. */
+  private init(config: Config, context: ApplyContext): void {
+    if (this.history.latest === null) this.append(config, context)
   }
 
-  private beginEmpty(command: Extract<Command, { type: 'beginEmpty' }>, place: Place): void {
+  private beginEmpty(
+    command: Extract<Command, { type: 'beginEmpty' }>,
+    context: ApplyContext,
+  ): void {
     const { gid, before, life, hasFlag } = command
     const { latest } = this.history
-    const { transaction } = place
-    if (latest === null || readLife(transaction, gid).id !== before) return
+    const { transaction } = context
+    if (latest === null || readIncarnation(transaction, gid).id !== before) return
     if (hasFlag && isFlagUsed(transaction, gid)) return
     if (hasFlag) setFlagUsed(transaction, gid, true)
     if (before === life) return
     const change = { op: 'recover', gid, replica: null, formation: life } as const
     const reason = `began empty: ${hasFlag ? '--begin-empty' : '--storage memory'}`
-    const facts = { actor: `group-${gid}`, reason, lastLeaveKeys: null, isSettled: false }
-    const result = this.applyTo(latest, { change, ...facts }, place)
-    if (result.type === 'config') this.append(result.config, place)
+    const inputs = { actor: `group-${gid}`, reason, lastLeaveKeys: null, isSettled: false }
+    const result = this.applyTo(latest, { change, ...inputs }, context)
+    if (result.type === 'config') this.append(result.config, context)
   }
 
   private rebuild(
     { configs, formations }: Extract<Command, { type: 'rebuild' }>,
-    place: Place,
+    context: ApplyContext,
   ): void {
-    // Proposed twice.
+    // The rebuild was proposed twice.
     if ((configs[0]?.num ?? 0) <= this.history.latestNum) return
-    for (const config of configs) this.append(config, place)
-    for (const [gid, formation] of formations) restoreLife(place.transaction, gid, formation)
+    for (const config of configs) this.append(config, context)
+    for (const [gid, formation] of formations)
+      restoreIncarnation(context.transaction, gid, formation)
   }
 
-  private change(command: ChangeCommand, place: Place): ShardmasterReply {
+  private change(command: ChangeCommand, context: ApplyContext): ShardmasterReply {
     const latest = this.history.latest
-    // The first leader proposes configuration 0 before it takes any change.
+    // The first leader proposes configuration 0 before it accepts any change.
     if (latest === null) return { type: 'notLeader', leader: null }
-    const { transaction, applied } = place
+    const { transaction, applied } = context
     const { session: id } = command
     const session = readSession(transaction, id.client)
     const fingerprint = fingerprintOf(command)
     const found = lookUp(session, id, fingerprint)
     if (found.type === 'mismatch') return { type: 'requestMismatch' }
     if (found.type === 'expired') return { type: 'sessionExpired' }
-    if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, place)
-    const outcome = this.run(command, latest, place)
+    if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, context)
+    const outcome = this.run(command, latest, context)
     if (session === null) this.sessions += 1
     const reply = encodeOutcome(kept(outcome, applied.rules))
     const run = { id, fingerprint, reply, at: applied.wallMs }
@@ -164,39 +174,39 @@ export class ShardmasterState {
     return this.replyOf(outcome, transaction)
   }
 
-  private run(command: ChangeCommand, latest: Config, place: Place): Outcome {
+  private run(command: ChangeCommand, latest: Config, context: ApplyContext): Outcome {
     const { ifConfig } = command
     if (ifConfig !== null && ifConfig !== latest.num) {
-      tellRefused(command, 'condition-failed', latest, place)
+      emitRefused(command, 'condition-failed', latest, context)
       return { type: 'conditionFailed', latest: latest.num }
     }
-    const result = this.applyTo(latest, command, place)
+    const result = this.applyTo(latest, command, context)
     if (result.type === 'refused') {
-      tellRefused(command, result.kind, latest, place)
+      emitRefused(command, result.kind, latest, context)
       return { ...result, latest: latest.num }
     }
     const identity = latest.identity ?? command.identity
     if (result.type === 'config')
-      this.append({ ...result.config, ...(identity && { identity }) }, place)
+      this.append({ ...result.config, ...(identity && { identity }) }, context)
     return { type: 'config', num: result.config.num, isNew: result.type === 'config' }
   }
 
   private applyTo(
     latest: Config,
     command: Omit<ChangeCommand, 'type' | 'ifConfig' | 'session'>,
-    place: Place,
+    context: ApplyContext,
   ): ChangeResult {
     const { change, actor, reason, lastLeaveKeys, isSettled } = command
-    const formerServers = (gid: number) => this.history.formerServers(place.transaction, gid)
-    const { wallMs: at, rules } = place.applied
-    const facts = { actor, reason, at, formerServers, lastLeaveKeys, isSettled, rules }
-    return applyChange(latest, change, facts)
+    const formerServers = (gid: number) => this.history.formerServers(context.transaction, gid)
+    const { wallMs: at, rules } = context.applied
+    const inputs = { actor, reason, at, formerServers, lastLeaveKeys, isSettled, rules }
+    return applyChange(latest, change, inputs)
   }
 
-  private append(config: Config, { transaction, applied, isLeader, tell }: Place): void {
+  private append(config: Config, { transaction, applied, isLeader, emit }: ApplyContext): void {
     const before = this.history.latest
     this.history.append(transaction, config)
-    if (config.cause.op === 'join') forgetLife(transaction, config.cause.gid)
+    if (config.cause.op === 'join') forgetIncarnation(transaction, config.cause.gid)
     const movedShards =
       before === null || config.cause.op === 'rebuild'
         ? 0
@@ -204,11 +214,16 @@ export class ShardmasterState {
     const { num, cause } = config
     if (cause.op === 'join') setFlagUsed(transaction, cause.gid, false)
     if (cause.op === 'recover') {
-      replaceLife(transaction, cause.gid, cause.formation, cause.replica === null ? num : null)
+      replaceIncarnation(
+        transaction,
+        cause.gid,
+        cause.formation,
+        cause.replica === null ? num : null,
+      )
     }
     const groups = Object.keys(config.groups).length
     const { slot, wallMs: loggedMs } = applied
-    tell({
+    emit({
       type: 'configDecided',
       num,
       digest: digestOf(config),
@@ -221,29 +236,36 @@ export class ShardmasterState {
     })
   }
 
-  private changeTokens(action: TokenAction, place: Place): ShardmasterReply {
-    const changed = this.tokens.apply(action, place.transaction, place.applied)
+  private changeTokens(action: TokenAction, context: ApplyContext): ShardmasterReply {
+    const changed = this.tokens.apply(action, context.transaction, context.applied)
     if (typeof changed === 'string') {
       return { type: 'refused', kind: 'conflict', detail: changed, latest: this.history.latestNum }
     }
     for (const { name, created, revoked } of changed) {
-      const by = { actor: (revoked ?? created)?.by ?? '', isLeader: place.isLeader }
-      place.tell({ type: 'tokenChanged', name, isRevoked: revoked !== undefined, ...by })
+      const by = { actor: (revoked ?? created)?.by ?? '', isLeader: context.isLeader }
+      context.emit({ type: 'tokenChanged', name, isRevoked: revoked !== undefined, ...by })
     }
     return { type: 'tokens', revision: this.tokens.revision }
   }
 
-  private expire(command: ExpireCommand, { transaction, applied }: Place): void {
+  private expire(command: ExpireCommand, { transaction, applied }: ApplyContext): void {
     this.sessions -= expireSessions(transaction, command, applied.wallMs)
   }
 
-  /** A refusal whose words were not kept has them from the configuration that it was about. */
-  private repeat(outcome: Outcome, command: ChangeCommand, place: Place): ShardmasterReply {
-    const { transaction } = place
+  /**
+   * The reply to a retry. If the session did not keep a rejection's text, the text is recomputed
+   * from the configuration that the change was tried on.
+   */
+  private repeat(
+    outcome: Outcome,
+    command: ChangeCommand,
+    context: ApplyContext,
+  ): ShardmasterReply {
+    const { transaction } = context
     if (outcome.type !== 'refused' || outcome.detail !== '')
       return this.replyOf(outcome, transaction)
     const config = this.history.read(transaction, outcome.latest)
-    const again = config === null ? null : this.applyTo(config, command, place)
+    const again = config === null ? null : this.applyTo(config, command, context)
     return {
       ...outcome,
       detail: again?.type === 'refused' ? again.detail : 'it was refused before',
@@ -262,14 +284,14 @@ function kept(outcome: Outcome, { keepsRefusalWords }: Rules): Outcome {
   return outcome.type === 'refused' && !keepsRefusalWords ? { ...outcome, detail: '' } : outcome
 }
 
-function tellRefused(
+function emitRefused(
   { change, actor, reason }: ChangeCommand,
   kind: string,
   latest: Config,
-  { tell, applied, isLeader }: Place,
+  { emit, applied, isLeader }: ApplyContext,
 ): void {
   const { slot, wallMs: loggedMs } = applied
   const config = latest.num
   const by = { actor, reason, isLeader }
-  tell({ type: 'changeRefused', op: change.op, kind, config, slot, loggedMs, ...by })
+  emit({ type: 'changeRefused', op: change.op, kind, config, slot, loggedMs, ...by })
 }

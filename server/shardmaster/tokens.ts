@@ -22,12 +22,12 @@ export type TokenAction =
   | {
       readonly op: 'revoke'
       readonly entries: readonly TokenEntry[]
-      /** The admins of the shardmaster's tokens file, of which the log knows nothing else. */
+      /** The admins in the shardmaster's tokens file, which is not replicated. */
       readonly fileAdmins: readonly TokenEntry[]
       readonly force: boolean
       readonly actor: string
     }
-  /** What a node's copy has and the table lacks, after the shardmasters were recovered. */
+  /** Entries that a node's copy has and the table lacks, after the shardmasters were recovered. */
   | { readonly op: 'merge'; readonly entries: readonly TokenEntry[] }
 
 const entries = list(tokenEntry, TOKEN_BATCH_MAX)
@@ -42,7 +42,7 @@ export const tokenAction = union<TokenAction, 'op'>('op', {
 export const JOB_ROLES_REFUSAL =
   'the roles monitor and backup need cluster version 4: see shardctl upgrade'
 
-/** Why the action must not enter the log under these rules; null if it may. */
+/** Why the action must not enter the log at this cluster version; null if it may. */
 export function versionRefusal(action: TokenAction, rules: Rules): string | null {
   if (rules.validTokensMax === 0) {
     return 'managing tokens needs cluster version 3: see shardctl upgrade'
@@ -129,7 +129,9 @@ export class TokenTable {
     return `the cluster has ${rules.validTokensMax} valid tokens, which is the limit: revoke one first`
   }
 
-  /** Returns the latest creation time among those it removed, or 0. */
+  /**
+   * Removes the oldest invalid entries above the limit. Returns their latest creation time, or 0.
+   */
   private forgetOldest(transaction: StoreTransaction, { wallMs, rules }: Applied): number {
     const excess = this.byHash.size - rules.tokenEntriesKept
     if (excess <= 0) return 0
@@ -150,7 +152,7 @@ export function isFullAdmin({ role, prefix }: TokenEntry): boolean {
   return role === 'admin' && prefix === undefined
 }
 
-/** An admin token may go only if another lasts at least as long. */
+/** An admin token may be revoked only if another one lasts at least as long. */
 function lockoutRefusal(
   going: readonly TokenEntry[],
   all: readonly TokenEntry[],

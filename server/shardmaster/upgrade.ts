@@ -1,6 +1,7 @@
-// When the cluster takes up newer rules (base/rules.ts): once all replicas of all groups know them, at the
-// operator's word, or by itself after a while in which the way back to the last release stays open. The
-// shardmasters change first, and tell the groups. A new cluster begins with the newest (duties.ts).
+// Decides when the cluster activates a newer cluster version (base/rules.ts). All replicas of all
+// groups must support it. Then an operator can activate it, or it activates by itself after a delay
+// during which a rollback is still possible. The shardmasters switch first, and notify the groups.
+// A new cluster starts at the newest version (background-tasks.ts).
 
 import type { Address, Sender } from '../base/contract.ts'
 import { RULES_ASK_MS, UPGRADE_WAIT_MS } from '../base/limits.ts'
@@ -13,37 +14,37 @@ import type { GroupUpgrade, ShardmasterReply, UpgradeView } from './operation.ts
 type Context = MachineContext<ShardmasterReply>
 type Report = Extract<UpgradeMessage, { type: 'groupRules' }>
 
-/** Why the newest rules do not begin at a word. */
+/** Why an operator's request to finish the upgrade is rejected. */
 export type UpgradeRefusal = {
   readonly kind: 'bad-request' | 'conflict'
   readonly detail: string
 }
 
-/** Replicas that a refusal names. */
+/** The most replicas that a rejection names. */
 const NAMED_MAX = 30
 const NEVER = Number.POSITIVE_INFINITY
 
 export class Upgrade {
   private readonly history: ConfigHistory
-  /** The operator holds the new rules back. */
+  /** The operator has disabled automatic activation. */
   private readonly isHeld: boolean
-  /** gid → what its leader said last. */
+  /** Gid → the latest report of the group's leader. */
   private readonly reports = new Map<number, Report>()
-  /** Since when all know the newest rules, µs. */
+  /** Since when all replicas support the newest version, µs. */
   private readyAt = NEVER
-  /** When to look next whether they do, µs. */
-  private lookAt = NEVER
+  /** When to check that next, µs. */
+  private checkAt = NEVER
 
   constructor(history: ConfigHistory, isHeld: boolean) {
     this.history = history
     this.isHeld = isHeld
   }
 
-  /** Another leader hears it all anew. */
+  /** A new leader collects all reports again. */
   onLeadership({ isLeader, now }: Context): void {
     this.reports.clear()
     this.readyAt = NEVER
-    this.lookAt = isLeader ? now.micros : NEVER
+    this.checkAt = isLeader ? now.micros : NEVER
   }
 
   onReport(from: Sender, report: Report, context: Context): void {
@@ -53,25 +54,28 @@ export class Upgrade {
       context.send([{ gid: self.gid, replica: leader }], report)
     }
     if (from.gid === self.gid) return
-    // Shardmasters on an unmounted volume start at the newest version, and must not force it on old groups.
+    // Shardmasters on an unmounted volume start at the newest version, and must not force it on old
+    // groups.
     if (this.history.latestNum <= 0 && report.rules > 0) return
     const { current, without } = rules
     const to = { gid: from.gid, replica: from.replica }
     context.send([to], { type: 'clusterRules', rules: current.number, without })
   }
 
-  /** µs. */
+  /** µs of the monotonic clock. */
   get wakeAt(): number {
-    return this.lookAt
+    return this.checkAt
   }
 
-  /** Sees whether the wait may begin, or is over. */
+  /**
+   * Starts the delay once all replicas are ready, and activates the version when the delay ends.
+   */
   tick(context: Context): void {
     const { rules, now } = context
     const { newest, without } = rules
-    if (now.micros < this.lookAt) return
+    if (now.micros < this.checkAt) return
     const isOlder = rules.current.number < newest
-    this.lookAt = isOlder ? now.micros + RULES_ASK_MS * 1000 : NEVER
+    this.checkAt = isOlder ? now.micros + RULES_ASK_MS * 1000 : NEVER
     const isDue = isOlder && !this.isHeld
     if (!isDue || this.waitsFor(context, without).length > 0) {
       this.readyAt = NEVER
@@ -85,11 +89,11 @@ export class Upgrade {
     return this.readyAt + UPGRADE_WAIT_MS * 1000
   }
 
-  /** Null: the rules are on their way. */
+  /** Activates the newest version at an operator's request. Null if the change was initiated. */
   finish(without: readonly Address[], context: Context): UpgradeRefusal | null {
-    const strangers = this.strangers(without, context)
-    if (strangers.length > 0) {
-      return { kind: 'bad-request', detail: `there is no replica ${namesOf(strangers)}` }
+    const unknownReplicas = this.unknownReplicas(without, context)
+    if (unknownReplicas.length > 0) {
+      return { kind: 'bad-request', detail: `there is no replica ${namesOf(unknownReplicas)}` }
     }
     const waitsFor = this.waitsFor(context, without)
     if (waitsFor.length > 0) {
@@ -100,8 +104,11 @@ export class Upgrade {
     return null
   }
 
-  /** Those of them that no group has; one that has left, or not joined yet, follows the rules, too. */
-  private strangers(replicas: readonly Address[], context: Context): readonly Address[] {
+  /**
+   * The replicas that belong to no known group. A group outside the configuration counts if it
+   * reports, since it follows the cluster version too.
+   */
+  private unknownReplicas(replicas: readonly Address[], context: Context): readonly Address[] {
     const groups = this.groups(context)
     return replicas.filter(({ gid, replica }) => {
       const joined = groups.find(group => group.gid === gid)
@@ -124,7 +131,9 @@ export class Upgrade {
     }
   }
 
-  /** Whether the shardmasters and all joined groups are known to be at a version with this feature. */
+  /**
+   * Whether the shardmasters and all joined groups are known to be at a version with this feature.
+   */
   isEverywhere(feature: keyof Rules, context: Context): boolean {
     return this.groups(context).every(
       ({ rules }) => rules !== null && RULES[rules]?.[feature] === true,

@@ -1,31 +1,31 @@
-// Those who wait for the next configuration. Each waits for the same time, so the order in which
-// they came is the order in which they give up.
+// A list of subscribers that wait for the next configuration. All have the same timeout, so
+// insertion order is also deadline order.
 
 import { CONFIG_POLL_MS } from '../base/limits.ts'
 
-export type Waiter<Who> = {
-  readonly who: Who
-  /** The newest configuration that it has. */
+export type Waiter<Requester> = {
+  readonly requester: Requester
+  /** The newest configuration that the subscriber has. */
   readonly after: number
 }
 
-type Held<Who> = Waiter<Who> & { readonly deadline: number }
+type Entry<Requester> = Waiter<Requester> & { readonly deadline: number }
 
 /** A bounded number of waiters, by key. */
-export class Waiting<Key, Who> {
-  private readonly waiters = new Map<Key, Held<Who>>()
-  private readonly most: number
+export class WaitList<Key, Requester> {
+  private readonly waiters = new Map<Key, Entry<Requester>>()
+  private readonly sizeMax: number
 
-  constructor(most: number) {
-    this.most = most
+  constructor(sizeMax: number) {
+    this.sizeMax = sizeMax
   }
 
-  /** Returns the oldest where there is no room for both; `micros` is now. */
-  add(key: Key, waiter: Waiter<Who>, micros: number): Waiter<Who> | null {
+  /** If the list is full, evicts and returns the oldest waiter. `micros` is the current time. */
+  add(key: Key, waiter: Waiter<Requester>, micros: number): Waiter<Requester> | null {
     const deadline = micros + CONFIG_POLL_MS * 1000
     this.waiters.delete(key)
     this.waiters.set(key, { ...waiter, deadline })
-    if (this.waiters.size <= this.most) return null
+    if (this.waiters.size <= this.sizeMax) return null
     for (const [oldest, dropped] of this.waiters) {
       this.waiters.delete(oldest)
       return dropped
@@ -37,9 +37,9 @@ export class Waiting<Key, Who> {
     this.waiters.delete(key)
   }
 
-  /** Takes out all who lack configuration `latest`. */
-  takeBehind(latest: number): Waiter<Who>[] {
-    const taken: Waiter<Who>[] = []
+  /** Removes and returns all waiters that lack configuration `latest`. */
+  takeBehind(latest: number): Waiter<Requester>[] {
+    const taken: Waiter<Requester>[] = []
     for (const [key, waiter] of this.waiters) {
       if (waiter.after >= latest) continue
       this.waiters.delete(key)
@@ -48,9 +48,9 @@ export class Waiting<Key, Who> {
     return taken
   }
 
-  /** Takes out all whose time is up at `micros`. */
-  takeLate(micros: number): Waiter<Who>[] {
-    const taken: Waiter<Who>[] = []
+  /** Removes and returns all waiters whose deadline has passed at `micros`. */
+  takeTimedOut(micros: number): Waiter<Requester>[] {
+    const taken: Waiter<Requester>[] = []
     for (const [key, waiter] of this.waiters) {
       if (waiter.deadline > micros) break
       this.waiters.delete(key)
@@ -59,7 +59,7 @@ export class Waiting<Key, Who> {
     return taken
   }
 
-  /** When the first one's time is up; Infinity when nobody waits. */
+  /** The earliest deadline, µs; Infinity if the list is empty. */
   get firstDeadline(): number {
     for (const waiter of this.waiters.values()) return waiter.deadline
     return Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
-// Groups that know a configuration which is not in this history. A leader has all that was decided,
-// so its own data is missing then, and a change would reuse a number. Followers keep the evidence
-// too, for the moment when they are elected.
+// Tracks witnesses: groups that know a configuration which is not in this history. A leader has
+// everything that was decided, so a witness proves that the shardmasters lost data, and that a
+// change would reuse a number. Followers keep the evidence too, in case they are elected.
 
 import { HISTORY_MISSING_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
@@ -13,15 +13,18 @@ type Witness = { readonly gid: number; readonly config: number }
 
 export class Witnesses {
   private readonly history: ConfigHistory
-  /** By gid. `since`: µs. */
+  /** By gid. `since`: when the evidence first arrived, µs. */
   private readonly ahead = new Map<number, Known & { readonly since: number }>()
 
   constructor(history: ConfigHistory) {
     this.history = history
   }
 
-  /** Only an emptied group withdraws its evidence: a new leader knows no more than was adopted. */
-  hear(
+  /**
+   * Only an emptied group withdraws its evidence. A lower number does not: a group's new leader
+   * knows only the adopted configuration.
+   */
+  observe(
     { gid }: { readonly gid: number },
     { after, at }: Known,
     { store, now }: Pick<MachineContext<never>, 'store' | 'now'>,
@@ -39,7 +42,7 @@ export class Witnesses {
     return (this.history.read(store, after)?.at ?? at) !== at
   }
 
-  /** Null if there is none that was heard by `heardBy`, µs. */
+  /** A witness whose evidence arrived by `heardBy` (µs); null if there is none. */
   first(store: StoreReader, heardBy = Number.POSITIVE_INFINITY): Witness | null {
     for (const [gid, known] of this.ahead) {
       if (!this.isUnknown(known, store)) this.ahead.delete(gid)
@@ -48,7 +51,7 @@ export class Witnesses {
     return null
   }
 
-  /** One that has lasted: a leader that was deposed a moment ago is behind, too. */
+  /** A witness whose evidence has lasted. A leader that was just deposed is briefly behind too. */
   confirmed(store: StoreReader, micros: number): Witness | null {
     return this.first(store, micros - HISTORY_MISSING_MS * 1000)
   }

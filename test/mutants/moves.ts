@@ -77,7 +77,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'pinned-shard-gets-company',
     file: REBALANCE,
-    find: 'isFree && least > 0 ? (counts[place] ?? 0) : shardCount',
+    find: 'hasUnpinnedGroup && least > 0 ? (counts[index] ?? 0) : shardCount',
     replace: 'shardCount',
     by: moves('what is pinned stays'),
   },
@@ -136,8 +136,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'balance-ends-at-a-group-that-cannot-give',
     file: 'server/shardmaster/balance.ts',
-    find: '      .find(group => placeOfNext',
-    replace: '      .slice(0, 1)\n      .find(group => placeOfNext',
+    find: '      .find(group => indexOfNext',
+    replace: '      .slice(0, 1)\n      .find(group => indexOfNext',
     by: moves('a group that one shard makes the heaviest'),
   },
   {

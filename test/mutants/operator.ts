@@ -38,7 +38,7 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
   {
     name: 'operator-working-majority-given-up',
     file: 'server/shardmaster/recovery-guard.ts',
-    find: '(this.heard.get(gid) ?? since) > since',
+    find: '(this.polledAt.get(gid) ?? since) > since',
     replace: 'false',
     by: seed(78),
   },

@@ -291,7 +291,7 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
   {
     name: 'change-runs-twice',
     file: 'server/shardmaster/state.ts',
-    find: "if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, place)",
+    find: "if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, context)",
     replace: '',
     by: { file: 'test/server/shardmaster/session.test.ts', test: 'a repeated change' },
   },

@@ -1,5 +1,6 @@
-// How shardmasters that lost their history learn from the groups what the cluster looks like.
-// They may not know any address, so a survey is always the response to a message from a group.
+// The messages by which shardmasters that lost their history learn the cluster's state from the
+// groups. The shardmasters may know no addresses, so a survey is always sent in response to a
+// group.
 
 import { GROUPS_MAX, SHARDS_MAX } from '../../base/limits.ts'
 import {
@@ -16,12 +17,12 @@ import {
 import type { Config } from '../config.ts'
 import { addresses, config, gid, words } from '../config-schema.ts'
 
-/** The configuration number that the shardmasters of formation `by` are about to use. */
+/** The configuration number that the shardmasters of incarnation `by` are about to use. */
 export type Reservation = { readonly num: number; readonly by: string }
 
 export type ReportedShard = {
   readonly shard: number
-  /** `frozen`: handed to `peer`, which may have installed it. `awaited`: from `peer`. */
+  /** `frozen`: handed to `peer`, which may have installed it. `awaited`: expected from `peer`. */
   readonly state: 'held' | 'frozen' | 'awaited' | 'gone'
   readonly peer: number
   /** The configuration that led to this state. */
@@ -32,28 +33,32 @@ export type ReportedShard = {
 }
 
 export type GroupReport = {
+  /** The group's incarnation: see ../incarnations.ts. */
   readonly formation: string
-  /** False: from a replica of a group without a leader, so it may be out of date. */
+  /** False if the group has no leader and a follower reports, so the report may be outdated. */
   readonly isLeader: boolean
   /** The group's cluster version. */
   readonly rules: number
-  /** The adopted configuration, then the newest one received if that is another. */
+  /** The adopted configuration, followed by the newest received one if that differs. */
   readonly configs: readonly Config[]
   /** The configuration that decided the group's last recovery; 0: none. */
   readonly recoveredIn: number
   readonly reservation: Reservation | null
   readonly shards: readonly ReportedShard[]
-  /** gid → base URLs, also of groups that have left. */
+  /** Gid → base URLs, including groups that have left. */
   readonly servers: Config['groups']
 }
 
 /** The preview of a rebuild. */
 export type RebuildPlan = {
-  /** `recovered`: by force, from one replica. `behind`: a group knows more. Null: neither, so far. */
+  /**
+   * Why a rebuild is needed. `recovered`: the shardmasters were forcibly recovered from one
+   * replica. `behind`: a group knows a configuration that they lack. Null: no need is known so far.
+   */
   readonly need: 'recovered' | 'behind' | null
   /** The groups have had enough time to report. */
   readonly isComplete: boolean
-  /** The newest configuration of this shardmaster, and the newest that anybody knows. */
+  /** This shardmaster's newest configuration. `newest` includes those that groups reported. */
   readonly own: number
   readonly newest: number
   /** The number with which the history continues. */
@@ -72,7 +77,7 @@ export type PlannedGroup = {
   readonly gid: number
   readonly state: 'reported' | 'leaderless' | 'empty' | 'silent'
   readonly config: number | null
-  /** Shards that it holds, or is assumed to hold. */
+  /** How many shards the group holds, or is assumed to hold. */
   readonly shards: number
 }
 
@@ -109,7 +114,9 @@ export const rebuildPlan = object<RebuildPlan>({
 })
 
 export const REBUILD_MESSAGES = {
-  /** To a group: log the reservation and report. To another shardmaster: pass this on to the groups. */
+  /**
+   * To a group: log the reservation, and report. To another shardmaster: survey your pollers too.
+   */
   survey: message({ reservation }),
   groupReport: message<GroupReport>(
     {

@@ -1,5 +1,5 @@
-// Works out from the groups' reports where each shard's data is. A wrong result costs an extra move
-// and nothing else: groups go by their own records (shardkv/handoff/rebase.ts).
+// Infers from the groups' reports where each shard's data is. A wrong result only costs an extra
+// move, because groups trust their own records (shardkv/handoff/rebase.ts).
 
 import { gidsOf } from '../change.ts'
 import type { Config } from '../config.ts'
@@ -8,15 +8,15 @@ import type { GroupReport, ReportedShard } from './messages.ts'
 export type Reports = ReadonlyMap<number, GroupReport>
 
 export type Placement = {
-  /** The newest configuration that anybody knows. */
+  /** The newest configuration that the shardmaster or any group knows. */
   readonly newest: Config
-  /** shard → the group that most likely holds it; 0: no group has ever joined. */
+  /** Shard → the group that most likely holds it; 0 if no group has ever joined. */
   readonly holders: readonly number[]
   /** The groups of `newest`, and those that have left but still hold shards. */
   readonly groups: Config['groups']
   readonly absent: readonly number[]
   readonly unlocated: readonly number[]
-  /** gid → the number of its shards of which another group has a newer copy. */
+  /** Gid → how many of its shards have a newer copy in another group. */
   readonly duplicates: ReadonlyMap<number, number>
 }
 
@@ -24,7 +24,7 @@ type GroupRecord = ReportedShard & { readonly gid: number }
 
 export function locateShards(own: Config, reports: Reports): Placement {
   const reported = [...reports.values()].flatMap(({ configs }) => configs)
-  // With equal numbers the older one wins: the other was made after the history was lost.
+  // Of two with the same number the older wins: the other was made after the history was lost.
   const configs = [own, ...reported].sort((a, b) => a.num - b.num || b.at - a.at)
   const newest = configs.at(-1) ?? own
   const isAbsent = (gid: number): boolean => gid !== 0 && !hasReported(reports.get(gid))
@@ -55,12 +55,12 @@ export function hasReported(report: GroupReport | undefined): boolean {
   return report?.isLeader === true && hasData(report)
 }
 
-/** Empty shardmasters hand configuration 0 to anybody, so it proves nothing. */
+/** Empty shardmasters hand out configuration 0 to any group, so it is no evidence of data. */
 export function hasData({ configs }: GroupReport): boolean {
   return (configs[0]?.num ?? 0) > 0
 }
 
-/** The latest installation first. */
+/** Each shard's records, with the most recent installation first. */
 function recordsByShard(reports: Reports): ReadonlyMap<number, readonly GroupRecord[]> {
   const records = new Map<number, GroupRecord[]>()
   for (const [gid, { shards }] of reports) {

@@ -1,17 +1,22 @@
-// What a rebuild will do: its preview, and the configurations with which the history continues.
+// Computes a rebuild's preview, and the configurations with which the history continues.
 
 import { RULES } from '../../base/rules.ts'
 import { gidsOf } from '../change.ts'
 import type { Config, ShardMove } from '../config.ts'
-import { UNKNOWN_LIFE } from '../incarnations.ts'
+import { UNKNOWN_INCARNATION } from '../incarnations.ts'
 import { countShards } from '../rebalance.ts'
 import type { GroupReport, PlannedGroup, RebuildPlan } from './messages.ts'
 import { hasData, type Placement, type Reports } from './placement.ts'
 
-/** Lost shardmasters may have issued up to so many numbers that no reporting group has seen. */
+/**
+ * The lost shardmasters may have issued up to this many numbers that no reporting group has seen.
+ */
 export const NUMBER_GAP = 1_000
 
-/** Past all that is known, and all that other shardmasters than those of `formation` have reserved. */
+/**
+ * A number at least NUMBER_GAP above all known ones, and above the reservations of other
+ * shardmaster incarnations. An own reservation yields the same number again.
+ */
 export function nextNumber(newest: Config, reports: Reports, formation: string): number {
   let highest = newest.num
   for (const { reservation, recoveredIn } of reports.values()) {
@@ -67,22 +72,25 @@ function movesOf({ newest, holders }: Placement): readonly ShardMove[] {
   return newest.shards.flatMap((gid, shard) => (gid === holders[shard] ? [] : [{ shard, gid }]))
 }
 
-export type RebuildTerms = {
+export type RebuildOptions = {
   readonly num: number
   readonly at: number
   readonly actor: string
   readonly reason: string
-  /** Base URLs of the shardmasters by replica id; null: groups go by their flags. */
+  /** Base URLs of the shardmasters by replica id; null if groups should keep using their flags. */
   readonly shardmasters: readonly string[] | null
 }
 
-/** One that assigns each shard to its holder and, if moves were unfinished, one that restarts them. */
-export function rebuiltConfigs(placement: Placement, terms: RebuildTerms): readonly Config[] {
+/**
+ * A configuration that assigns each shard to its holder and, if moves were unfinished, a second one
+ * that restarts them.
+ */
+export function rebuiltConfigs(placement: Placement, options: RebuildOptions): readonly Config[] {
   const { newest, holders, groups } = placement
-  const { num, actor, reason, shardmasters } = terms
+  const { num, actor, reason, shardmasters } = options
   const { addresses: { 0: _lost, ...ofGroups } = {}, ...kept } = newest
   const addresses = shardmasters === null ? ofGroups : { ...ofGroups, 0: shardmasters }
-  const at = Math.max(newest.at, terms.at)
+  const at = Math.max(newest.at, options.at)
   const common = { ...kept, ...(Object.keys(addresses).length > 0 && { addresses }), at }
   const cause = { op: 'rebuild', from: newest.num, actor, reason } as const
   const rebuilt = { ...common, num, shards: holders, holders, groups, cause }
@@ -98,7 +106,7 @@ export function rebuiltConfigs(placement: Placement, terms: RebuildTerms): reado
   return [rebuilt, resumed]
 }
 
-/** gid → the formation by which the group is known from now on. */
+/** Gid → the incarnation to record for the group. */
 export function formationsOf(
   { groups, holders }: Placement,
   reports: Reports,
@@ -108,7 +116,7 @@ export function formationsOf(
     gidsOf(groups).map(gid => {
       const report = reports.get(gid)
       if (report !== undefined && hasData(report)) return [gid, report.formation]
-      return [gid, holding.has(gid) ? UNKNOWN_LIFE : '']
+      return [gid, holding.has(gid) ? UNKNOWN_INCARNATION : '']
     }),
   )
 }

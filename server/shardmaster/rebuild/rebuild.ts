@@ -1,6 +1,13 @@
-// Shardmasters that may have lost configurations make no change until they have rebuilt their state
-// from the groups: survey them, reserve a new number in their logs, and continue the history there.
-// The reservation keeps a later rebuild from using that number again, even if no group adopts it.
+// Rebuilds the shardmasters' history from the groups. Configurations may have been lost if the
+// shardmasters were forcibly recovered from one replica, or if a group knows a configuration that
+// they lack (../witnesses.ts). A change could then reuse a number, so the leader rejects all
+// changes until it has completed these steps:
+//
+// 1. Survey: the groups report their configurations and shards (survey.ts).
+// 2. Reserve: each reporting group logs a number well above all known ones. That keeps a later
+//    rebuild from using the number again, even if no group adopts this one.
+// 3. Continue: one command appends a configuration with that number, which assigns each shard to
+//    its holder (placement.ts), and another that restarts unfinished moves (plan.ts).
 
 import type { Message, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -8,7 +15,7 @@ import { wasRecovered } from '../../paxos/forced-recovery.ts'
 import { encodeCommand } from '../command.ts'
 import { type Config, placesOf } from '../config.ts'
 import type { ConfigHistory } from '../history.ts'
-import { readLife } from '../incarnations.ts'
+import { readIncarnation } from '../incarnations.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../operation.ts'
 import { Witnesses } from '../witnesses.ts'
 import type { GroupReport, RebuildPlan } from './messages.ts'
@@ -24,7 +31,9 @@ const TICK_MICROS = 200_000
 /** A request that has not been proposed by then is dropped, and its client retries. */
 const REQUEST_MICROS = 8_000_000
 const WAITERS_MAX = 100
-/** After a forced recovery the operator has so long to request the rebuild; then the leader does. */
+/**
+ * After a forced recovery the operator has this long to request the rebuild; then the leader does.
+ */
 const UNATTENDED_MICROS = 4_000_000
 const UNATTENDED: Request = {
   type: 'rebuild',
@@ -38,7 +47,7 @@ const RETRY = { type: 'notLeader', leader: null } as const
 export class Rebuild {
   readonly survey = new Survey()
   private readonly witnesses: Witnesses
-  /** Why this leader refuses changes; null if it does not, and on followers. */
+  /** Why this leader rejects changes; null if it does not, and on followers. */
   problem: string | null = null
   wakeAt = NEVER
   private readonly history: ConfigHistory
@@ -49,7 +58,7 @@ export class Rebuild {
   private leadsSince = 0
   private first = 0
 
-  /** `peers`: base URLs of the shardmasters by this node's flags. */
+  /** `peers`: base URLs of the shardmasters, from this node's flags. */
   constructor(history: ConfigHistory, peers: readonly string[]) {
     this.peers = peers
     this.history = history
@@ -58,7 +67,7 @@ export class Rebuild {
 
   /** Whether the log comes from a forced recovery, and has not been rebuilt since. */
   private isStale({ life, store }: Context): boolean {
-    return life !== null && wasRecovered(life) && readLife(store, 0).id !== life
+    return life !== null && wasRecovered(life) && readIncarnation(store, 0).id !== life
   }
 
   private need(context: Context): RebuildPlan['need'] {
@@ -66,7 +75,7 @@ export class Rebuild {
     return this.witnesses.first(context.store) === null ? null : 'behind'
   }
 
-  /** The response to a change; null if it may be made. */
+  /** The rejection for a change; null if changes are allowed. */
   refusal(context: Context): ShardmasterReply | null {
     if (this.need(context) === null) return null
     this.review(context)
@@ -87,18 +96,18 @@ export class Rebuild {
     event({ type: 'historyMissing', gid: witness?.gid ?? 0, config: witness?.config ?? 0, latest })
   }
 
-  /** False: this history cannot tell the group anything, not even that it is the wrong one. */
+  /** False if this history cannot be trusted to respond to the group, not even with a rejection. */
   onPoll(gid: number, poll: Extract<Message, { type: 'configPoll' }>, context: Context): boolean {
-    this.witnesses.hear({ gid }, poll, context)
+    this.witnesses.observe({ gid }, poll, context)
     this.review(context)
     return !this.isStale(context) && !this.witnesses.differs(poll, context.store)
   }
 
   onReport(from: Sender, report: GroupReport, context: Context): void {
     const newest = report.configs.at(-1)
-    // A group without a leader does not poll.
+    // Reports count as evidence too, because a group without a leader does not poll.
     if (newest !== undefined)
-      this.witnesses.hear(from, { after: newest.num, at: newest.at }, context)
+      this.witnesses.observe(from, { after: newest.num, at: newest.at }, context)
     this.review(context)
     this.survey.onReport(from, report, context)
   }
@@ -110,8 +119,11 @@ export class Rebuild {
     if (isLed && !context.isLeader) return context.reply(id, { ...RETRY, leader: context.leader })
     this.survey.open(null, context)
     const { placement, reports, next, isComplete } = this.assess(latest, context)
-    const facts = { need: this.need(context), isComplete, own: latest.num, next }
-    context.reply(id, { type: 'rebuildPlan', plan: { ...facts, ...previewOf(placement, reports) } })
+    const status = { need: this.need(context), isComplete, own: latest.num, next }
+    context.reply(id, {
+      type: 'rebuildPlan',
+      plan: { ...status, ...previewOf(placement, reports) },
+    })
   }
 
   onRequest(id: number, request: Request, context: Context): void {
@@ -163,13 +175,15 @@ export class Rebuild {
     if (reply !== null) this.respond(reply, context)
   }
 
-  /** Below cluster version 3 a survivor keeps its history, unless a group shows that it is behind. */
+  /**
+   * Below cluster version 3 a survivor keeps its history, unless a group shows that it is behind.
+   */
   private continueUnchanged(latest: Config, context: Context): void {
     const { now, rules, store, life } = context
     if (this.isStale(context) && rules.members().length === 1) {
       this.survey.open(null, context)
       const ahead = [...this.survey.reports(now.micros).values()].find(supportsRebuild)
-      // It has missed the upgrade, too.
+      // The survivor has missed the upgrade too, so it adopts the groups' cluster version.
       if (ahead !== undefined) return rules.change({ rules: ahead.rules, without: [] })
       if (now.micros - this.leadsSince < SURVEY_MICROS) return
     }
@@ -177,7 +191,7 @@ export class Rebuild {
     if (!this.isStale(context) || life === null) {
       return this.respond({ type: 'config', config: latest, isNew: false }, context)
     }
-    const before = readLife(store, 0).id
+    const before = readIncarnation(store, 0).id
     context.propose(encodeCommand({ type: 'meet', gid: 0, before, life }), null)
   }
 
@@ -191,7 +205,7 @@ export class Rebuild {
     return { reports, placement, next, isComplete }
   }
 
-  /** Null: in progress. */
+  /** Advances the rebuild by one step. Returns the reply, or null while it is in progress. */
   private attempt(request: Request, latest: Config, context: Context): ShardmasterReply | null {
     const { reports, placement, next: num, isComplete } = this.assess(latest, context)
     if (!isComplete) return null
@@ -214,8 +228,8 @@ export class Rebuild {
     const servers =
       request.servers.length > 0 ? request.servers : (placesOf(latest, 0) ?? this.peers)
     const shardmasters = isListed && servers.length > 0 ? servers : placesOf(latest, 0)
-    const terms = { ...request, num, shardmasters, at: context.now.wallMs }
-    const configs = rebuiltConfigs(placement, terms)
+    const options = { ...request, num, shardmasters, at: context.now.wallMs }
+    const configs = rebuiltConfigs(placement, options)
     const formations = formationsOf(placement, reports).set(0, by)
     const command = encodeCommand({ type: 'rebuild', configs, formations })
     this.isProposed = context.propose(command, null) === 'taken'

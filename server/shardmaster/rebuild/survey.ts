@@ -11,7 +11,7 @@ type Received = { readonly gid: number; readonly report: GroupReport; readonly a
 
 /** Every running group polls at least twice in this time. */
 export const SURVEY_MICROS = 3_000_000
-/** A survey stays open, and a report counts, for so long. */
+/** How long a survey stays open, and how long a report remains valid. */
 const KEEP_MICROS = 5_000_000
 
 export class Survey {
@@ -21,7 +21,7 @@ export class Survey {
   private openedAt = 0
   private closesAt = Number.NEGATIVE_INFINITY
 
-  /** Starts or extends it on all shardmasters: a group polls only one of them. */
+  /** Starts or extends the survey on all shardmasters, since a group polls only one of them. */
   open(reservation: Reservation | null, context: Context): void {
     const { rules, self, send } = context
     this.join(reservation, context)
@@ -30,7 +30,7 @@ export class Survey {
     if (to.length > 0) send(to, { type: 'survey', reservation })
   }
 
-  /** The same on this shardmaster alone. */
+  /** Starts or extends the survey on this shardmaster only. */
   join(reservation: Reservation | null, { now: { micros } }: Context): void {
     if (micros >= this.closesAt) {
       this.close()
@@ -50,7 +50,7 @@ export class Survey {
     return micros - this.openedAt >= SURVEY_MICROS
   }
 
-  /** Responds to a message from a group. */
+  /** Requests a report from a group that has just sent a message, if the survey is open. */
   ask({ gid, replica }: Address, { now, send }: Context): void {
     if (now.micros >= this.closesAt) return
     send([{ gid, replica }], { type: 'survey', reservation: this.reservation })

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
-import { applyChange, type ChangeFacts, gidsOf } from '../../../server/shardmaster/change.ts'
+import { applyChange, type ChangeInputs, gidsOf } from '../../../server/shardmaster/change.ts'
 import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
@@ -25,7 +25,7 @@ class Chain {
     this.latest = initialConfig(shardCount, 'hash')
   }
 
-  facts(): ChangeFacts {
+  facts(): ChangeInputs {
     const formerServers = (gid: number) => this.used.get(gid) ?? null
     const { at, lastLeaveKeys, isSettled, rules } = this
     return { actor: 'ann', reason: 'why', at, formerServers, lastLeaveKeys, isSettled, rules }

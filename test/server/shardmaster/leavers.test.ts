@@ -15,7 +15,7 @@ function poll({ first }: Group, gid: number, sizes: typeof HELD): void {
 
 /** The groups that Prometheus is told to scrape, once for each replica. */
 function scraped({ first: { machine } }: Group): readonly (string | undefined)[] {
-  const sources = { config: () => machine.config(), leavers: () => machine.leavers.places() }
+  const sources = { config: () => machine.config(), leavers: () => machine.departed.addresses() }
   const targets = targetsOf({ cluster: 'c', shardmasters: () => [], ...sources })
   return targets.map(({ labels }) => labels.group)
 }

@@ -2,12 +2,12 @@
 
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { applyChange, type ChangeFacts } from '../../../server/shardmaster/change.ts'
+import { applyChange, type ChangeInputs } from '../../../server/shardmaster/change.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 
-export const FACTS: ChangeFacts = {
+export const FACTS: ChangeInputs = {
   actor: 'ann',
   reason: '',
   at: 1,
@@ -17,14 +17,14 @@ export const FACTS: ChangeFacts = {
   rules: RULES[1],
 }
 
-export function after(config: Config, change: Change, facts: Partial<ChangeFacts> = {}): Config {
+export function after(config: Config, change: Change, facts: Partial<ChangeInputs> = {}): Config {
   const result = applyChange(config, change, { ...FACTS, ...facts })
   if (result.type === 'refused') throw new Error(result.detail)
   assert.equal(decodeConfig(encodeConfig(result.config)), result.config)
   return result.config
 }
 
-export function refusal(config: Config, change: Change, facts: Partial<ChangeFacts> = {}): string {
+export function refusal(config: Config, change: Change, facts: Partial<ChangeInputs> = {}): string {
   const result = applyChange(config, change, { ...FACTS, ...facts })
   return result.type === 'refused' ? `${result.kind}: ${result.detail}` : result.type
 }
