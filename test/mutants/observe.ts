@@ -102,6 +102,6 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/targets-route.ts',
     find: '...leavers(), ',
     replace: '',
-    by: { file: 'test/server/shardmaster/leavers.test.ts', test: 'is scraped for as long' },
+    by: { file: 'test/server/shardmaster/departed-groups.test.ts', test: 'is scraped for as long' },
   },
 ]

@@ -36,7 +36,7 @@ export const REBUILD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-answers-unchecked-polls',
-    file: 'server/shardmaster/audience.ts',
+    file: 'server/shardmaster/subscribers.ts',
     find: 'this.dismissPolls(context)',
     replace: 'void 0',
     by: rebuilding('not accepted without its data'),

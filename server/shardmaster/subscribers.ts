@@ -10,7 +10,7 @@ import type { EmptyStarts } from './empty-start.ts'
 import type { ConfigHistory } from './history.ts'
 import { readIncarnation } from './incarnations.ts'
 import type { ShardmasterReply } from './operation.ts'
-import { type Waiter, WaitList } from './waiting.ts'
+import { type Waiter, WaitList } from './wait-list.ts'
 
 type Context = MachineContext<ShardmasterReply>
 type Poll = Extract<Message, { type: 'configPoll' }>
