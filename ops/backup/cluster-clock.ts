@@ -1,9 +1,13 @@
-// The cluster's wall clock, as the `Date` headers of its nodes show it. Backups and restores go by it, so that a wrong
-// clock on the machine that runs them neither dates a cut nor expires a key.
+// The cluster's wall clock, estimated from the `Date` headers of its nodes. Backups and restores
+// use it, so that a wrong clock on the machine that runs them neither misdates a cut nor expires a
+// key.
 
 import type { Answer, Connections } from '../../server/client/connections.ts'
 
-/** The node's wall time minus this process's monotonic time lies between `low` and `high`. `at`: monotonic. */
+/**
+ * The node's wall time minus this process's monotonic time lies between `low` and `high`. `at`:
+ * monotonic.
+ */
 type Sample = { readonly low: number; readonly high: number; readonly at: number }
 
 /** `Date` has whole seconds. */
@@ -18,12 +22,15 @@ const MEASURE_MS = 2_000
 export class ClusterClock {
   private readonly samples = new Map<string, Sample>()
 
-  /** ms since 1970. The local clock, which is finer, while at least half of the nodes agree with it. */
+  /** ms since 1970. Uses the more precise local clock while at least half of the nodes agree. */
   now(): number {
     return Date.now() - this.skewMs
   }
 
-  /** How far the local clock is ahead of the cluster's; 0 if they agree, or if no node has responded. */
+  /**
+   * How far the local clock is ahead of the cluster's; 0 if they agree, or if no node has
+   * responded.
+   */
   get skewMs(): number {
     const local = Date.now() - performance.now()
     const samples = [...this.samples.values()]

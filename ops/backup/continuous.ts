@@ -1,6 +1,7 @@
-// Continuous backup into a folder (folder.ts). A chain gets a file for each cut. From time to time a new chain begins
-// with a full scan, and the old one goes on until that has its first cut, so no moment is left uncovered. A chain is
-// of one cluster: if another appears at the same addresses, the chain ends and that cluster gets its own.
+// Continuous backup into a folder (folder.ts). A chain gets a file for each cut. From time to time
+// a new chain begins with a full scan, and the old chain continues until the new one has its first
+// cut, so no moment is left uncovered. A chain belongs to one cluster: if another appears at the
+// same addresses, the chain ends and that cluster gets its own.
 
 import { existsSync } from 'node:fs'
 import { rmdir } from 'node:fs/promises'
@@ -38,7 +39,7 @@ export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'
   readonly portWith: (signal: AbortSignal) => Port
   readonly onScan: (capture: Capture) => void
   readonly onFile: (file: FinishedFile) => void
-  /** The backup goes on trying. */
+  /** Reports a temporary failure, after which the backup keeps trying. */
   readonly onObstacle: (error: Error) => void
   readonly onWarning: (text: string) => void
   readonly onChainDeleted: (chain: KnownChain) => void
@@ -46,8 +47,8 @@ export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'
 }
 
 /**
- * Resolves to whether the newest cut was begun after `finishing`. Rejects if files cannot be written, or if not even
- * the first cut can be made.
+ * Resolves to whether the newest cut was begun after `finishing`. Rejects if files cannot be
+ * written, or if not even the first cut can be made.
  */
 export async function backUpContinuously(options: ContinuousOptions): Promise<boolean> {
   const chains = new Chains(options)
@@ -91,7 +92,9 @@ class Chains {
     return this.hasFinalCut
   }
 
-  /** Only warns about a second writer: after a reboot, its pid may belong to an unrelated process. */
+  /**
+   * Only warns about a second writer: after a reboot, its pid may belong to an unrelated process.
+   */
   private async inspectFolder(): Promise<void> {
     const { folder, onPartialDeleted, onWarning } = this.options
     for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
@@ -107,7 +110,7 @@ class Chains {
     for (const stop of this.running.keys()) if (stop.signal !== kept) stop.abort()
   }
 
-  /** A full scan may take hours, which nobody who stops the backup waits for. */
+  /** Stops the chains that are still in their full scan, which could delay the exit by hours. */
   stopScans(): void {
     this.stopAllBut(this.current)
   }
@@ -149,7 +152,8 @@ class Chains {
     const { origin, config, port, signal, contents } = run
     const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
     contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
-    // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an older one.
+    // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an
+    // older one.
     let floor = Math.max(await this.lastCutInFolder(run), this.lastCutOf(origin)?.at ?? 0)
     const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs() })
     let successorAt = port.now() + fullEveryMs
@@ -222,8 +226,9 @@ class Chains {
   }
 
   /**
-   * Another cluster's groups have other logs, so the capture restarts on them. The result takes the count of those
-   * restarts, and rejects unless the shardmasters have confirmed the cluster after the last one.
+   * Detects a replaced cluster. Another cluster's groups have other logs, so the capture restarts
+   * on them. The returned function takes the count of those restarts, and rejects unless the
+   * shardmasters have confirmed the cluster after the last one.
    */
   private confirmation({ origin, port, signal }: Run): (restarts: number) => Promise<void> {
     let latest = { restarts: 0, confirmed: Promise.resolve() }
@@ -244,7 +249,10 @@ class Chains {
     }
   }
 
-  /** Cuts go on while the shardmasters are down. `isFresh`: a request that is already in flight does not count. */
+  /**
+   * Returns a function that refreshes the tokens. It never rejects, so cuts continue while the
+   * shardmasters are down. `isFresh`: do not reuse a request that is already in flight.
+   */
   private tokenReader({ origin, signal, contents }: Run): (isFresh: boolean) => Promise<void> {
     let pending: Promise<void> | null = null
     let isFailing = false
@@ -266,13 +274,16 @@ class Chains {
     }
   }
 
-  /** What this process has written last, if it is of this cluster. */
+  /** The last cut that this process has written, if it belongs to this cluster. */
   private lastCutOf(origin: Origin): LastCut | null {
     const { lastCut } = this
     return lastCut !== null && isStill(lastCut.origin, origin) ? lastCut : null
   }
 
-  /** Of this cluster and the one that it was restored from. Chains without an identity may have a local clock's times. */
+  /**
+   * The time of the folder's last cut of this cluster, or of the one that it was restored from.
+   * Ignores chains without an identity, whose times may come from a local clock.
+   */
   private async lastCutInFolder({ origin, port }: Run): Promise<number> {
     const { folder, onWarning } = this.options
     const ids = [origin.identity?.id, origin.restoredFrom]

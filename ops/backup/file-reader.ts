@@ -1,5 +1,5 @@
-// Reads one backup file as a stream, decrypting it if necessary. No record is returned before its frame's checksum is
-// verified, and no cut before the whole file is.
+// Reads one backup file as a stream, decrypting it if necessary. No record is returned before its
+// frame's checksum is verified, and no cut before the whole file is.
 
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
@@ -47,8 +47,8 @@ export type Reading = {
   /** Private age keys, for encrypted files. */
   readonly identities?: readonly string[]
   /**
-   * Without identities, an encrypted file gives only its header and its cut, without `times`, instead of an error.
-   * The cut still comes only after every byte is verified.
+   * Without identities, an encrypted file gives only its header and its cut, without `times`,
+   * instead of an error. The cut still comes only after every byte is verified.
    */
   readonly acceptsSummary?: boolean
   readonly onSummaryOnly?: () => void
@@ -60,10 +60,10 @@ export type Reading = {
 type Content =
   | { readonly type: 'header'; readonly header: Header }
   | { readonly type: 'records'; readonly records: readonly BackupRecord[] }
-  /** `unreadRecords`: how many the file has, if only its summary was read. */
+  /** `unreadRecords`: the number of records in the file, if only its summary was read. */
   | { readonly type: 'cut'; readonly cut: Cut; readonly unreadRecords?: number }
 
-/** `bytes`: of the file that this part took. */
+/** `bytes`: the size of this part in the file. */
 export type FilePart = Content & { readonly checksum: string; readonly bytes: number }
 
 type Frame = { readonly kind: number; readonly payload: Buffer; readonly checksum: Buffer }
@@ -97,7 +97,7 @@ const SUMMARY = object<Summary>({
   payloadSha256: text(2 * CHECKSUM_BYTES),
 })
 
-/** Messages and the padding of a tape are shorter. */
+/** Stray messages and tape padding after a backup are shorter than this. */
 const TRAILING_BYTES_MAX = 1024 * 1024
 
 /** Throws a BackupError that begins with `name`. */

@@ -1,5 +1,5 @@
-// Writes one backup file as a stream: header, blocks of records, cut. Blocks are compressed in the thread pool while
-// the caller fetches the next records.
+// Writes one backup file as a stream: header, blocks of records, cut. Blocks are compressed in the
+// thread pool while the caller fetches the next records.
 
 import { randomUUID } from 'node:crypto'
 import type { Writable } from 'node:stream'
@@ -40,7 +40,7 @@ export class BackupWriter {
   private checksum: Buffer = FIRST_LINE
   private bytes = FIRST_LINE.length
   private records = 0
-  /** Settles when all frames so far are written. After a failure nothing more is. */
+  /** Settles when all frames so far are written. After a failure no further frame is written. */
   private written: Promise<void>
 
   constructor(sink: Sink, origin: Origin, { previous = null, recipients = [] }: Writing = {}) {
@@ -60,7 +60,10 @@ export class BackupWriter {
     return new BackupWriter(streamSink(stream, writing.signal), origin, writing)
   }
 
-  /** Copies the records at once, so calls may overlap. Resolves when the blocks of earlier calls are written. */
+  /**
+   * Copies the records at once, so calls may overlap. Resolves when the blocks of earlier calls are
+   * written.
+   */
   write(records: Iterable<BackupRecord>): Promise<void> {
     const earlier = this.written
     for (const record of records) {

@@ -1,5 +1,6 @@
-// A folder of continuous backups. Each subdirectory is a chain: a full backup, then one file of changes for each later
-// cut. Files never change once they have their names, so any tool that copies files can carry the folder.
+// A folder of continuous backups. Each subdirectory is a chain: a full backup, then one file of
+// changes for each later cut. Files never change once they have their names, so any tool that
+// copies files can carry the folder.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdir, readdir } from 'node:fs/promises'
@@ -9,7 +10,7 @@ import { BackupWriter } from './file-writer.ts'
 import type { Cut, Origin } from './records.ts'
 import { fileSink, syncDirectory } from './sink.ts'
 
-/** `at`: of its cut, ms since 1970. */
+/** `at`: the time of the file's cut, ms since 1970. */
 export type ChainFile = { readonly path: string; readonly sequence: number; readonly at: number }
 /** Its files are ordered by sequence. */
 export type Chain = { readonly path: string; readonly files: readonly ChainFile[] }
@@ -21,7 +22,7 @@ const WRITER = /^\d{8}\.([\da-f]{8})-(\d+)\./
 type Naming = {
   /** Public age keys to encrypt to. */
   readonly recipients?: readonly string[] | undefined
-  /** For the name of the directory, on which nothing depends. */
+  /** The time in the directory's name, which is only informative. */
   readonly at?: number
 }
 

@@ -1,5 +1,6 @@
-// The envelope of a backup file: a signature line, then frames. Each frame's checksum covers the one before it, so a
-// frame that is missing, repeated or taken from another file is noticed like a changed byte.
+// The envelope of a backup file: a signature line, then frames. Each frame's checksum covers the
+// one before it, so a frame that is missing, repeated or taken from another file is noticed like a
+// changed byte.
 
 import { createHash } from 'node:crypto'
 import type { Origin } from './records.ts'
@@ -9,10 +10,13 @@ export const SIGNATURE = 'shardglass backup '
 export const FIRST_LINE = Buffer.from(`${SIGNATURE}${FORMAT}\n`)
 
 export const FRAME = { header: 1, records: 2, cut: 3 } as const
-/** Kind 1 | length 4 | its complement 4, which tells a damaged length from a truncated file. */
+/**
+ * A frame's head: kind (1 byte), length (4), and the length's complement (4), which tells a damaged
+ * length from a truncated file.
+ */
 export const HEAD_BYTES = 9
 export const CHECKSUM_BYTES = 32
-/** Compressed or not. The largest frame is the cut of a million shards. */
+/** Applies before and after compression. The largest frame is the cut of a million shards. */
 export const PAYLOAD_BYTES_MAX = 32 * 1024 * 1024
 
 export type Header = Origin & {

@@ -1,4 +1,5 @@
-// The bytes of a backup, which arrive in chunks of any size, read in the sizes that the format needs.
+// The bytes of a backup, which arrive in chunks of any size, read in the sizes that the format
+// needs.
 
 import { BackupError } from './frames.ts'
 
@@ -26,7 +27,7 @@ export class Input {
     return Buffer.concat(pieces)
   }
 
-  /** The same, but the bytes will be read again. */
+  /** Like `upTo`, but does not consume the bytes. */
   async peek(length: number): Promise<Buffer> {
     const bytes = await this.upTo(length)
     this.rest = Buffer.concat([bytes, this.rest])

@@ -1,5 +1,5 @@
-// What the guards, pruning and the choice of a chain learn from backup files. None of it needs the key of an encrypted
-// file: the header and the cut are readable without it.
+// What the guards, pruning and the choice of a chain learn from backup files. None of it needs the
+// key of an encrypted file: the header and the cut are readable without it.
 
 import { createReadStream, statSync } from 'node:fs'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
@@ -7,7 +7,10 @@ import type { Chain } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
 import type { Cut } from './records.ts'
 
-/** A chain with at least one file. `at`: of its first cut. `origin`: null if no file has a readable header. */
+/**
+ * A chain with at least one file. `at` and `lastAt`: the times of its first and last cuts.
+ * `origin`: null if no file has a readable header.
+ */
 export type KnownChain = Chain & {
   readonly origin: Header | null
   readonly at: number

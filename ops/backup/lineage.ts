@@ -1,5 +1,6 @@
-// Sorts the chains of a folder by cluster, and finds the cluster that a restore means. A folder has several after a
-// disaster: the job that keeps running backs up the new cluster beside the old one.
+// Sorts the chains of a folder by cluster, and chooses the cluster to restore from. After a
+// disaster a folder has several: the job that keeps running backs up the new cluster beside the old
+// one.
 
 import { BackupError } from './frames.ts'
 import { hasKeys, type KnownChain } from './inspection.ts'
@@ -12,7 +13,9 @@ type Cluster = { readonly origin: Origin; readonly chains: KnownChain[] }
 export type Choice = {
   /** The chains to restore from. */
   readonly chains: readonly KnownChain[]
-  /** Those chains, and those of each cluster that was restored from theirs: a list for each cluster. */
+  /**
+   * The chains of the chosen cluster, and of each cluster restored from it: one list per cluster.
+   */
   readonly lineage: readonly (readonly KnownChain[])[]
 }
 
@@ -35,7 +38,8 @@ export async function chooseCluster(
     fromCluster === undefined ? await successorAt(clusters, at) : named(clusters, fromCluster)
   if (chosen === null) return { chains, lineage: [] }
   const successors = clusters.filter(other => ancestorsOf(other, clusters).has(chosen))
-  // A chain without a readable header may be the cluster's newest. If it is chosen, verifying it reports the damage.
+  // A chain without a readable header may be the cluster's newest. If it is chosen, verifying it
+  // reports the damage.
   const unreadable = fromCluster === undefined ? chains.filter(({ origin }) => origin === null) : []
   return {
     chains: [...chosen.chains, ...unreadable],
@@ -73,7 +77,10 @@ function ancestorsOf(cluster: Cluster, clusters: readonly Cluster[]): ReadonlySe
   return found
 }
 
-/** The cluster with the last cut up to `at`, if it descends from all others. Null if there is no such cut. */
+/**
+ * The cluster with the last cut up to `at`, if it descends from all others. Null if there is no
+ * such cut.
+ */
 async function successorAt(clusters: readonly Cluster[], at: number): Promise<Cluster | null> {
   const lastCutOf = ({ chains }: Cluster): number =>
     Math.max(...chains.map(({ files }) => files.findLast(file => file.at <= at)?.at ?? -1))
@@ -82,7 +89,7 @@ async function successorAt(clusters: readonly Cluster[], at: number): Promise<Cl
   for (const cluster of begun) {
     if (begun.length === 1 || (await hadKeys(cluster, at))) filled.push(cluster)
   }
-  // A cluster that never had a key is no alternative: it is the one that awaits the restore.
+  // A cluster that never had a key is no candidate: it is the one that awaits the restore.
   const candidates = filled.length > 0 ? filled : begun
   const latest = candidates.toSorted((one, other) => lastCutOf(one) - lastCutOf(other)).at(-1)
   if (latest === undefined) return null

@@ -1,5 +1,5 @@
-// Which cluster a backup is of. People reuse a cluster's name and addresses, so its identity decides
-// (server/shardmaster/identity.ts), and the name only where there is none.
+// Decides which cluster a backup belongs to. Names and addresses get reused, so the cluster's
+// identity decides (server/shardmaster/identity.ts), and the name only if there is no identity.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { Origin } from './records.ts'
@@ -26,8 +26,9 @@ export function clusterText({ cluster, identity }: Origin): string {
 }
 
 /**
- * Whether a backup with this origin, made at `at`, is of `cluster`. One without an identity may predate the cluster's
- * upgrade or come from an older shardctl, but it cannot predate the cluster's birth.
+ * Whether a backup with this origin, made at `at`, belongs to `cluster`. A backup without an
+ * identity may predate the cluster's upgrade or come from an older shardctl, but it cannot predate
+ * the cluster's creation.
  */
 export function isBackupOf(
   backup: { readonly origin: Pick<Origin, 'cluster' | 'identity'>; readonly at: number },
@@ -38,7 +39,10 @@ export function isBackupOf(
   return origin.cluster === cluster.cluster && at >= (cluster.identity?.bornAt ?? 0)
 }
 
-/** Whether the cluster that was `before` is still the same one. It may have got its identity meanwhile. */
+/**
+ * Whether the cluster that was `before` is still the same one. It may have got its identity
+ * meanwhile.
+ */
 export function isStill(
   before: Pick<Origin, 'cluster' | 'identity'>,
   now: Pick<Origin, 'cluster' | 'identity'>,

@@ -1,5 +1,5 @@
-// What a continuous backup deletes from its folder: its own cluster's outdated chains, and files that a killed process
-// has left unfinished.
+// What a continuous backup deletes from its folder: its own cluster's outdated chains, and files
+// that a killed process has left unfinished.
 
 import { readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ export type Pruning = {
   readonly damaged?: ReadonlySet<string>
 }
 
-/** A process on another host, of which nothing else is known, has written to its file within this time. */
+/** A partial file from another host, whose process cannot be checked, is abandoned at this age. */
 const ABANDONED_MS = 3_600_000
 
 /** Removes the chains that no moment from `keepFromMs` on needs. Returns how many. */
@@ -44,7 +44,8 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   const isCovered = (await hasKeys(oldestNeeded)) === true
   let count = 0
   for (const chain of outdated) {
-    // An empty chain never displaces one with keys: without an identity, it may be of a cluster that was rebuilt.
+    // An empty chain never displaces one with keys: without an identity, it may be of a cluster
+    // that was rebuilt.
     if (!isCovered && (await hasKeys(chain)) !== false) continue
     if (await isBeingWritten(chain)) continue
     await removeChain(chain)
@@ -54,7 +55,7 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   return count
 }
 
-/** Verifies the chain's full backup, with which it restores a later moment than any older chain. Needs no key. */
+/** Verifies the full backup of the chain that replaces older ones. Needs no key. */
 async function isRestorable(chain: KnownChain, { damaged, onDamaged }: Pruning): Promise<boolean> {
   if (damaged?.has(chain.path)) return false
   const reading = { acceptsSummary: true }
@@ -86,13 +87,16 @@ export async function removeAbandonedFiles(folder: string): Promise<readonly str
   return removed
 }
 
-/** Whether another process, such as a second `--follow` with a longer `--keep`, may still be adding to the chain. */
+/**
+ * Whether another process, such as a second `--follow` with a longer `--keep`, may still be adding
+ * to the chain.
+ */
 export async function isBeingWritten(chain: Chain): Promise<boolean> {
   for (const path of await partialFilesOf(chain)) if (!(await isAbandoned(path))) return true
   return false
 }
 
-/** Not the file of a second process that writes into the folder, or the two would keep failing each other. */
+/** Spares the file of a second running process, or the two would keep failing each other. */
 async function isAbandoned(path: string): Promise<boolean> {
   const writer = writerOf(path)
   if (writer === null) return true

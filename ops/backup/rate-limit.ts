@@ -4,14 +4,20 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 const RATE = /^(\d+(?:\.\d+)?) *(?:([kmg])(i?)b?|b)?(?:\/s)?$/i
 const BYTES_PER_SECOND_MIN = 1000
-/** Time spent on other things counts up to this much, so that a stall is not followed by a long burst. */
+/**
+ * Time spent on other things counts up to this much, so that a stall is not followed by a long
+ * burst.
+ */
 const CREDIT_MS = 250
 
 export class RateLimit {
   private readonly bytesPerSecond: number
   private paidUntil = performance.now()
 
-  /** `text`: as given to `--rate`, such as `20MB` or `512 KiB/s`. A bare number is in MB. Undefined: no limit. */
+  /**
+   * `text`: as given to `--rate`, such as `20MB` or `512 KiB/s`. A bare number is in MB. Undefined:
+   * no limit.
+   */
   constructor(text: string | undefined) {
     this.bytesPerSecond = text === undefined ? Number.POSITIVE_INFINITY : rateOf(text)
   }

@@ -1,5 +1,6 @@
-// What a backup consists of: records that, replayed in order, give the state of a cluster at one cut. They do not
-// depend on the store's format or on the processor. docs/reference/formats.md describes their bytes.
+// What a backup consists of: records that, replayed in order, give the state of a cluster at one
+// cut. They do not depend on the store's format or on the processor. docs/reference/formats.md
+// describes their bytes.
 
 import {
   ByteReader,
@@ -29,16 +30,19 @@ export type Origin = {
 export type Cut = {
   /** The cluster's wall time, ms since 1970. */
   readonly at: number
-  /** The same instant by the clock of the machine that made the backup, for diagnosis. Missing before 0.4.0. */
+  /**
+   * The same instant by the clock of the machine that made the backup, for diagnosis. Missing
+   * before 0.4.0.
+   */
   readonly localAt?: number
   readonly config: number
   /** The highest version of any shard. */
   readonly version: number
-  /** shard → its own time at the cut, in the ms of `dueAt`. */
+  /** Shard → the shard's own time at the cut, on the same scale as `dueAt`. */
   readonly times: readonly number[]
   /** Put records in this file and the earlier ones of its chain. Missing before 0.4.0. */
   readonly puts?: number
-  /** The cut of the chain's last file with a `tokens` record so far. */
+  /** The time of the last cut so far in the chain whose file has a `tokens` record. */
   readonly tokensAt?: number
 }
 

@@ -1,5 +1,5 @@
-// The guard of `shardctl backup FILE`. After a disaster the nightly job backs up the new, empty cluster, to the name
-// of the one file that can restore the old.
+// The guard of `shardctl backup FILE`. After a disaster the nightly job backs up the new, empty
+// cluster, to the name of the one file that can restore the old.
 
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { link, rename } from 'node:fs/promises'
@@ -31,7 +31,8 @@ export async function keepIfIrreplaceable(
     format({ dir, name: `${name}.kept-${stampOf(stats.mtimeMs)}${suffix}`, ext })
   let kept = nameOf('')
   for (let count = 2; existsSync(kept); count++) kept = nameOf(`-${count}`)
-  // A link leaves the file in place if the new backup fails after all. FAT and some network file systems have none.
+  // A link leaves the file in place if the new backup fails after all. FAT and some network file
+  // systems have none.
   await link(file, kept).catch(() => rename(file, kept))
   await syncDirectory(dirname(file))
   return { path: kept, reason }

@@ -1,5 +1,5 @@
-// The tokens that a folder knows last. A restore to an earlier time applies them too: a token that was revoked since
-// must not work again, and its replacement must.
+// Finds the newest tokens in a backup folder. A restore to an earlier time applies them too: a
+// token that was revoked since must not work again, and its replacement must work.
 
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import type { Reading } from './file-reader.ts'

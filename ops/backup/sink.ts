@@ -1,5 +1,5 @@
-// Where the bytes of a backup go. A file gets its name only when it is complete and durable, so a backup that fails
-// never replaces an earlier one.
+// Where the bytes of a backup go. A file gets its name only when it is complete and durable, so a
+// backup that fails never replaces an earlier one.
 
 import { randomBytes } from 'node:crypto'
 import { constants, openSync, realpathSync, statSync } from 'node:fs'
@@ -52,7 +52,10 @@ export async function fileSink(
   }
 }
 
-/** A rename would replace a link, a named pipe or a device, so these are followed or written in place. */
+/**
+ * A rename would replace a link, a named pipe or a device, so these are followed or written in
+ * place.
+ */
 export function sinkAt(path: string, signal?: AbortSignal): Promise<Sink> {
   const existing = statSync(path, { throwIfNoEntry: false })
   if (existing === undefined) return fileSink(path)

@@ -1,5 +1,5 @@
-// The state at one cut, as a backup file or a chain of them holds it. Opening reads and verifies everything once, so
-// that a restore never begins with a backup that it cannot finish.
+// The state at one cut, as a backup file or a chain of them holds it. Opening reads and verifies
+// everything once, so that a restore never begins with a backup that it cannot finish.
 
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
@@ -28,28 +28,33 @@ export type Snapshot = {
   readonly files: number
   readonly bytes: number
   readonly records: number
-  /** No key was written since the last scan of each shard. Meaningful only if the records could be read. */
+  /**
+   * No key was written since the last scan of each shard. Meaningful only if the records could be
+   * read.
+   */
   readonly isEmpty: boolean
   /** As of the cut. */
   readonly tokens: TokenList
-  /** Reads those of the folder's newest cut, if that is a later one. */
+  /** Reads the tokens of the folder's newest cut, if that is later than this one. */
   laterTokens(): Promise<TokenList>
   /** Reads the files again. The last record of a key is its state at the cut. */
   writes(onRead?: OnRead): AsyncIterable<readonly KeyRecord[]>
 }
 
-/** Is told how many more bytes were read. */
+/** Called with the number of bytes just read. */
 type OnRead = (bytes: number) => void
 
-/** What the first reading found out for the second. */
+/** What the verifying pass records for the restoring pass. */
 type Index = {
-  /** Of each file's header. */
+  /** The id in each file's header. */
   readonly ids: string[]
   /** shard → the number of its last `rescan` among all records. */
   readonly rescans: Map<number, number>
 }
 
-/** `filledAt`: the last cut at which any put record counted; null if there is none. */
+/**
+ * `filledAt`: the last cut at which any shard had a put record in effect; null if there is none.
+ */
 type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
 type Read = (files: readonly BackupFile[]) => Promise<Verified>
 
@@ -57,7 +62,7 @@ const READ_BYTES = 256 * 1024
 
 type Opening = Partial<Wanted> & { readonly onRead?: OnRead; readonly reading?: Reading }
 
-/** Of a file, or of a folder's last cut that is not after `at`. */
+/** Opens a backup file, or a folder's last cut that is not after `at`. */
 export async function openSnapshot(path: string, opening: Opening = {}): Promise<Snapshot> {
   const { at = Number.POSITIVE_INFINITY, fromCluster, onRead, reading = {} } = opening
   const read: Read = files =>
@@ -78,8 +83,8 @@ export async function openSnapshot(path: string, opening: Opening = {}): Promise
 }
 
 /**
- * Before 0.4.0 a cut had the time of the machine that made the backup. A chain from a clock that was ahead must not
- * win over one that has newer data, which its versions show.
+ * Before 0.4.0 a cut had the time of the machine that made the backup. A chain from a clock that
+ * was ahead must not win over one that has newer data, which its versions show.
  */
 async function withoutMisdated(chains: readonly KnownChain[]): Promise<readonly KnownChain[]> {
   const isSuspect = ({ origin, lastAt }: KnownChain) =>
@@ -96,7 +101,10 @@ async function withoutMisdated(chains: readonly KnownChain[]): Promise<readonly 
   return others
 }
 
-/** Without an identity, an empty backup may be of a cluster that was rebuilt, and must not displace one with keys. */
+/**
+ * Without an identity, an empty backup may be of a cluster that was rebuilt, and must not displace
+ * one with keys.
+ */
 async function refuseIfEmptied(
   found: Verified,
   chains: readonly KnownChain[],
@@ -122,7 +130,7 @@ export function notAfter(at: number, snapshot: Snapshot): Snapshot {
   return snapshot
 }
 
-/** At least one. The folder may itself be a chain. */
+/** The chains that have files; throws if there is none. The folder may itself be a chain. */
 export async function usableChains(folder: string): Promise<readonly Chain[]> {
   const all = [await chainAt(folder), ...(await chainsIn(folder))]
   const chains = all.filter(({ files }) => files.length > 0)

@@ -1,4 +1,5 @@
-// The cluster as a backup sees it beside the groups' data, and the writing of a capture's records and cuts.
+// What a backup reads from the cluster besides keys (identity, configuration, tokens), and the
+// running totals of a chain's files.
 
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import type { CaptureOptions, TakenCut } from './capture/capture.ts'
@@ -8,7 +9,7 @@ import type { BackupRecord, Origin } from './records.ts'
 export type Description = { readonly origin: Origin; readonly config: CaptureOptions['config'] }
 
 export type SourceCluster = {
-  /** Of whichever cluster is at the addresses now. */
+  /** Describes whichever cluster is at the addresses now. */
   describe(signal: AbortSignal): Promise<Description>
   /** Rejects if the shardmasters do not respond, or belong to another cluster by now. */
   tokens(origin: Origin, signal: AbortSignal): Promise<TokenList>
@@ -32,7 +33,10 @@ export class Contents {
     return this.tokens !== this.writtenTokens
   }
 
-  /** Merges, so that shardmasters that have lost their data cannot take a revocation out of the backup. */
+  /**
+   * Merges, so that shardmasters that have lost their data cannot take a revocation out of the
+   * backup.
+   */
   addTokens(tokens: TokenList): void {
     const merged = mergeTokens(this.tokens, tokens)
     if (JSON.stringify(merged) !== JSON.stringify(this.tokens)) this.tokens = merged

@@ -1,5 +1,5 @@
-// Requests of backups and restores that the client library does not offer. Each is safe to repeat, and is tried at
-// one replica after the other.
+// Requests of backups and restores that the client library does not offer. Each is safe to repeat,
+// and is tried at one replica after the other.
 
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections, type Exchange, failure } from '../../server/client/connections.ts'
@@ -28,7 +28,7 @@ export class AdminCalls {
   private readonly credentials: Credentials
   private readonly connections = new Connections({ perNode: 2 })
   private readonly closing = new AbortController()
-  /** Of each group, the replica that responded last. */
+  /** The URL of the replica that responded last in each group. */
   private readonly preferred = new Set<string>()
 
   constructor(credentials: Credentials) {

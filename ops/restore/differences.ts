@@ -11,11 +11,11 @@ import { SortedEntries } from './sorted-entries.ts'
 export type Selection = {
   /** A key is selected if it has any of these. '' selects all. */
   readonly prefixes: readonly string[]
-  /** Numbered as in the live cluster, whose configuration this is. Null: all. */
+  /** Shard numbers refer to `config`, the live cluster's configuration. Null selects all shards. */
   readonly shards: {
     readonly config: ConfigView
     readonly selected: readonly number[]
-    /** Those of the selected that are lost. */
+    /** The selected shards that are lost. */
     readonly lost: ReadonlySet<number>
   } | null
 }
@@ -23,7 +23,7 @@ export type Selection = {
 /** `expiresAt`: the cluster's wall time, null for never. */
 type Saved = { readonly value: Uint8Array; readonly expiresAt: number | null }
 
-/** `version`: of the key in the cluster. */
+/** `version`: the key's version in the live cluster. */
 export type Difference = { readonly key: string } & (
   | { readonly type: 'missing'; readonly saved: Saved }
   | { readonly type: 'changed'; readonly saved: Saved; readonly version: number }
@@ -31,7 +31,7 @@ export type Difference = { readonly key: string } & (
   | { readonly type: 'unchanged' | 'expired' | 'lost' }
 )
 
-/** Keys are sorted behind their shard's number, since selected shards are listed one by one. */
+/** Sort keys begin with the shard's number, since selected shards are listed one by one. */
 const SHARD_DIGITS = 7
 const sortKey = (shard: number, key: ByteString) => String(shard).padStart(SHARD_DIGITS, '0') + key
 const bytesOf = (text: string): ByteString => Buffer.from(text).toString('latin1')
@@ -43,7 +43,9 @@ export class Comparison {
   private readonly saved = new SortedEntries()
   private readonly now: () => number
   private readonly cutAt: number
-  /** Those of the selection that no key of the backup has. Complete after `differences` has run. */
+  /**
+   * The selected prefixes that match no key of the backup. Complete after `differences` has run.
+   */
   readonly unmatched: Set<string>
 
   /** `now`: the cluster's wall time. */
@@ -98,7 +100,7 @@ export class Comparison {
   private compare(sorted: ByteString, saved: Saved, listed: ListedKey | null): Difference {
     const key = textOf(sorted.slice(SHARD_DIGITS))
     for (const prefix of this.unmatched) if (key.startsWith(prefix)) this.unmatched.delete(prefix)
-    // Also if it is in the cluster: somebody has renewed it, as with a lock or a session.
+    // Skipped even if the key is live: then a client has renewed it, as with a lock or a session.
     if (saved.expiresAt !== null && saved.expiresAt <= this.now()) return { type: 'expired', key }
     const shard = Number(sorted.slice(0, SHARD_DIGITS))
     if (this.selection.shards?.lost.has(shard)) return { type: 'lost', key }
@@ -127,7 +129,7 @@ export class Comparison {
   }
 }
 
-/** Without those that another includes, in the order of their keys. */
+/** Drops the prefixes that another one covers, and sorts the rest in byte order. */
 function outermost(prefixes: readonly string[]): readonly string[] {
   return [...new Set(prefixes)]
     .filter(prefix => !prefixes.some(other => other !== prefix && prefix.startsWith(other)))

@@ -1,5 +1,5 @@
-// Restores keys into a live cluster with ordinary writes, which watchers see. Each is conditional on the version that
-// was compared, so it never overwrites what a client has written since.
+// Restores keys into a live cluster with ordinary writes, which watchers see. Each is conditional
+// on the version that was compared, so it never overwrites what a client has written since.
 
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 import type { Difference } from './differences.ts'
@@ -50,7 +50,7 @@ export async function applyDifferences(
   const flush = async (): Promise<void> => {
     await options.throttle?.(bytes)
     bytes = 0
-    // Made only now, so that the wait counts against their TTLs.
+    // Built only now, so that the wait counts against the keys' TTLs.
     const operations = batch
       .splice(0)
       .flatMap(one => operationFor(one, options, options.now()) ?? [])

@@ -1,5 +1,5 @@
-// Restores shards that a forced recovery has marked as lost. They stay lost while they are loaded, so no client sees
-// a part of one, and one configuration then reopens them all.
+// Restores shards that a forced recovery has marked as lost. They stay lost while they are loaded,
+// so no client sees a part of one, and one configuration then reopens them all.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { probe } from '../../server/shardkv/restore/batch.ts'
@@ -7,7 +7,7 @@ import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source, sendInOrder } from './replay.ts'
 import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
-/** Those of the shards that are lost. */
+/** The subset of `shards` that is lost. */
 export async function lostAmong(
   target: Target,
   config: ConfigView,
@@ -40,7 +40,10 @@ export async function restoreLostShards(
   await byGroup(owners, gid => settledStatus(target, gid, { config: num, since: 0 }))
 }
 
-/** Deletes what an interrupted restore has left, perhaps of another backup. Returns the group's position. */
+/**
+ * Deletes what an interrupted restore has left, perhaps of another backup. Returns the group's
+ * position.
+ */
 async function cleared(
   target: Target,
   gid: number,
@@ -50,7 +53,7 @@ async function cleared(
   let status = await settledStatus(target, gid, { config: config.num, since: 0 })
   const filled = () => status.lost.filter(({ shard, isEmpty }) => shards.has(shard) && !isEmpty)
   do {
-    // Leaping to the clock invalidates the batches that an earlier run still has in flight.
+    // Advancing the position to the clock invalidates an earlier run's batches still in flight.
     const upTo = Math.max(status.position + 1, 1000 * target.now())
     const batch = {
       ...probe(0),

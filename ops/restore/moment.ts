@@ -1,5 +1,5 @@
-// The time given to `restore --at`. A wrong guess would restore the wrong data, so a time of day without a zone is
-// accepted only where the local zone is UTC.
+// The time given to `restore --at`. A wrong guess would restore the wrong data, so a time of day
+// without a zone is accepted only where the local zone is UTC.
 
 import { ambiguityOf, DAY } from '../../server/base/duration.ts'
 import { localOffset, type Offset, offsetAtWall, splitNamedZone } from '../archive/time-zones.ts'
@@ -44,7 +44,7 @@ function inZone(plain: string, nowMs: number, offsetAt: Offset): number {
   return Number.isNaN(wall) ? wall : wall - offsetAtWall(wall, offsetAt)
 }
 
-/** NaN if it is no time. */
+/** NaN if the text is not a time. */
 function parsed(plain: string, nowMs: number): number {
   const [, sign, hours = 0, minutes = 0] = ZONED.exec(plain) ?? []
   const zoneMs = (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes))

@@ -1,5 +1,5 @@
-// Sends the records of a backup to the groups that own their keys now. Each group has one batch in flight while its
-// next one is filled, so memory does not depend on the size of the backup.
+// Sends the records of a backup to the groups that own their keys now. Each group has one batch in
+// flight while its next one is filled, so memory does not depend on the size of the backup.
 
 import { ByteWriter } from '../../server/base/bytes.ts'
 import { TTL_MS_MAX } from '../../server/base/limits.ts'
@@ -21,11 +21,11 @@ import { byGroup, RestoreError, type Target } from './target.ts'
 export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes'>
 
 export type Pace = {
-  /** Is told how many more bytes of the backup were read. */
+  /** Called with the number of bytes just read from the backup. */
   readonly onRead?: (bytes: number) => void
-  /** Is awaited before these bytes are sent. */
+  /** Awaited before this many bytes are sent. */
   readonly throttle?: (bytes: number) => Promise<void>
-  /** Is told of each record that counts, also of those that an interrupted run has sent. */
+  /** Called for each selected record, including those that an interrupted run has already sent. */
   readonly onRecord?: (isExpired: boolean) => void
 }
 
@@ -33,13 +33,16 @@ type Plan = Pace & {
   readonly config: ConfigView
   /** As in RestoreBatch. */
   readonly since: number
-  /** gid → its position. Each record for a group advances that by one. */
+  /** Gid → the group's position, which each record for that group advances by one. */
   readonly positions: ReadonlyMap<number, number>
-  /** Only these shards, all from the start. Absent: all shards, without the records that a group already has. */
+  /**
+   * Only these shards, all from the start. Absent: all shards, without the records that a group
+   * already has.
+   */
   readonly shards?: ReadonlySet<number>
 }
 
-/** Of all groups' unsent batches together. */
+/** The limit for all groups' unsent batches together. */
 const BUFFERED_BYTES = 16 * 1024 * 1024
 const STRAGGLER_PAUSE_MS = 100
 
@@ -69,8 +72,8 @@ export async function replay(
 }
 
 /**
- * The latest configuration, after each group has confirmed its position. A forced recovery can take a group back in
- * time: an earlier one shows here, and a later one makes a new configuration.
+ * The latest configuration, after each group has confirmed its position. A forced recovery can roll
+ * a group back: an earlier recovery fails this check, and a later one makes a new configuration.
  */
 export async function confirmed(
   target: Target,
@@ -118,9 +121,9 @@ class GroupSender {
   private readonly plan: Plan
   private readonly bytesMax: number
   private entries = new ByteWriter()
-  /** The position after the batches that were sent, … */
+  /** The position after the batches that were sent. */
   private sent: number
-  /** … and after the records that were added. */
+  /** The position after the records that were added. */
   private added: number
   private inFlight: Promise<void> = Promise.resolve()
 

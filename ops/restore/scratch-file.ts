@@ -1,4 +1,5 @@
-// A temporary file without a name, so that no copy of the data is left behind, however the process ends.
+// A temporary file without a name, so that no copy of the data is left behind, however the process
+// ends.
 
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'

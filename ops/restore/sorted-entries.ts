@@ -1,5 +1,6 @@
-// The last entry of each key, in the order of the keys, for more entries than fit into memory: an external merge
-// sort. Sorted runs go to a scratch file, and a bounded number of them is merged at a time.
+// The last entry of each key, in the order of the keys, for more entries than fit into memory: an
+// external merge sort. Sorted runs go to a scratch file, and a bounded number of them is merged at
+// a time.
 
 import { assert } from '../../server/base/assert.ts'
 import { type ByteString, ByteWriter } from '../../server/base/bytes.ts'
@@ -40,7 +41,7 @@ export class SortedEntries {
     this.bytes = 0
   }
 
-  /** Can be called again. */
+  /** Yields all entries in key order. Can be called repeatedly. */
   async *all(): Entries {
     while (this.runs.length > MERGED_RUNS_MAX) {
       const longer: Run[] = []
@@ -88,7 +89,7 @@ export class SortedEntries {
   }
 }
 
-/** Of equal keys, the one from the later source. */
+/** Merges sorted sources. Among entries with the same key, the later source wins. */
 async function* merged(sources: readonly Entries[]): Entries {
   const cursors = await Promise.all(sources.map(async rest => ({ rest, head: await rest.next() })))
   for (;;) {

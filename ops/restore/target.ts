@@ -1,5 +1,5 @@
-// The cluster that a backup is restored into, as the restore procedures see it. They use no other transport or clock,
-// so tests can run them against the cores of replicas in virtual time.
+// The cluster that a backup is restored into, as the restore procedures see it. They use no other
+// transport or clock, so tests can run them against the cores of replicas in virtual time.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { probe, type RestoreBatch, type RestoreStatus } from '../../server/shardkv/restore/batch.ts'
@@ -55,12 +55,12 @@ export async function settledStatus(
   }
 }
 
-/** gid → result, with all groups asked at once. */
+/** Runs a call for all groups concurrently. Resolves to gid → result. */
 export async function byGroup<T>(
   gids: Iterable<number>,
-  ask: (gid: number) => Promise<T>,
+  call: (gid: number) => Promise<T>,
 ): Promise<ReadonlyMap<number, T>> {
   return new Map(
-    await Promise.all([...new Set(gids)].map(async gid => [gid, await ask(gid)] as const)),
+    await Promise.all([...new Set(gids)].map(async gid => [gid, await call(gid)] as const)),
   )
 }

@@ -1,5 +1,5 @@
-// Brings a backup's tokens and revocations into the restored cluster. They merge with what is there: a revocation
-// wins, so the step is safe to repeat.
+// Brings a backup's tokens and revocations into the restored cluster. They merge with what is
+// there: a revocation wins, so the step is safe to repeat.
 
 import { createHash } from 'node:crypto'
 import { TOKEN_BATCH_MAX, type TokenEntry, type TokenList } from '../../server/base/tokens.ts'
@@ -7,7 +7,10 @@ import { TOKEN_BATCH_MAX, type TokenEntry, type TokenList } from '../../server/b
 export type TokenPlan = {
   /** Applied before the data is loaded, so that no revoked token ever reads it. */
   readonly others: readonly TokenEntry[]
-  /** The revocation of the token that runs the restore. Applied last, or the restore could not finish. */
+  /**
+   * The revocation of the token that runs the restore. Applied last, or the restore could not
+   * finish.
+   */
   readonly own: TokenEntry | null
   readonly created: number
   readonly revoked: number
@@ -29,8 +32,9 @@ export function planTokens({ entries }: TokenList, ownToken: string, nowMs: numb
 }
 
 /**
- * The revocation of a file's token also blocks its name (server/base/tokens.ts). The new cluster's files use the same
- * names for new tokens, so it is restored under another name, and blocks only the hash.
+ * The revocation of a file's token also blocks its name (server/base/tokens.ts). The new cluster's
+ * files use the same names for new tokens, so it is restored under another name, and blocks only
+ * the hash.
  */
 function byHashOnly(entry: TokenEntry): TokenEntry {
   const { name, created } = entry
@@ -41,7 +45,7 @@ function byHashOnly(entry: TokenEntry): TokenEntry {
   }
 }
 
-/** As many as one request takes. */
+/** Splits the entries into batches that fit in one request. */
 export function* batchesOf(entries: readonly TokenEntry[]): Generator<readonly TokenEntry[]> {
   for (let at = 0; at < entries.length; at += TOKEN_BATCH_MAX) {
     yield entries.slice(at, at + TOKEN_BATCH_MAX)

@@ -1,5 +1,5 @@
-// Restores a backup into an empty cluster of any shape: close it, load every group, open it. All progress is in the
-// cluster itself, so the same procedure resumes after a crash at any step.
+// Restores a backup into an empty cluster of any shape: close it, load every group, open it. All
+// progress is in the cluster itself, so the same procedure resumes after a crash at any step.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
@@ -48,7 +48,10 @@ export async function restoreCluster(
   return { config: await step('finish', latest), isResumed }
 }
 
-/** Throws if the restore would be refused, and disturbs no client. Returns the configuration that it checked. */
+/**
+ * Throws if the restore would be refused, and disturbs no client. Returns the configuration that it
+ * checked.
+ */
 export async function checkTarget(target: Target, { id }: Pick<Source, 'id'>): Promise<ConfigView> {
   const config = await target.query()
   const { restore } = config

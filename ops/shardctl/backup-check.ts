@@ -1,4 +1,5 @@
-// `shardctl backup check`: reads every byte of a backup and says which moments it can restore. Needs no cluster.
+// `shardctl backup check`: reads every byte of a backup and says which moments it can restore.
+// Needs no cluster.
 
 import { statSync } from 'node:fs'
 import type { Reading } from '../backup/file-reader.ts'

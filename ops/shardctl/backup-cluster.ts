@@ -1,4 +1,5 @@
-// What `shardctl backup` asks the shardmasters: which cluster this is, its configuration and its tokens.
+// What `shardctl backup` asks the shardmasters: which cluster this is, its configuration and its
+// tokens.
 
 import * as z from 'zod'
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'

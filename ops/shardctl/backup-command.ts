@@ -1,4 +1,4 @@
-// `shardctl backup`, as its help shows it.
+// Declares `shardctl backup` and its job subcommands: arguments, flags and help.
 
 import type { Command } from 'commander'
 import { reserveOutput, streamAt } from '../../server/process/standard-output.ts'

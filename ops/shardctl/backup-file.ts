@@ -33,7 +33,7 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
   })
   try {
     const cut = await capture.cut()
-    await lookAgain(job, origin, contents)
+    await recheckCluster(job, origin, contents)
     const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
     if (kept !== null)
       source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
@@ -59,8 +59,11 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
   }
 }
 
-/** A scan may take hours. If the shardmasters have gone down meanwhile, the backup is still good. */
-async function lookAgain(job: BackupJob, origin: Origin, contents: Contents): Promise<void> {
+/**
+ * Rechecks the cluster's identity and tokens, since a scan may take hours. If the shardmasters have
+ * gone down meanwhile, the backup is still good.
+ */
+async function recheckCluster(job: BackupJob, origin: Origin, contents: Contents): Promise<void> {
   const { source, interrupted: signal } = job
   try {
     const { origin: now } = await source.cluster.describe(signal)

@@ -9,7 +9,10 @@ import { CODE, say, sayFailure, show } from './session.ts'
 
 export type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>
 
-/** Prints every cut as JSON. As text, only full backups, the first cut after an obstacle, and the last. */
+/**
+ * Prints every cut as JSON. As text, only full backups, the first cut after an obstacle, and the
+ * last.
+ */
 export async function toFolder(job: BackupJob, folder: Folder): Promise<number> {
   const { session, progress, interrupted, source } = job
   const note = (value: object, text: string): void => {

@@ -1,4 +1,5 @@
-// What single and continuous backups share: their access to the cluster, and how a finished file is shown.
+// What single and continuous backups share: their access to the cluster, and how a finished file is
+// shown.
 
 import type { ContinuousOptions } from '../backup/continuous.ts'
 import { isoOf } from '../backup/snapshot.ts'
@@ -17,12 +18,12 @@ export type BackupJob = {
     | 'scanBytesPerSecond'
     | 'allowsLost'
     | 'silenceMs'
-    | 'patienceMs'
+    | 'stallMsMax'
     | 'portWith'
     | 'onScan'
     | 'onWarning'
   >
-  /** Aborted by the first SIGINT or SIGTERM, whose name is the reason, and by the second. */
+  /** Aborted by the first SIGINT or SIGTERM, with its name as reason; the next by a second one. */
   readonly interrupted: AbortSignal
   readonly interruptedAgain: AbortSignal
   /** To be called for each file that is durable. */

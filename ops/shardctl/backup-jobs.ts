@@ -1,4 +1,5 @@
-// `shardctl backup record`, `jobs` and `retire`: the deadlines by which the cluster expects each job's next backup.
+// `shardctl backup record`, `jobs` and `retire`: the deadlines by which the cluster expects each
+// job's next backup.
 
 import { isoOf } from '../backup/snapshot.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'

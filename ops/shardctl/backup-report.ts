@@ -1,5 +1,5 @@
-// Tells the shardmasters about finished backups, for the alert on their age. A report that fails does not fail the
-// backup, and a slow one does not delay the next cut.
+// Tells the shardmasters about finished backups, for the alert on their age. A report that fails
+// does not fail the backup, and a slow one does not delay the next cut.
 
 import { durationOf } from '../../server/base/duration.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
@@ -15,10 +15,13 @@ export type JobFlags = {
   readonly follow?: string
 }
 
-/** `unnamedAfterMs`: for a cluster that keeps only one deadline, which a manual backup must not switch off. */
+/**
+ * `unnamedAfterMs`: for a cluster that keeps only one deadline, which a manual backup must not
+ * switch off.
+ */
 type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
 
-/** Of a node of an older release, and of a cluster below version 4. */
+/** Returned by a node of an older release, and by a cluster below version 4. */
 const NO_JOBS_STATUSES = [404, 409]
 
 export class BackupReporter {
@@ -64,7 +67,10 @@ export class BackupReporter {
   }
 }
 
-/** Nobody expects a backup that was typed at a terminal to be repeated, so it gets no deadline of its own. */
+/**
+ * Nobody expects a backup that was typed at a terminal to be repeated, so it gets no deadline of
+ * its own.
+ */
 export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === true): Job {
   const isFollowing = flags.follow !== undefined
   const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags

@@ -50,7 +50,7 @@ export function sayWarning({ isJson }: Output, detail: string): void {
   )
 }
 
-/** The first reading keeps a copy for the later ones. */
+/** Makes a pipe readable repeatedly: the first read saves a copy for the later ones. */
 export function rereadable(pipe: BackupFile, copy: ScratchFile): BackupFile {
   async function* copying(): AsyncGenerator<Uint8Array> {
     for await (const chunk of pipe.read()) {
@@ -61,7 +61,7 @@ export function rereadable(pipe: BackupFile, copy: ScratchFile): BackupFile {
   return { name: pipe.name, read: () => (copy.size === 0 ? copying() : copy.chunks()) }
 }
 
-/** Shows the bytes that are reported to the result. */
+/** Returns a callback that adds up bytes and shows the total as progress. */
 export function meter(
   progress: Progress,
   activity: string,

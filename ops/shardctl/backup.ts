@@ -71,7 +71,7 @@ export async function backup(
       scanBytesPerSecond,
       allowsLost: flags.allowLost === true,
       silenceMs: timeoutMs * SILENCE_SHARE,
-      patienceMs: timeoutMs,
+      stallMsMax: timeoutMs,
       portWith: signal => httpPort({ connections, shardmasters, token, clock, signal }),
       onScan: ({ counts, expectedKeys }) =>
         progress.show(`scanned ${counts.scannedKeys} of about ${plural(expectedKeys, 'key')}`),
@@ -104,7 +104,9 @@ export async function backup(
   }
 }
 
-/** The listeners stay, so that a second signal also works for PID 1, which has no default action. */
+/**
+ * The listeners stay, so that a second signal also works for PID 1, which has no default action.
+ */
 function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
   const [first, second] = [new AbortController(), new AbortController()]
   let firstAt = Number.POSITIVE_INFINITY

@@ -1,4 +1,4 @@
-// `shardctl restore` and `backup check`, as their help shows them. Their code is loaded when they run.
+// Declares `shardctl restore` and `backup check`. Their code is loaded only when they run.
 
 import { type Command, Option } from 'commander'
 import type { CheckFlags } from './backup-check.ts'

@@ -1,4 +1,5 @@
-// `shardctl restore --prefix` and `--shard`: previews what would change in a live cluster, asks, and changes it.
+// `shardctl restore --prefix` and `--shard`: previews what would change in a live cluster, asks,
+// and changes it.
 
 import { createInterface } from 'node:readline/promises'
 import { SHARDS_MAX } from '../../server/base/limits.ts'

@@ -9,7 +9,7 @@ import { batchesOf, planTokens, type TokenPlan } from '../restore/tokens.ts'
 import { plural } from '../views/format.ts'
 import type { Session } from './session.ts'
 
-/** `warn` is told before anything is changed. */
+/** Calls `warn`, before anything is changed, if the restore will end this command's own token. */
 export async function tokenPlanOf(
   snapshot: Snapshot,
   session: Session,

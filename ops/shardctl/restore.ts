@@ -1,4 +1,5 @@
-// `shardctl restore`: verifies a backup, then restores all of it into an empty cluster, or a part into a live one.
+// `shardctl restore`: verifies a backup, then restores all of it into an empty cluster, or a part
+// into a live one.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isRestoring } from '../../server/shardmaster/restore.ts'
@@ -183,7 +184,8 @@ async function restoreAll(
     throw hasBegun ? await explained(error, target, snapshot) : error
   })
   session.hasChanged = true
-  // The revocation goes last, but also if a group is slow to open: running the restore again would be refused.
+  // The revocation goes last, but also if a group is slow to open: running the restore again would
+  // be refused.
   const { size: groups } = await statusesIn(target, config).finally(() =>
     importTokens(target, tokens.own ? [tokens.own] : []),
   )
@@ -206,7 +208,7 @@ async function restoreAll(
   return CODE.ok
 }
 
-/** Says so if the failure has left the cluster closed, or if nobody can tell. */
+/** Adds to the error that the cluster is still closed to clients, or may be. */
 export async function explained(
   error: unknown,
   target: Target,

@@ -1,5 +1,8 @@
-// Takes a backup: scans every shard while reading the groups' journals, makes a cut, and reads the journals up to it.
-// Further cuts need only the journals. It keeps a few numbers for each shard, and no keys.
+// Takes a backup: scans every shard while reading the groups' journals of changes, makes a cut (one
+// instant common to all groups), and reads the journals up to the cut. Further cuts need only the
+// journals. A capture keeps a few numbers for each shard, and no keys.
+//
+// An obstacle is a temporary reason why the capture cannot proceed, passed around as text.
 
 import { FENCE_MS_MAX } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -15,9 +18,12 @@ import { type Survey, Surveyor } from './survey.ts'
 /** A survey also starts the journal on replicas that have restarted. */
 const SURVEY_EVERY_MS = 5_000
 const POLL_MS = 100
-/** The first fence of a cut. It doubles with each attempt, for slow disks and distant groups. */
+/**
+ * How long the first fence of a cut may pause writes. Doubles with each attempt, for slow disks and
+ * distant groups.
+ */
 const FENCE_MS = 200
-/** For one cut. Each may be followed by a scan, which the patience does not count. */
+/** Attempts per cut. Each may be followed by a scan, which resets `stallMsMax`. */
 const FENCES_MAX = 20
 const GAPS_MAX = 5
 const SCAN_PAGE_BYTES = 512 * 1024
@@ -29,9 +35,9 @@ export type CaptureOptions = {
   readonly write: (records: readonly BackupRecord[]) => Promise<void>
   /** A replica that sends nothing for this long is passed over. */
   readonly silenceMs: number
-  /** How long obstacles may keep the capture from making progress. */
-  readonly patienceMs: number
-  /** Changes are never limited: they would overflow the journals. */
+  /** How long obstacles may block all progress before a cut fails. */
+  readonly stallMsMax: number
+  /** Limits only the scan. Throttling the changes would overflow the journals. */
   readonly scanBytesPerSecond: number
   /** Shards that a recovery has lost count as empty. */
   readonly allowsLost?: boolean
@@ -44,15 +50,17 @@ export type TakenCut = Cut & {
 }
 
 export class Capture {
-  /** As the groups estimate it. */
+  /** The number of keys to scan, as the groups estimate it. */
   expectedKeys = 0
-  /** How often it began to read a group's journal anew, as it must on a log that it has not seen. */
+  /**
+   * How often the capture has restarted reading a group's journal, as it must on an unknown log.
+   */
   restarts = 0
   private readonly options: CaptureOptions
   private readonly surveyor: Surveyor
   private readonly copies = new ShardCopies()
   private readonly reader: PageReader
-  /** Those that responded to the last survey. */
+  /** The groups that responded to the last survey. */
   private groups: readonly Group[] = []
   private surveyAt = 0
   private scanAt = Number.NEGATIVE_INFINITY
@@ -74,30 +82,35 @@ export class Capture {
     return this.reader.recordsRead !== this.recordsAtCut
   }
 
-  /** When it returns, the records written so far are the cluster at an instant during this call. */
+  /**
+   * On return, the records written so far are the cluster's state at an instant during this call.
+   */
   async cut(): Promise<TakenCut> {
-    const { port, patienceMs } = this.options
+    const { port, stallMsMax } = this.options
     this.fences = 0
     this.reader.gaps = 0
     this.recordsAtCut = -1
-    let giveUpAt = port.now() + patienceMs
+    let giveUpAt = port.now() + stallMsMax
     for (;;) {
       const { fences } = this
       const { scannedBytes } = this.reader
       const outcome = await this.advance()
       if (outcome === null || this.reader.scannedBytes > scannedBytes)
-        giveUpAt = port.now() + patienceMs
+        giveUpAt = port.now() + stallMsMax
       if (outcome === null) continue
       if (typeof outcome !== 'string') return outcome
       const isFutile = this.fences >= FENCES_MAX || this.reader.gaps > GAPS_MAX * this.groups.length
       if (isFutile || port.now() >= giveUpAt) throw new CaptureError(outcome)
-      // After a failed cut, clients get at least as much time as the next one may take from them.
+      // After a failed cut, clients run undisturbed for at least as long as the next may pause
+      // them.
       if (this.fences > fences) await this.follow(this.pauseMs)
       else await port.sleep(POLL_MS)
     }
   }
 
-  /** Writes the changes of the next `ms`, and pauses nobody. Obstacles are left to the next cut. */
+  /**
+   * Writes the changes of the next `ms` without pausing clients. Leaves obstacles to the next cut.
+   */
   async follow(ms: number, stop?: { readonly aborted: boolean }): Promise<void> {
     const { port } = this.options
     const until = port.now() + ms
@@ -105,7 +118,7 @@ export class Capture {
       if (port.now() >= this.surveyAt) await this.survey()
       const obstacle = await this.reader.read({ groups: this.groups })
       if (obstacle !== null) this.recordsAtCut = -1
-      if (obstacle !== null || this.isCurrent) await this.restUntil(until)
+      if (obstacle !== null || this.isCurrent) await this.sleepUntil(until)
     }
   }
 
@@ -117,7 +130,7 @@ export class Capture {
     return this.groups.every(group => this.reader.isCurrent(group))
   }
 
-  private async restUntil(time: number): Promise<void> {
+  private async sleepUntil(time: number): Promise<void> {
     const { port } = this.options
     if (port.now() < time) await port.sleep(Math.min(POLL_MS, Math.ceil(time - port.now())))
   }
@@ -153,7 +166,10 @@ export class Capture {
     return survey
   }
 
-  /** Without consent, a backup with empty shards could replace the one that they are to be restored from. */
+  /**
+   * The lost shards. Throws unless they are allowed: a backup in which they are empty could replace
+   * the backup that they are to be restored from.
+   */
   private lostIn({ byShard }: Holders): readonly number[] {
     const lost = [...byShard.values()].flatMap(row => (row.status === 'lost' ? row.shard : []))
     if (lost.length === 0 || this.options.allowsLost) return lost.sort((a, b) => a - b)
@@ -163,7 +179,9 @@ export class Capture {
     )
   }
 
-  /** The journals have been read past the survey, so a copy may have moved on since, but cannot lag. */
+  /**
+   * The journals have been read past the survey, so a copy may have moved on since, but cannot lag.
+   */
   private planScan({ byShard }: Holders): void {
     const groups = new Map(this.groups.map(group => [group.gid, group]))
     for (const group of this.groups) group.unscanned.clear()
@@ -183,14 +201,14 @@ export class Capture {
     return this.groups.some(({ unscanned }) => unscanned.size > 0)
   }
 
-  /** Until the next survey is due. Returns an obstacle, or null. */
+  /** Scans until the next survey is due. Returns an obstacle, or null. */
   private async scan(): Promise<string | null> {
     const { groups, reader } = this
     const { port, scanBytesPerSecond } = this.options
     const roundBytes = Math.min(SCAN_ROUND_BYTES, (scanBytesPerSecond * POLL_MS) / 1000)
     const pageBytes = Math.min(SCAN_PAGE_BYTES, Math.ceil(roundBytes / groups.length))
     do {
-      if (this.isCurrent) await this.restUntil(this.scanAt)
+      if (this.isCurrent) await this.sleepUntil(this.scanAt)
       const { scannedBytes } = reader
       const startedAt = port.now()
       const obstacle = await reader.read({

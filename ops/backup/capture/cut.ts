@@ -1,4 +1,5 @@
-// The two rounds of a cut (server/shardkv/backup/backups.ts), and the transactions that it finds half applied.
+// The two rounds of a cut (server/shardkv/backup/backups.ts), and the transactions that it finds
+// half applied.
 
 import type { BackupResult } from '../../../server/shardkv/backup/protocol.ts'
 import type { BackupRecord } from '../records.ts'
@@ -10,7 +11,7 @@ type Released = Extract<BackupResult, { type: 'released' }>
 
 export type Instant = {
   readonly id: string
-  /** Wall time at which all groups stood still. */
+  /** The cluster's wall time at which all groups were fenced. */
   readonly at: number
   readonly localAt: number
   /** From the first fence sent to the last release confirmed: no group paused for longer. */
@@ -27,11 +28,11 @@ export async function fenceAndRelease(
   const cut = port.newCutId()
   const startedAt = port.now()
   const fence = async (group: Group) => {
-    return { group, response: await group.askLeader({ op: 'fence', cut, pauseMs }, pauseMs) }
+    return { group, response: await group.callLeader({ op: 'fence', cut, pauseMs }, pauseMs) }
   }
   const release = async ({ group, response }: Awaited<ReturnType<typeof fence>>) => {
     const slot = response.type === 'fenced' ? response.slot : 0
-    const released = await group.askLeader({ op: 'release', cut, slot }, silenceMs)
+    const released = await group.callLeader({ op: 'release', cut, slot }, silenceMs)
     return { group, response: slot === 0 ? response : released, slot }
   }
   const fences = await Promise.all(groups.map(fence))
@@ -51,7 +52,10 @@ export async function fenceAndRelease(
   return { id: cut, at, localAt, tookMs: port.now() - startedAt, byGid }
 }
 
-/** They also hold for later cuts: nothing else can change these keys before the participants apply the same writes. */
+/**
+ * The writes of committed transactions that are still locked at the cut. They also hold for later
+ * cuts: nothing else can change these keys before the participants apply the same writes.
+ */
 export function committedWrites({ byGid }: Instant, holders: Holders): readonly BackupRecord[] {
   const committed = new Set([...byGid.values()].flatMap(released => released.committed))
   const records: BackupRecord[] = []

@@ -12,14 +12,14 @@ export type Response = BackupResult | NoResponse
 
 export class Group {
   readonly gid: number
-  /** Null: the journal is not being read. */
+  /** Identifies the journal being read; null if none is. */
   epoch: string | null = null
   position: Position = { slot: 0, index: 0 }
-  /** The slot of its last report. */
+  /** The slot of the group's last report. */
   reportedSlot = 0
-  /** The last round of reads that reached the end of its journal, or the cut. */
+  /** The last round of reads that reached the end of the journal, or the cut. */
   currentInRound = 0
-  /** The round since which its journal waits for the source of a shard. */
+  /** The round since which reading waits for the journal of a shard's source. */
   blockedInRound: number | null = null
   /** Shards that are still to be scanned here. */
   readonly unscanned = new Set<number>()
@@ -46,12 +46,12 @@ export class Group {
   }
 
   /** One attempt, at the replica that last acted as leader. */
-  askLeader(step: BackupStep, silenceMs: number): Promise<Response> {
+  callLeader(step: BackupStep, silenceMs: number): Promise<Response> {
     return this.call(this.replica, step, silenceMs)
   }
 
   /** Tries each replica at most once. A group that was down last time costs one timeout only. */
-  async ask(step: BackupStep, silenceMs: number): Promise<Response> {
+  async callAny(step: BackupStep, silenceMs: number): Promise<Response> {
     const { length } = this.urls
     const untried = new Set(this.urls.map((_, offset) => (this.replica + offset) % length))
     const giveUpAt = this.isDown ? this.port.now() + silenceMs : Number.POSITIVE_INFINITY

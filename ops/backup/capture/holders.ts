@@ -1,5 +1,5 @@
-// Which group has the current data of each shard, by the reports of the groups alone. Groups adopt configurations at
-// different times, so the latest configuration cannot tell.
+// Which group has the current data of each shard, by the reports of the groups alone. Groups adopt
+// configurations at different times, so the latest configuration cannot tell.
 
 import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
 import { type ShardRow, shardRows } from '../../../server/shardkv/backup/shard-table.ts'
@@ -7,7 +7,7 @@ import { type ShardRow, shardRows } from '../../../server/shardkv/backup/shard-t
 export type Holder = ShardRow & { readonly gid: number }
 
 export type Holders = {
-  /** Lacks the shards that may be served by a group which has not reported. */
+  /** Lacks the shards that may be served by a group that has not reported. */
   readonly byShard: ReadonlyMap<number, Holder>
   /** The groups that hold a shard or are about to. */
   readonly involved: ReadonlySet<number>

@@ -1,5 +1,6 @@
-// Reads journals and scans shards, in rounds of one page from each group. A group sends scanned keys only together with
-// all of its changes, so the scan yields to the writes and cannot make the journal overflow.
+// Reads journals and scans shards, in rounds of one page from each group. A group sends scanned
+// keys only together with all of its changes, so the scan yields to the writes and cannot make the
+// journal overflow.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import { type JournalRecord, journalRecords } from '../../../server/shardkv/backup/journal.ts'
@@ -13,9 +14,12 @@ import type { BackupRecord } from '../records.ts'
 import type { Group } from './group.ts'
 import type { ShardCopies } from './shard-copies.ts'
 
-/** Of the changes of all groups in one round. */
+/** The budget of one round for the changes of all groups together. */
 const ROUND_BYTES = 16 * 1024 * 1024
-/** Journals wait for each other in causal order; this bound only matters if a recovery has broken that. */
+/**
+ * Journals wait for each other in causal order; this bound only matters if a recovery has broken
+ * that.
+ */
 const BLOCKED_ROUNDS_MAX = 200
 
 type Page = Extract<BackupResult, { type: 'page' }>
@@ -83,7 +87,7 @@ export class PageReader {
       scan: [...scan],
       scanBytes: Math.max(1, scanBytes),
     } as const
-    const page = await group.ask(step, this.options.silenceMs)
+    const page = await group.callAny(step, this.options.silenceMs)
     if (page.type === 'gap') {
       group.epoch = null
       if (this.copies.dropAllOf(gid)) this.gaps += 1

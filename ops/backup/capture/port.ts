@@ -1,4 +1,5 @@
-// All that taking a backup needs from outside. shardctl supplies HTTP and real time, the simulation its own.
+// The I/O and clocks that a capture needs. shardctl supplies HTTP and real time; the simulation
+// supplies its own.
 
 import type { BackupRequest, BackupResult } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -6,7 +7,7 @@ import type { Config } from '../../../server/shardmaster/config.ts'
 export type NoResponse = { readonly type: 'silent'; readonly cause: string }
 
 export type Port = {
-  /** Rejects only if the backup must end, for example over its token. */
+  /** Rejects only if the backup must end, for example because its token is not accepted. */
   call(
     target: { readonly url: string; readonly replica: number },
     request: BackupRequest,
@@ -19,7 +20,7 @@ export type Port = {
   now(): number
   /** The cluster's wall time. */
   wallMs(): number
-  /** This machine's, if it has its own. */
+  /** This machine's wall time, if it can differ from the cluster's. */
   localWallMs?(): number
   /** Unique; also the id of the cut's trace. */
   newCutId(): string
@@ -30,7 +31,7 @@ export class CaptureError extends Error {
   override readonly name = 'CaptureError'
 }
 
-/** Another cluster responds than the one that the backup began with. The capture cannot be continued. */
+/** A different cluster now responds at these addresses. The capture cannot be continued. */
 export class ClusterReplaced extends Error {
   override readonly name = 'ClusterReplaced'
 }

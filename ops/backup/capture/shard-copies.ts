@@ -1,6 +1,6 @@
-// What a backup has of each shard. Invariant: replaying the records so far gives, for the keys that were scanned, the
-// shard as it was at the position reached in its group's journal. A copy for which that is in doubt is dropped, and the
-// shard is scanned again.
+// What a backup has of each shard. Invariant: replaying the records so far gives, for the keys that
+// were scanned, the shard as it was at the position reached in its group's journal. A copy for
+// which that is in doubt is dropped, and the shard is scanned again.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import type { JournalRecord } from '../../../server/shardkv/backup/journal.ts'
@@ -14,7 +14,7 @@ type Copy = {
   installed: number
   version: number
   frozenFor: number
-  /** The first key that was not scanned; null: all were. */
+  /** The first key that was not scanned; null once the scan is complete. */
   next: ByteString | null
 }
 
@@ -42,7 +42,7 @@ export class ShardCopies {
     this.counts.rescans += 1
   }
 
-  /** Returns whether there were any. */
+  /** Drops all copies that come from this group. Returns whether there were any. */
   dropAllOf(gid: number): boolean {
     const { size } = this.copies
     for (const [shard, copy] of this.copies) if (copy.gid === gid) this.drop(shard)
@@ -79,7 +79,7 @@ export class ShardCopies {
       copy.version = version
     }
     const { key } = record
-    // The scan will find it.
+    // The scan has yet to reach this key, and will read its new state.
     if (copy.next !== null && key >= copy.next) return
     this.counts.changes += 1
     if (record.type === 'delete') this.records.push({ type: 'delete', shard, key })
@@ -94,7 +94,10 @@ export class ShardCopies {
     this.counts.movesFollowed += 1
   }
 
-  /** `from`: where the part begins. The group's journal must have been read up to the slot of the scan. */
+  /**
+   * `from`: where the part begins. The group's journal must have been read up to the slot of the
+   * scan.
+   */
   onPart(gid: number, from: ByteString, part: ScannedPart): void {
     const { shard, installed, version, frozenFor, next } = part
     const copy = this.copies.get(shard) ?? { gid, installed, version, frozenFor, next: '' }

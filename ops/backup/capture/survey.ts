@@ -1,5 +1,5 @@
-// Finds the groups of a cluster and where each shard is. A group responds through its log, so a survey that places
-// every shard also shows that a cut will not have to wait for anybody.
+// Finds the groups of a cluster and where each shard is. A group responds through its log, so a
+// survey that places every shard also shows that a cut will not have to wait for anybody.
 
 import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -8,7 +8,7 @@ import { type Holders, holdersOf } from './holders.ts'
 import { ClusterReplaced, type Port } from './port.ts'
 
 export type Survey = {
-  /** Of the groups that responded. */
+  /** The reports of the groups that responded. */
   readonly reports: ReadonlyMap<Group, GroupReport>
   readonly holders: Holders
   /** Why some shard has no holder; null if all have one. */
@@ -36,11 +36,11 @@ export class Surveyor {
     if (this.isConfigNeeded) this.adopt((await port.config()) ?? { groups: {} })
     const reports = new Map<Group, GroupReport>()
     const failures: string[] = []
-    const asked = new Set<Group>()
+    const surveyed = new Set<Group>()
     const track = async (group: Group): Promise<void> => {
-      if (asked.has(group)) return
-      asked.add(group)
-      const response = await group.ask({ op: 'track' }, silenceMs)
+      if (surveyed.has(group)) return
+      surveyed.add(group)
+      const response = await group.callAny({ op: 'track' }, silenceMs)
       if (response.type !== 'tracked') return void failures.push(group.explain(response))
       if (response.report.shardCount !== config.shards.length) {
         throw new ClusterReplaced(`group ${group.gid} now has another number of shards`)
@@ -58,7 +58,7 @@ export class Surveyor {
       const obstacle = failures.sort().join('; ') || `no group serves shard ${unplaced}`
       return { reports, holders, obstacle }
     }
-    for (const group of asked) {
+    for (const group of surveyed) {
       if (!reports.has(group) && !holders.involved.has(group.gid)) this.groups.delete(group.gid)
     }
     return { reports, holders, obstacle: null }

@@ -1,4 +1,5 @@
-// Reads what follows the header of an encrypted backup, as a stream: verified against the summary, and decrypted.
+// Reads what follows the header of an encrypted backup, as a stream: verified against the summary,
+// and decrypted.
 
 import { createHash } from 'node:crypto'
 import { BackupError } from '../frames.ts'
@@ -50,7 +51,7 @@ export async function* decrypted(
   try {
     yield* await decrypter.decrypt(ciphertext)
   } catch (error) {
-    // One with a named code is ours, or the file system's.
+    // An error with a code comes from this program or the file system, not from age.
     if (!(error instanceof Error) || typeof Reflect.get(error, 'code') === 'string') throw error
     throw new BackupError('backup-damaged', `${input.name} is damaged: age says "${error.message}"`)
   }

@@ -1,5 +1,6 @@
-// Encrypts a backup on its way to a sink. The summary is known last but stands first (envelope.ts), so a file gets its
-// header rewritten at the end. A pipe cannot go back: its ciphertext waits in a temporary file until then.
+// Encrypts a backup on its way to a sink. The summary is known last but stands first (envelope.ts),
+// so a file gets its header rewritten at the end. A pipe cannot go back: its ciphertext waits in a
+// temporary file until then.
 
 import { createHash } from 'node:crypto'
 import { ScratchFile } from '../../restore/scratch-file.ts'
@@ -8,7 +9,7 @@ import { Input } from '../input.ts'
 import type { Sink } from '../sink.ts'
 import { type Contents, disclosed, readAgeHeader, STANZA_TYPE, withSummary } from './envelope.ts'
 
-/** Reserved for all of the summary but the backup's header. About half is used. */
+/** Space reserved for the summary, besides the backup's header. About half is used. */
 const SUMMARY_BYTES = 1024
 
 type Ciphertext = {

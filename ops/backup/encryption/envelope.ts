@@ -19,7 +19,7 @@ export type Summary = {
   readonly records: number
   /** The last checksum of the backup inside. */
   readonly checksum: string
-  /** Of all bytes after the age header. */
+  /** The size of everything after the age header, which `payloadSha256` covers too. */
   readonly payloadBytes: number
   readonly payloadSha256: string
 }

@@ -1,5 +1,6 @@
-// The age keys that commands are given: public ones (recipients) to encrypt to, and private ones (identities) to
-// decrypt with. Both are checked before any work begins, and no message repeats a private key.
+// The age keys that commands are given: public ones (recipients) to encrypt to, and private ones
+// (identities) to decrypt with. Both are checked before any work begins, and no message repeats a
+// private key.
 
 import { readFileSync } from 'node:fs'
 import { isCode } from '../../../server/credentials/secrets.ts'
@@ -14,7 +15,10 @@ const KEY_OR_KEYS = /^(?:age1[a-z\d]*(?:[\s,]|$)|ssh-\w+ )/i
 /** `where`: names the key in a message. */
 type Key = { readonly text: string; readonly where: string }
 
-/** Each value is a key, a comma-separated list of keys, or a file with one per line. Throws a RangeError. */
+/**
+ * Each value is a key, a comma-separated list of keys, or a file with one per line. Throws a
+ * RangeError.
+ */
 export async function recipientsOf(values: readonly string[]): Promise<readonly string[]> {
   const recipients = new Set<string>()
   for (const key of values.flatMap(publicKeysIn)) recipients.add(await checkedRecipient(key))

@@ -173,7 +173,7 @@ scenario(
   'an output that is slower than the writes fails the backup with that cause',
   async s => {
     s.keepWriting(10)
-    const backup = s.backup({ write: () => s.tasks.sleep(500), patienceMs: 1_000 })
+    const backup = s.backup({ write: () => s.tasks.sleep(500), stallMsMax: 1_000 })
     assert.match(
       await failureOf(backup.cut()),
       /^group \d discarded changes .* faster than the backup/,
@@ -257,7 +257,7 @@ scenario(
     const before = ({ step }) => {
       if (step.op === 'fence') fences += 1
     }
-    const backup = s.backup({ before, patienceMs: 1_000 })
+    const backup = s.backup({ before, stallMsMax: 1_000 })
     const leader = s.cluster.leader(2)!
     for (const node of s.cluster.group(2)) if (node !== leader) node.crash()
     assert.match(await failureOf(backup.cut()), /^group 2 (has no leader|does not respond)/)
@@ -294,7 +294,7 @@ scenario(
 scenario(
   'below cluster version 3 a backup is refused',
   async s => {
-    const failure = await failureOf(s.backup({ patienceMs: 100 }).cut())
+    const failure = await failureOf(s.backup({ stallMsMax: 100 }).cut())
     assert.is(failure, 'group 1 is at cluster version 2, and backups need 3: see shardctl upgrade')
   },
   { groups: 1, rules: RULES.slice(0, 3) },

@@ -43,7 +43,7 @@ export class BackupProcess implements Port {
         this.replay.apply(records)
       },
       silenceMs: 300,
-      patienceMs: 10_000,
+      stallMsMax: 10_000,
       scanBytesPerSecond: Number.POSITIVE_INFINITY,
       ...options,
     })
