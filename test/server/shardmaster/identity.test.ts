@@ -32,7 +32,7 @@ const SURVIVED = {
     assert.is(cluster.ask(0, REBUILD).config.cause.op, 'rebuild')
   },
   'a forced recovery of the shardmasters': cluster => {
-    cluster.start(0, { isAlone: true })
+    cluster.start(0, { isForcedRecovery: true })
     assert.is(cluster.ask(0, REBUILD).config.cause.op, 'rebuild')
   },
   'a group that begins empty': cluster => {
