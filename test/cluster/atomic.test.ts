@@ -42,7 +42,7 @@ function sum(clerk: Clerk): Promise<number> {
   })
 }
 
-test('the sum of accounts stays, whoever moves money, dies or looks', async () => {
+test('the sum of accounts is constant under transfers, reads and crashes', async () => {
   const clerk = cluster.clerk(30_000)
   await clerk.atomic(
     [],

@@ -18,7 +18,7 @@ prepare(test, async () => {
 })
 test.after(() => cluster?.stop())
 
-test('two that have moved elect a leader while their group waits for a shard that nobody gives', async () => {
+test('two relocated replicas elect a leader while their group awaits a shard that nobody sends', async () => {
   const masters = cluster.shardmasters(GENEROUS_MS)
   const { shardmasterUrls: join } = cluster
   const first = await replaced(cluster, 'kv1-0', join)

@@ -49,7 +49,7 @@ test('any node answers for any key, and all agree', async () => {
   }
 })
 
-test('puthash is the chain of the course, through any node', async () => {
+test("puthash builds the course's hash chain, through any node", async () => {
   const urls = [...cluster.group(1), ...cluster.group(2)].map(({ url }) => url)
   assert.is((await send(urls[0]!, 'POST', '/v1/puthash/chain', 'hello')).body, '')
   assert.is((await send(urls[4]!, 'POST', '/v1/puthash/chain', 'x')).body, '1335831723')

@@ -70,7 +70,7 @@ async function count(clerk: Clerk, versions: number[]): Promise<void> {
   await lock.release()
 }
 
-test('one holds a lock at a time, each with a higher version', async () => {
+test('one client holds a lock at a time, each with a higher version', async () => {
   const versions: number[] = []
   await Promise.all(
     [1, 2, 3].map(async () => {
@@ -94,7 +94,7 @@ test('a lock whose holder is silent goes to the next, and the holder hears of it
   await next.release()
 })
 
-test('who waits for a lock gives up when told to', async () => {
+test('a lock waiter gives up when it is aborted', async () => {
   const lock = await cluster.clerk().lock('busy')
   const late = await cluster
     .clerk()

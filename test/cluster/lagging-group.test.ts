@@ -12,7 +12,7 @@ const test = suite('a group behind the configurations')
 /** Half of the time after which any node asks where the others are. */
 const SOON_MS = 15_000
 
-test('it soon finds a replica of another group at its new address', async () => {
+test('a lagging group soon finds a replica of another group at its new address', async () => {
   const cluster = await TestCluster.start({ groups: [1, 1, 1], shardmasters: 1 })
   try {
     const masters = cluster.shardmasters(GENEROUS_MS)

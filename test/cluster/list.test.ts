@@ -66,7 +66,7 @@ test('shardctl deletes a prefix of many keys, and no other', async () => {
   assert.is(await clerk.count({ prefix: 'gone' }), 2)
 })
 
-test('what shardctl writes out comes in again', async () => {
+test('shardctl imports what it exported', async () => {
   const env = cluster.shardctlEnv
   const { out } = await runShardctl(['export', 'key 1'], env)
   const lines = out.toString().trim().split('\n')
@@ -109,7 +109,7 @@ test('shardctl lists, counts and exports a range of keys', async () => {
   assert.is(await printed('export', 'key 15'), '{"key":"key 15","value":"key 15\'s"}\n')
 })
 
-test('an import ends at a key that cannot be, names its line, and sets none behind it', async () => {
+test('an import ends at an invalid key, names its line, and sets none behind it', async () => {
   const file = `key,value\nbefore/1,x\n${'k'.repeat(1_025)},x\nbehind/1,x\n`
   const { code, err } = await runShardctl(['import', '-'], cluster.shardctlEnv, Buffer.from(file))
   assert.is(code, 2)

@@ -196,7 +196,7 @@ const DISTURBANCES = {
 }
 
 for (const [at, [name, disturb]] of Object.entries(DISTURBANCES).entries()) {
-  test(`all keep working after ${name}`, async () => {
+  test(`all long-lived clients keep working after ${name}`, async () => {
     await disturb()
     const key = `mark/${at}`
     await cluster.clerk().put(key, 'v')

@@ -39,7 +39,7 @@ async function exchangeFirst(gid: number): Promise<void> {
   await cluster.kill(first?.name ?? '')
 }
 
-test('a new replica comes, an old one goes, shardmasters too, and no request fails', async () => {
+test('no request fails while replicas and shardmasters are added and removed', async () => {
   const writers = new Writers(cluster.clerk(GENEROUS_MS), 4)
   try {
     await exchangeFirst(1)
@@ -55,7 +55,7 @@ test('a new replica comes, an old one goes, shardmasters too, and no request fai
   assert.equal(await writers.check(cluster.clerk()), [])
 })
 
-test('they start again without those that are gone', async () => {
+test('the nodes restart without the removed replicas', async () => {
   const present = cluster.nodes.filter(({ isRunning }) => isRunning).map(({ name }) => name)
   for (const name of present) await cluster.kill(name, 'SIGTERM')
   for (const name of present) cluster.restart(name)
@@ -72,7 +72,7 @@ test('a plan says what the group would survive, and changes nothing', async () =
   assert.equal(places(await shardctl('members')), places(before))
 })
 
-test('the last replica, and one that is not there, are not removed', async () => {
+test('the last replica, and an unknown one, cannot be removed', async () => {
   const refused = async (place: string) => {
     return (await runShardctl(['members', 'remove', place], cluster.shardctlEnv)).err
   }

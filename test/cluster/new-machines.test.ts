@@ -40,7 +40,7 @@ test('all machines are replaced, shardmasters too, and no request fails', async 
   assert.equal(await writers.check(cluster.clerk()), [])
 })
 
-test('they start again at any time, and shardctl says what each group survives', async () => {
+test('the new machines restart at any time, and shardctl says what each group survives', async () => {
   for (const { name } of cluster.group(1)) await cluster.kill(name, 'SIGTERM')
   for (const { name } of cluster.group(1)) cluster.restart(name)
   await cluster.ready()

@@ -11,7 +11,7 @@ const test = suite('a real job')
 const MODULES = resolve(fileURLToPath(import.meta.url), '../../../node_modules/zod')
 const BYTES = 3 * 1024 * 1024
 
-test('files put through any node are all there, whatever moves and whoever is killed', async () => {
+test('files put through any node survive moves and killed processes', async () => {
   const cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
   try {
     const job = filesBelow(MODULES, BYTES)

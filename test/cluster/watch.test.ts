@@ -125,7 +125,7 @@ test('each change comes once and in order, and nothing is missing', async () => 
   assert.equal(new Map([...witness.present].sort()), new Map([...present].sort()))
 })
 
-test('who comes back hears what it has missed, and nothing else', async () => {
+test('a watcher that reconnects gets what it missed, and nothing else', async () => {
   const clerk = cluster.clerk()
   const key = `${PREFIX}resumed`
   let after = ''
@@ -144,7 +144,7 @@ test('who comes back hears what it has missed, and nothing else', async () => {
   assert.equal(heard, versions)
 })
 
-test('who may not read a prefix, or names a place that is none, is told so', async () => {
+test('a watch of a forbidden prefix, or with an invalid cursor, is refused with the reason', async () => {
   const clerk = cluster.clerk()
   const hear = async (after: string): Promise<void> => {
     for await (const _ of clerk.watch({ after })) return
@@ -157,7 +157,7 @@ test('who may not read a prefix, or names a place that is none, is told so', asy
   }
 })
 
-test('who watches one key hears of no other that begins with it', async () => {
+test('a watch of one key gets no other key that begins with it', async () => {
   const clerk = cluster.clerk()
   const puts = async (value: string): Promise<void> => {
     for (const key of ['job/1', 'jobs', 'job']) await clerk.put(key, value)

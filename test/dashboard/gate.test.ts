@@ -40,7 +40,7 @@ test('every page and action names its role, and lets in the roles from its own o
   await Promise.all(ROLES.map(check))
 })
 
-test('who is not logged in gets the login alone, and comes to where they wanted', async () => {
+test('a visitor without a session gets only the login page, and then the page that they wanted', async () => {
   for (const page of PAGES) {
     const response = await rig.get(filled(page.path))
     assert.is(response.status, 303, page.path)
@@ -62,7 +62,7 @@ test('who is not logged in gets the login alone, and comes to where they wanted'
   }
 })
 
-test('a token of one prefix opens the keys, and nothing that tells of the cluster', async () => {
+test('a token of one prefix opens the keys, and nothing that describes the cluster', async () => {
   const { cookie } = await rig.login(TOKEN.prefixed)
   for (const page of PAGES) {
     const { status } = await rig.get(filled(page.path), { cookie })
@@ -181,7 +181,7 @@ test('requests of other sites, and forms of other sessions, change nothing', asy
   assert.is(readTokens(rig.tokensFile).length, 5)
 })
 
-test('other names than its own are refused (DNS rebinding)', async () => {
+test("host names other than the dashboard's own are refused (DNS rebinding)", async () => {
   const { cookie } = await rig.login(TOKEN.reader)
   for (const host of ['evil.example', '10.0.0.1:4400', '']) {
     assert.is((await rig.get('/', { cookie, host })).status, 421, host)
@@ -261,7 +261,7 @@ test('a session ends when its token is given another role, or fewer keys', async
   }
 })
 
-test('the link of the start logs in once, and the next one is another', async () => {
+test('the startup link logs in once, and the next link differs', async () => {
   const link = () => new URL(readFileSync(rig.linkFile, 'utf8').trim())
   const first = link()
   const path = first.pathname + first.search
@@ -322,7 +322,7 @@ test('only GET, HEAD and POST are known', async () => {
   assert.equal([posted.status, posted.headers.get('allow')], [405, 'GET, HEAD'])
 })
 
-test('a form that is too large, or none at all, is refused as such', async () => {
+test('a form that is too large, or a body that is no form, is refused as such', async () => {
   const { cookie, csrf } = await rig.login(TOKEN.admin)
   const large = { csrf, token: 'a'.repeat(65 * 1024) }
   assert.is((await rig.post('/login', large)).status, 413)

@@ -134,7 +134,7 @@ test('a group that left before anybody looked is found while its shards are awai
   assert.match(await told(), /Group 1 has left and still holds 2 shards: do not stop it yet/)
 })
 
-test('a majority, and what can be lost, is counted among those who vote', async () => {
+test('the majority and the tolerated failures are counted among the voters', async () => {
   const [leader = '', follower = ''] = urlsOf(1)
   const { statuses } = rig.cluster
   statuses.set(follower, { ...statusOf(1, 1, []), role: 'stranger' })
@@ -158,7 +158,7 @@ function replaceLeader(gid: number, urls: readonly string[]): void {
 }
 
 for (const [gid, urls] of [MASTERS, urlsOf(1)].entries()) {
-  test(`a replica of group ${gid} that is to go is shown and counted until its vote ends`, async () => {
+  test(`a replica of group ${gid} pending removal is shown and counted until its vote ends`, async () => {
     await later()
     replaceLeader(gid, urls)
     for (let looks = 0; looks < 2; looks++) {
@@ -174,7 +174,7 @@ for (const [gid, urls] of [MASTERS, urlsOf(1)].entries()) {
   })
 }
 
-test('one that was to go before anybody looked is found by an earlier configuration', async () => {
+test('a removal that began before the dashboard looked is found in an earlier configuration', async () => {
   await rig.stop()
   rig = new DashboardRig(simulated(16, 2), null)
   replaceLeader(1, urlsOf(1))

@@ -178,7 +178,7 @@ test('a value that was not edited keeps its bytes, whatever it is said to be wri
   }
 })
 
-test('what was typed stays when it is refused, and a condition is then chosen anew', async () => {
+test('typed input survives a rejection, and a condition is then chosen anew', async () => {
   const { cookie } = await rig.login(TOKEN.writer)
   const fields = await fieldsOf('/keys?key=a', cookie)
   const wrong = { ...fields, op: 'put', condition: '7', as: 'hex', value: 'my long\r\ntext' }
@@ -188,7 +188,7 @@ test('what was typed stays when it is refused, and a condition is then chosen an
   assert.match(page, /<option value="" selected[^>]*>\s*choose one/)
 })
 
-test('a key that expires says so, and keeps its life when its value is edited', async () => {
+test('a key that expires says so, and keeps its TTL when its value is edited', async () => {
   const { cookie } = await rig.login(TOKEN.writer)
   ttl = '3541.5'
   const text = await (await rig.get('/keys?key=k', { cookie })).text()
@@ -207,7 +207,7 @@ test('a key that expires says so, and keeps its life when its value is edited', 
   assert.equal(lives, ['3541.5 s', null, null])
 })
 
-test('the slot that is told with a value is the one that wrote it', async () => {
+test('the slot that is shown with a value is the one that wrote it', async () => {
   const { cookie } = await rig.login(TOKEN.writer)
   const told = async () => {
     const page = await (await rig.get('/keys?key=a', { cookie })).text()
@@ -238,7 +238,7 @@ test('a value is edited as it is: as text, or as hexadecimal where a text field 
     assert.is(await told(text), `hex ${Buffer.from(text, 'latin1').toString('hex')}`)
 })
 
-test('what is not shown is not replaced before a condition is chosen', async () => {
+test('a value that is not shown is not replaced until a condition is chosen', async () => {
   const { cookie, csrf } = await rig.login(TOKEN.writer)
   value = Buffer.alloc(64 * 1024 + 1, 'a')
   const large = await formFor(cookie)
@@ -262,7 +262,7 @@ test('what is not shown is not replaced before a condition is chosen', async () 
   )
 })
 
-test('a token of one prefix finds its keys also while nobody who may look is there', async () => {
+test('a prefix token finds its keys even when no user who may read the cluster is logged in', async () => {
   const { cookie } = await rig.login(TOKEN.prefixed)
   const { page } = await formFor(cookie)
   assert.match(page, /<pre[^>]*>old<\/pre>/)

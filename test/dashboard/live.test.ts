@@ -45,7 +45,7 @@ async function look(): Promise<void> {
   await rig.dashboard.services.reader.refresh()
 }
 
-test('what changed is sent whole, the rest not again', async () => {
+test('changed parts are sent whole, and unchanged ones are not resent', async () => {
   const listener = await listen('/overview/-/live')
   await until('the first beat', () => listener.text.includes('event: beat'))
   await look()
@@ -65,7 +65,7 @@ test('what changed is sent whole, the rest not again', async () => {
   await listener.leave()
 })
 
-test('who leaves is forgotten, and who comes back is served', async () => {
+test('a client that leaves is forgotten, and one that returns is served', async () => {
   for (let times = 0; times < 3; times++) {
     const listener = await listen('/groups/1/-/live')
     await until('a beat', () => listener.text.includes('event: beat'))
@@ -92,7 +92,7 @@ test('a logout ends the streams of its session, and of no other', async () => {
   await other.leave()
 })
 
-test('a HEAD is told of a stream, and opens none', async () => {
+test("a HEAD gets a stream's headers, and opens no stream", async () => {
   const head = { method: 'HEAD', headers: { host: '127.0.0.1:4400', cookie } }
   const request = new Request('http://127.0.0.1:4400/overview/-/live', head)
   const response = await rig.dashboard.app.hono.fetch(request)
@@ -100,7 +100,7 @@ test('a HEAD is told of a stream, and opens none', async () => {
   assert.is(rig.dashboard.services.reader.changes.listenerCount('poll') - RECORDERS, 0)
 })
 
-test('there is a bound on streams, and the page then asks by itself', async () => {
+test('streams are limited, and beyond the limit the page polls', async () => {
   const listeners = await Promise.all(Array.from({ length: 300 }, () => listen('/groups/-/live')))
   assert.is((await rig.get('/groups/-/live', { cookie })).status, 503)
   assert.is((await rig.get('/groups/-/groups', { cookie })).status, 200)

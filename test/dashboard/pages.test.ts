@@ -32,7 +32,7 @@ async function later(): Promise<void> {
   await rig.dashboard.services.reader.refresh()
 }
 
-test('the overview tells in words that all is well, and its twin says the same', async () => {
+test('the overview says in words that all is well, and its JSON form says the same', async () => {
   const page = textOf(await html('/'))
   assert.match(
     page,
@@ -51,7 +51,7 @@ test('every shard is a cell with its group in words', async () => {
   }
 })
 
-test('a replica that is away, a lost majority and a silent shardmaster are said', async () => {
+test('a replica that is away, a lost majority and a silent shardmaster are reported', async () => {
   const [first = '', second = ''] = urlsOf(1)
   await html('/')
   rig.cluster.statuses.delete(first)
@@ -102,7 +102,7 @@ test('a node that hangs holds up no page', async () => {
   release()
 })
 
-test('a group tells the disk of each replica, as its metrics have it', async () => {
+test("a group's page shows the disk of each replica, as its metrics have it", async () => {
   const [url = ''] = urlsOf(1)
   assert.match(await html('/groups/1'), /<th scope="col" class="num">Disk</)
   assert.not.match(textOf(await html('/groups/1')), /free of/, 'nobody has told yet')
@@ -149,7 +149,7 @@ test('without the archive every filter and order still holds, or the page says t
   node.closeAllConnections()
 })
 
-test('an archive that hangs holds up one page once, whoever asks', async () => {
+test('an archive that hangs holds up one page once, for any user', async () => {
   const hanging = createServer(() => undefined)
   await new Promise<void>(done => hanging.listen(0, '127.0.0.1', done))
   const url = `http://127.0.0.1:${(hanging.address() as AddressInfo).port}`
@@ -251,7 +251,7 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   assert.is(moved?.sentBytes, 1_000)
 })
 
-test('what others wrote is text on every page that shows it', async () => {
+test('untrusted input is rendered as text on every page that shows it', async () => {
   const evil = `"><img src=x onerror=alert(1)></script><script>alert(2)</script>`
   const hidden = 'a\u202eb\u0000c\u200dd'
   rig.cluster.config = {
@@ -290,7 +290,7 @@ test('what others wrote is text on every page that shows it', async () => {
   assert.match(await html('/'), /a\\u\{202e\}b\\u\{0\}c\\u\{200d\}d/)
 })
 
-test('what is not there is said in a sentence, as a page, as JSON and as a part', async () => {
+test('a missing item is reported in a sentence, as a page, as JSON and as a fragment', async () => {
   for (const [path, status] of [
     ['/nothing', 404],
     ['/groups/77', 404],

@@ -20,7 +20,7 @@ const test = suite('parts of the dashboard')
 
 const form = (fields: Record<string, string>) => parseChange(new URLSearchParams(fields))
 
-test('a form becomes a wish, and the wish the same form again', () => {
+test('a form becomes a requested change, and that change the same form again', () => {
   const wishes = [
     { op: 'join', gid: '3', servers: 'http://a:1/\nhttp://b:2,http://c:3' },
     { op: 'leave', gid: '1' },
@@ -58,7 +58,7 @@ test('a form that is not complete says what is missing', () => {
   for (const [fields, sentence] of wrong) assert.match(String(form(fields)), sentence)
 })
 
-test('a difference names moved shards, who came and who went', () => {
+test('a diff names moved shards, and the groups that joined and left', () => {
   const { config } = simulated(6, 2)
   const after = { ...config, num: 3, shards: [1, 2, 1, 3, 1, 3], groups: { 1: ['a'], 3: ['b'] } }
   const diff = diffOf(config, after)
@@ -89,7 +89,7 @@ test('a path fits a template segment by segment, decoded once', () => {
   }
 })
 
-test('what hides or reorders text is shown as an escape', () => {
+test('characters that hide or reorder text are shown as escapes', () => {
   assert.is(visible('a\u202eb\u0007\u200b\ud800'), 'a\\u{202e}b\\u{7}\\u{200b}\ud800')
   assert.is(visible('a\nb\tc', true), 'a\nb\tc')
   assert.is(visible('a\nb'), 'a\\u{a}b')
@@ -119,7 +119,7 @@ test('bytes are shown in rows, and read back', () => {
   for (const text of ['6', '6g', '0x68']) assert.is(fromHex(text), null)
 })
 
-test('latency of what came in between is read from two scrapes', () => {
+test('the latency of an interval is computed from two scrapes', () => {
   const line = (name: string, labels: string, value: number) =>
     `shardglass_${name}{${labels}} ${value}`
   const text = (scale: number) =>
@@ -178,7 +178,7 @@ test('a group that is silent has gaps in its charts, and is forgotten with its l
   assert.equal(metrics.gids, [1])
 })
 
-test('flags that no dashboard can serve with are refused', () => {
+test('unusable dashboard flags are refused', () => {
   const start = (listen: string, nodes: string, advertise = 'http://a:1') =>
     dashboardOptions(
       ['--listen', listen, '--nodes', nodes, '--advertise', advertise].concat([
@@ -314,7 +314,7 @@ test('a span becomes steps in order, the acceptors’ own times laid between', (
   ])
 })
 
-test('who was asked later got the accept later', () => {
+test('an acceptor that was asked later is shown with its later accept', () => {
   const proposed = { name: 'proposed', atMicros: 1_000_010, attributes: {} }
   const spare = accepted(2, 20_330)
   const asked = { ...spare, attributes: { ...spare.attributes, 'shardglass.asked_us': 20_000 } }
@@ -328,7 +328,7 @@ test('who was asked later got the accept later', () => {
   }
 })
 
-test('a span that was kept without its events is replayed from its gist', () => {
+test('a span that was kept without its events is replayed from its summary', () => {
   const attributes = {
     ...SPAN.attributes,
     'shardglass.acceptors': '0:140/100/120,1:330/100/120,x',

@@ -50,7 +50,7 @@ test('a configuration that is not there is not shown as the latest', async () =>
     assert.is((await get(path)).status, status, path)
 })
 
-test('a group that has left is asked on, until it answers no more', async () => {
+test('a group that has left is polled until it stops responding', async () => {
   await later()
   const { config } = rig.cluster
   const cause = { op: 'leave', gid: 1, actor: 'boss' }
@@ -106,7 +106,7 @@ test('several shards are one change, and the log tells what became of it', async
   ])
 })
 
-test('what evens out is planned once, and applied as it was shown', async () => {
+test('a rebalance is planned once, and applied as it was shown', async () => {
   const moves = [{ shard: 1, from: 2, to: 1, keys: 10, bytes: 100 }]
   const weights = [{ gid: 2, before: 900, after: 450 }]
   const groups = [{ gid: 2, before: 8, after: 7 }]
@@ -255,7 +255,7 @@ const leaving = (shard: number, config: number): HeldShard => {
   return { ...serving(shard), phase: 'leaving', config, peer: 2 }
 }
 
-test('a shard that moved on between two looks has arrived all the same', () => {
+test('a shard that moved on between two polls has arrived all the same', () => {
   const tracker = new HandoffTracker()
   const look = (view: ClusterView) => tracker.note(view, view)
   look(
@@ -277,7 +277,7 @@ test('a cancelled handoff is not shown as arrived', () => {
   assert.equal(tracker.list(), [])
 })
 
-test('a handoff of which nobody tells any more is forgotten', () => {
+test('a handoff that no node reports any more is forgotten', () => {
   const tracker = new HandoffTracker()
   const look = (view: ClusterView) => tracker.note(view, view)
   look(viewOf(1_000, 3, { 1: [leaving(0, 3)] }))

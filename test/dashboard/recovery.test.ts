@@ -88,7 +88,7 @@ function submit(page: string, confirm: string, { cookie, csrf } = session) {
   return rig.post(action, { csrf, gid, terms, confirm, reason: 'fire' }, { cookie })
 }
 
-test('the page of a healthy group links to it, and it offers nothing', async () => {
+test('the page of a healthy group links to the recovery page, which offers nothing', async () => {
   assert.match(await html('/groups/1'), 'href="/groups/1/recovery"')
   const page = await html('/groups/1/recovery')
   assert.match(page, 'nothing is lost')

@@ -13,7 +13,7 @@ import { ALERTS } from '../../ops/observe/alert-rules.ts'
 const test = suite('page of the runbook')
 const nowhere = null as unknown as PageContext
 
-test('it is where alerts lead, and has an anchor for each of them', async () => {
+test('alerts link to the runbook page, which has an anchor for each of them', async () => {
   assert.ok(PAGES.some(({ path }) => path === '/runbook'))
   const loaded = await runbook.load(nowhere)
   if (loaded instanceof Missing) throw new Error(loaded.text)
@@ -23,7 +23,7 @@ test('it is where alerts lead, and has an anchor for each of them', async () => 
   assert.not.match(html, /\*\*|```|^#|^- /m)
 })
 
-test('headings, lists, code and words in them become pieces', () => {
+test('headings, lists, code and their inline text are parsed into pieces', () => {
   const text = '## A & b\n\nSee `x < y`, **now**.\n\n- one\n- *two*\n\n```sh\nls  # all\n```\n'
   assert.equal(blocksOf(text), [
     { type: 'heading', level: 2, id: 'a-b', text: 'A & b' },

@@ -221,7 +221,7 @@ test('a killed leader is seen within two seconds, and its successor', async () =
     .waitFor({ timeout: 60_000 })
 })
 
-test('the leader steps down on request, on a page that tells the disk of each replica', async () => {
+test('the leader steps down on request, on a page that shows the disk of each replica', async () => {
   const before = await site.cluster.leader(3)
   await page.goto(`${site.url}/groups/3`)
   await sees(/(?:[\d.]+ [KMGT]iB · [\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
@@ -229,7 +229,7 @@ test('the leader steps down on request, on a page that tells the disk of each re
   await until('another leader', async () => (await site.cluster.leader(3)).name !== before.name)
 })
 
-test('one travels in time, and compares', async () => {
+test('a user opens earlier configurations, and compares them', async () => {
   await page.goto(`${site.url}/configs`)
   await page.getByRole('link', { name: 'Browse the history' }).click()
   await page.locator('input[type=range]').focus()
@@ -292,7 +292,7 @@ test('a shard is opened by its number, and its pin planned, with the keyboard', 
   assert.match(await page.innerText('h1'), /shard 5 .* and pin/)
 })
 
-test('the whole change of a shard by keyboard alone', async () => {
+test('a shard can be moved by keyboard alone', async () => {
   await page.goto(`${site.url}/`)
   await page.keyboard.press('Tab')
   assert.is(await page.evaluate('document.activeElement.textContent.trim()'), 'Skip to content')
@@ -397,7 +397,7 @@ for (const name of ['nginx', 'caddy'] as const) {
     console.log(`SKIPPED: ${name} before the dashboard: it is not installed`)
     continue
   }
-  test(`behind ${name} as its manual begins, one logs in, looks, and changes something`, () => {
+  test(`behind ${name}, set up as in its manual, a user logs in, browses, and changes something`, () => {
     return useThrough(name, { browser, site })
   })
 }
@@ -424,7 +424,7 @@ test('an archive that is away is reported, and blocks nothing', async () => {
   }
 })
 
-test('through all of that: no error, nothing forbidden, nobody else asked', () => {
+test('the whole session caused no error, no policy violation and no request to another host', () => {
   assert.equal(
     watched.faults.filter(fault => !/status of 4(?:03|09|12)/.test(fault)),
     [],

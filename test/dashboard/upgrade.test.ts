@@ -61,7 +61,7 @@ async function textOf(path: string, cookie = session.cookie): Promise<string> {
 const finish = (fields: Readonly<Record<string, string>>) =>
   rig.post('/upgrade/finish', { csrf: session.csrf, ...fields }, { cookie: session.cookie })
 
-test('the overview tells of an upgrade that waits, and of a release that is too old', async () => {
+test('the overview shows an upgrade that waits, and of a release that is too old', async () => {
   assert.match(
     await textOf('/overview/-/health'),
     /Note An upgrade to cluster version 2 is not finished/,
@@ -77,7 +77,7 @@ test('the overview tells of an upgrade that waits, and of a release that is too 
   )
 })
 
-test('a page says who knows what, and before the button what cannot be undone', async () => {
+test("the page shows each replica's version, and warns before the button what cannot be undone", async () => {
   const page = await textOf('/upgrade')
   assert.match(page, /All replicas support it; it activates automatically in 10 min/)
   assert.match(page, /Older releases do not start on this data afterwards: this cannot be undone/)
@@ -86,7 +86,7 @@ test('a page says who knows what, and before the button what cannot be undone', 
   assert.not.match(await textOf('/upgrade', reader.cookie), /Finish the upgrade/)
 })
 
-test('an admin finishes it with a word, and the log of changes has it', async () => {
+test('an admin finishes the upgrade by typing a word, and the change log records it', async () => {
   assert.is((await finish({})).status, 400)
   assert.is((await finish({ confirm: 'rules 2', csrf: 'x' })).status, 403)
   assert.equal(asked, [])
@@ -100,7 +100,7 @@ test('an admin finishes it with a word, and the log of changes has it', async ()
   )
 })
 
-test('only what is silent can be given up', async () => {
+test('only an unresponsive replica can be given up', async () => {
   stand({ ...READY, waitsFor: ['1/2'] })
   assert.match(await textOf('/upgrade'), /can be finished once the new release runs on/)
   rig.cluster.statuses.delete(urlsOf(1)[2] ?? '')

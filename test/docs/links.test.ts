@@ -86,13 +86,13 @@ test('the index lists every page', () => {
   )
 })
 
-test('every source path that it names exists', () => {
+test('every source path that the docs name exists', () => {
   assertEach(/`([\w-]+\/[\w/.-]+\.(?:tsx?|sh))`/g, path =>
     ['.', 'server'].some(folder => existsSync(resolve(ROOT, folder, path))),
   )
 })
 
-test('every npm script and lab tool that it names exists', () => {
+test('every npm script and lab tool that the docs name exists', () => {
   const { scripts } = JSON.parse(readFileSync(resolve(ROOT, 'package.json'), 'utf8'))
   assertEach(/npm run ([a-z][\w-]*)/g, name => name in scripts)
   assertEach(/npm run lab -- ([a-z][\w-]*)/g, name => name in TOOLS)

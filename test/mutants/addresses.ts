@@ -15,14 +15,14 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: CHANGE,
     find: 'const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }',
     replace: 'const groups = latest.groups',
-    by: moved('a replica is found elsewhere'),
+    by: moved('a replica changes its address'),
   },
   {
     name: 'shardmasters-counted-by-auto-join',
     file: 'server/runtime/discovery/auto-join.ts',
     find: 'idsIn(join.addresses.of(0))',
     replace: '[...idsIn(join.addresses.of(0)).keys()]',
-    by: { file: 'test/server/runtime/auto-join.test.ts', test: 'the ids that there are' },
+    by: { file: 'test/server/runtime/auto-join.test.ts', test: 'the replica ids that exist' },
   },
   {
     name: 'shardmasters-renumbered-by-join',
@@ -78,7 +78,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/addresses.ts',
     find: 'reported !== null && reported.config > config',
     replace: 'reported !== null && config < 0',
-    by: known('what others know is right while this group has not adopted it'),
+    by: known('this group has adopted'),
   },
   {
     name: 'request-passed-to-old-addresses',
@@ -94,7 +94,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     replace: 'setTimeout(find, 60_000)',
     by: {
       file: 'test/server/client/replaced-shardmasters.test.ts',
-      test: 'nodes are asked for them',
+      test: 'nodes are asked for',
     },
   },
   {
@@ -102,7 +102,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/fetch-members.ts',
     find: 'if (other !== cluster)',
     replace: 'if (other === undefined)',
-    by: known('the newest counts, and another cluster does not'),
+    by: known('another cluster do not'),
   },
   {
     name: 'lost-disk-holds-up-newer-rules',
@@ -130,7 +130,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/discovery/address-poller.ts',
     find: ' ?? (await this.fetchFromMany(nowMs))',
     replace: '',
-    by: { file: 'test/server/runtime/discovery.test.ts', test: 'where that one is gone' },
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'polled shardmaster is gone' },
   },
   {
     name: 'nodes-of-a-configuration-forgotten',

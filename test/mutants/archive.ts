@@ -38,7 +38,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/archive/archive.ts',
     find: '    this.waitingBytes -= length\n',
     replace: '',
-    by: { file: ROUTES, test: 'what was answered waits no more' },
+    by: { file: ROUTES, test: 'an answered batch leaves' },
   },
   {
     name: 'span-stored-twice',
@@ -59,14 +59,14 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/archive/segment-store.ts',
     find: 'if (bytesIn(this.segments()) <= bytesMax) return null',
     replace: 'if (bytesIn(this.segments()) <= 100 * bytesMax) return null',
-    by: { file: SHELF, test: 'too many bytes' },
+    by: { file: SHELF, test: 'the oldest segments are' },
   },
   {
     name: 'old-spans-stay',
     file: 'ops/archive/segment-store.ts',
     find: 'nowMs - sealedMs > this.options.ageMsMax',
     replace: 'nowMs - sealedMs > 100 * this.options.ageMsMax',
-    by: { file: SHELF, test: 'old enough' },
+    by: { file: SHELF, test: 'expire at the retention' },
   },
   {
     name: 'bomb-inflated',
@@ -80,7 +80,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/archive/archive-routes.ts',
     find: "const READ = { method: 'GET',",
     replace: "const READ = { isForPeers: true, method: 'GET',",
-    by: { file: ROUTES, test: 'nobody else' },
+    by: { file: ROUTES, test: 'each route admits only' },
   },
   {
     name: 'nanoseconds-lose-digits',
@@ -101,7 +101,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/archive/otlp-protobuf.ts',
     find: 'if (this.list.length >= this.lengthMax) return reader.skip()',
     replace: '',
-    by: { file: HOSTILE, test: 'too much of' },
+    by: { file: HOSTILE, test: 'oversized fields are truncated' },
   },
   {
     name: 'page-ends-between-blocks',
@@ -136,20 +136,20 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/archive/circuit-breaker.ts',
     find: 'return TIMED_OUT',
     replace: 'return this.observe(request)',
-    by: { file: SILENCE, test: 'without a wait' },
+    by: { file: SILENCE, test: 'the next fails without' },
   },
   {
     name: 'silence-for-ever',
     file: 'ops/archive/circuit-breaker.ts',
     find: 'this.nowMs() - this.hungAt < COOLDOWN_MS',
     replace: 'this.nowMs() - this.hungAt < 100 * COOLDOWN_MS',
-    by: { file: SILENCE, test: 'its answer ends the silence' },
+    by: { file: SILENCE, test: 'its response closes the breaker' },
   },
   {
     name: 'try-waited-for',
     file: 'ops/archive/circuit-breaker.ts',
     find: 'return Promise.race([probe, probeTimeout()])',
     replace: 'return probe',
-    by: { file: SILENCE, test: 'is not waited for long' },
+    by: { file: SILENCE, test: 'no other is sent' },
   },
 ]

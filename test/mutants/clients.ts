@@ -53,7 +53,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     replace: 'LANE_OUTSTANDING_MAX = 2_048',
     by: {
       file: 'test/server/http/gate/idempotency.test.ts',
-      test: 'all that a lane has under way',
+      test: 'that a lane has',
     },
   },
   {
@@ -61,7 +61,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/numbering.ts',
     find: 'lane.acked += oldest.count',
     replace: 'lane.acked = lane.next',
-    by: { file: 'test/server/client/numbering.test.ts', test: 'numbers that are over' },
+    by: { file: 'test/server/client/numbering.test.ts', test: 'finished request numbers are' },
   },
   {
     name: 'new-number-at-each-attempt',
@@ -128,21 +128,24 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/numbering.ts',
     find: 'oldest?.left === 0',
     replace: 'oldest !== undefined',
-    by: { file: 'test/server/client/numbering.test.ts', test: 'none under way is said to be over' },
+    by: { file: 'test/server/client/numbering.test.ts', test: 'no number is issued' },
   },
   {
     name: 'client-ids-collide',
     file: 'server/client/numbering.ts',
     find: "randomBytes(16).toString('hex')",
     replace: "randomBytes(1).toString('hex')",
-    by: { file: 'test/server/shardkv/sessions/retries.test.ts', test: 'R6' },
+    by: { file: 'test/server/shardkv/sessions/retries.test.ts', test: 'client ids hold 128' },
   },
   {
     name: 'client-may-acknowledge-itself',
     file: 'server/http/gate/headers.ts',
     find: 'acked === null || acked >= number',
     replace: 'acked === null',
-    by: { file: 'test/server/http/gate/idempotency.test.ts', test: 'a client number acknowledges' },
+    by: {
+      file: 'test/server/http/gate/idempotency.test.ts',
+      test: 'request number acknowledges those',
+    },
   },
   {
     name: 'field-given-twice',
@@ -156,7 +159,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gate/target.ts',
     find: 'mayHaveDots && DOT_SEGMENT',
     replace: '!mayHaveDots && DOT_SEGMENT',
-    by: { file: TARGET, test: 'targets that others would rewrite' },
+    by: { file: TARGET, test: 'targets that proxies would rewrite' },
   },
   {
     name: 'readers-may-write',
@@ -250,7 +253,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway/round.ts',
     find: 'const next = this.search.next(',
     replace: 'const next = decision.config < this.newestConfig ? null : this.search.next(',
-    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'that lags is believed' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'hint is followed when' },
   },
   {
     name: 'circle-of-groups-never-left',
@@ -264,20 +267,20 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'server/client/call.ts',
     find: 'this.creditMs = this.credit()\n    this.queue = queue',
     replace: 'this.queue = queue',
-    by: { file: 'test/server/client/burst.test.ts', test: 'nor when that node falls silent' },
+    by: { file: 'test/server/client/burst.test.ts', test: 'when its node falls silent' },
   },
   {
     name: 'client-keeps-every-exchange',
     file: 'server/client/connections.ts',
     find: 'this.running.splice(index, 1)',
     replace: 'this.running.splice(index, 0)',
-    by: { file: 'test/server/client/connections.test.ts', test: 'are let go' },
+    by: { file: 'test/server/client/connections.test.ts', test: 'finished exchanges are released' },
   },
   {
     name: 'late-first-attempt-forgotten',
     file: 'server/client/retry.ts',
     find: 'made !== null || time.hasTime()',
     replace: 'time.hasTime()',
-    by: { file: 'test/server/client/clerk.test.ts', test: 'when the time ends' },
+    by: { file: 'test/server/client/clerk.test.ts', test: 'flight at the deadline' },
   },
 ]

@@ -65,7 +65,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'dashboard/exchange.ts',
     find: "return to !== null && /^\\/(?![/\\\\])[\\x21-\\x7e]*$/.test(to) ? to : '/'",
     replace: "return to ?? '/'",
-    by: { file: GATE, test: 'comes to where they wanted' },
+    by: { file: GATE, test: 'page that they wanted' },
   },
   {
     name: 'last-name-is-made-twice',
@@ -79,7 +79,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'dashboard/views/html.ts',
     find: "if (isMultiline && (character === '\\n' || character === '\\t')) return character",
     replace: "if (character !== '\\0') return character",
-    by: { file: PAGES, test: 'what others wrote' },
+    by: { file: PAGES, test: 'untrusted input is rendered' },
   },
   {
     name: 'progress-goes-back',
@@ -93,7 +93,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'dashboard/live.ts',
     find: 'cancel: () => void release(),',
     replace: 'cancel: () => stop(),',
-    by: { file: LIVE, test: 'who leaves is forgotten' },
+    by: { file: LIVE, test: 'that leaves is forgotten' },
   },
   {
     name: 'stream-outlives-its-session',
@@ -121,7 +121,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'server/http/routes/leader-routes.ts',
     find: "role: 'admin',",
     replace: "role: 'writer',",
-    by: { file: LEADER, test: 'nobody else may' },
+    by: { file: LEADER, test: 'other roles cannot transfer' },
   },
   {
     name: 'dashboard-knows-only-frozen-shards',
@@ -135,7 +135,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'dashboard/model/groups.ts',
     find: 'Math.min(members, replicas.length)',
     replace: 'replicas.length',
-    by: { file: 'test/dashboard/health.test.ts', test: 'among those who vote' },
+    by: { file: 'test/dashboard/health.test.ts', test: 'failures are counted among' },
   },
   {
     name: 'map-ignores-lost-quorum',

@@ -81,6 +81,6 @@ export const GROUP_RECOVERY_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/recovery-guard.ts',
     find: '?? since) > since',
     replace: '?? since) < 0',
-    by: inMasters('while the group is heard'),
+    by: inMasters('is refused while the group'),
   },
 ]

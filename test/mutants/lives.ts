@@ -27,7 +27,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     file: LIVES,
     find: 'if (readIncarnation(transaction, gid).id !== before) return',
     replace: '',
-    by: there('where two come at once'),
+    by: there('that report at once'),
   },
   {
     name: 'lives-kept-over-a-join',
@@ -43,7 +43,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
     by: {
       file: 'test/server/shardkv/lost-data.test.ts',
-      test: 'what its first configuration gives it',
+      test: 'lost serves its first',
     },
   },
   {
@@ -60,7 +60,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: {
       file: 'test/server/network/rollback-detection.test.ts',
-      test: 'a start that somebody knows already',
+      test: 'that a peer already knows',
     },
   },
   {
@@ -70,7 +70,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: {
       file: 'test/server/network/rollback-detection.test.ts',
-      test: 'it is turned away, and hears why',
+      test: 'is rejected, and told why',
     },
   },
   {
@@ -78,13 +78,13 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/undecided-tail.ts',
     find: 'const last = lastUsable(log)',
     replace: 'const last = decided',
-    by: alone('it has all that it accepted'),
+    by: alone('has all that it accepted'),
   },
   {
     name: 'alone-under-the-former-name',
     file: 'server/paxos/forced-recovery.ts',
     find: 'const id = ticket?.formation ?? nextLogId(initialMembership.id, self.incarnation)',
     replace: 'const { id } = initialMembership',
-    by: alone('who comes back with the former log'),
+    by: alone('with the old log'),
   },
 ]

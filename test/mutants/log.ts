@@ -20,14 +20,14 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/log-writer.ts',
     find: 'await files.sync(fd).catch(error => this.fail(syncError(error)))',
     replace: '',
-    by: { file: FAULT, test: 'failed sync is the end' },
+    by: { file: FAULT, test: 'failed sync is fatal' },
   },
   {
     name: 'failed-sync-tried-again',
     file: 'server/storage/log/log-writer.ts',
     find: 'throw syncError(error)',
     replace: 'throw error',
-    by: { file: FAULT, test: 'failed sync is the end' },
+    by: { file: FAULT, test: 'failed sync is fatal' },
   },
   {
     name: 'short-write-taken-for-whole',
@@ -76,7 +76,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/recovery.ts',
     find: 'max: first.sequence,',
     replace: 'max: first.sequence - 1,',
-    by: { file: DAMAGE, test: 'nor does the second of two' },
+    by: { file: DAMAGE, test: 'the second of two' },
   },
   {
     name: 'checksum-at-each-byte',
@@ -146,7 +146,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/log/pool.ts',
     find: 'const SPARES_MAX = 4',
     replace: 'const SPARES_MAX = 1',
-    by: { file: WAL, test: 'lets go of at once' },
+    by: { file: WAL, test: 'all segments that one' },
   },
   {
     name: 'old-use-of-a-file-comes-back',

@@ -42,7 +42,7 @@ export const METRIC_MUTANTS: readonly Mutant[] = [
     file: 'server/http/traffic.ts',
     find: ' || group !== this.gid',
     replace: '',
-    by: { file: TRAFFIC, test: "another group's slot marks nothing" },
+    by: { file: TRAFFIC, test: 'slot is no exemplar' },
   },
   {
     name: 'intervals-that-do-not-add-up',

@@ -10,19 +10,19 @@ const test = suite('the list of mutants')
 
 const ROOT = resolve(import.meta.dirname, '../..')
 
-test('there are enough of them, each with a name of its own', () => {
+test('there are enough planted bugs, each with a unique name', () => {
   assert.ok(ALL_MUTANTS.length >= 60)
   assert.is(new Set(ALL_MUTANTS.map(({ name }) => name)).size, ALL_MUTANTS.length)
 })
 
-test('each can be planted: its text stands in its file once', () => {
+test('each bug can be planted: its text occurs once in its file', () => {
   for (const mutant of ALL_MUTANTS) {
     const planted = plant(readFileSync(join(ROOT, mutant.file), 'utf8'), mutant)
     assert.type(planted, 'string', `${mutant.name}: its text is there ${planted} times`)
   }
 })
 
-test('what must catch it is there, by the name of a test', () => {
+test('the test that must catch each bug exists under its name', () => {
   for (const { name, by } of ALL_MUTANTS) {
     if ('simulation' in by) continue
     assert.ok(existsSync(join(ROOT, by.file)), `${name}: ${by.file}`)

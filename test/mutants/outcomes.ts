@@ -25,7 +25,7 @@ export const OUTCOME_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gateway/pending-request.ts',
     find: 'this.localCopies > 0',
     replace: 'false',
-    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'the own replica took' },
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'the local replica took' },
   },
   {
     name: 'batch-waits-for-unavailable-keys',

@@ -49,7 +49,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     file: CONNECTIONS,
     find: 'if (this.isBusy) {',
     replace: 'if (this.isBusy && this.hasPipelined) {',
-    by: { file: LATE, test: 'waits for it' },
+    by: { file: LATE, test: 'pipelined request waits for' },
   },
   {
     name: 'connection-cut-at-the-first-check',
@@ -84,14 +84,14 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     file: REQUEST,
     find: 'Buffer.from(bytes.subarray(bodyAt))',
     replace: 'bytes.subarray(bodyAt)',
-    by: { file: LATE, test: 'read into one buffer' },
+    by: { file: LATE, test: 'share one read buffer' },
   },
   {
     name: 'request-ahead-left-where-the-next-is-read',
     file: 'server/http/fast/plain-connections.ts',
     find: 'this.socket.unshift(Buffer.from(bytes))',
     replace: 'this.socket.unshift(bytes)',
-    by: { file: LATE, test: 'read into one buffer' },
+    by: { file: LATE, test: 'share one read buffer' },
   },
   {
     name: 'answers-to-slow-readers-past-the-stream',
@@ -100,7 +100,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     replace: 'const isClientReading = !this.socket.writableNeedDrain',
     by: {
       file: 'test/server/http/fast/small-answers.test.ts',
-      test: 'who has not got the last answer',
+      test: 'has not read its last',
     },
   },
   {
@@ -108,6 +108,9 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     file: CONNECTIONS,
     find: 'else if (count === 1) process.nextTick(sendAll)',
     replace: '',
-    by: { file: 'test/server/http/fast/small-answers.test.ts', test: 'they leave together' },
+    by: {
+      file: 'test/server/http/fast/small-answers.test.ts',
+      test: 'responses are sent together',
+    },
   },
 ]

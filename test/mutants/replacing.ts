@@ -11,14 +11,14 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     file: 'server/node/succession.ts',
     find: " || event.reason === 'members'",
     replace: '',
-    by: { file: SUCCESSION, test: 'nobody is refused' },
+    by: { file: SUCCESSION, test: 'no request is refused' },
   },
   {
     name: 'cut-off-leader-keeps-requests',
     file: 'server/node/succession.ts',
     find: "event.reason === 'handedOver'",
     replace: "event.reason !== 'ballot'",
-    by: { file: SUCCESSION, test: 'keeps nobody waiting' },
+    by: { file: SUCCESSION, test: 'keeps no request waiting' },
   },
   {
     name: 'other-groups-keys-wait-too',
@@ -32,7 +32,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     file: 'server/node/succession.ts',
     find: "if (event.type === 'leaderChanged') this.end?.()",
     replace: '',
-    by: { file: SUCCESSION, test: 'nobody is refused' },
+    by: { file: SUCCESSION, test: 'no request is refused' },
   },
   {
     name: 'stopped-node-says-overloaded',
@@ -74,7 +74,7 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/lmdb/writer.ts',
     find: 'merger.filled(portion))) return false',
     replace: 'merger.filled(portion))) break',
-    by: { file: 'test/server/storage/lmdb/full-disk.test.ts', test: 'a part finds room' },
+    by: { file: 'test/server/storage/lmdb/full-disk.test.ts', test: 'a snapshot that fits' },
   },
   {
     name: 'zeros-left-to-the-commit',

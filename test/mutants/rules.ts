@@ -22,7 +22,7 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     file: GROUP,
     find: 'this.holdsForAll(({ marked }) => marked >= rules)',
     replace: 'true',
-    by: inGroup('a command that was under way'),
+    by: inGroup('a command in flight'),
   },
   {
     name: 'rules-before-their-slot',
@@ -30,21 +30,21 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     find: 'const value = encodeVersionChange(merged(this.active, this.target))',
     replace:
       'this.active = merged(this.active, this.target); const value = encodeVersionChange(this.active)',
-    by: inGroup('a command that was under way'),
+    by: inGroup('a command in flight'),
   },
   {
     name: 'rules-own-newest',
     file: GROUP,
     find: 'const rules = this.supported[this.active.rules]',
     replace: 'const rules = this.supported[this.newest]',
-    by: inGroup('new rules hold from one slot on'),
+    by: inGroup('from one slot on'),
   },
   {
     name: 'rules-not-in-the-store',
     file: GROUP,
     find: 'transaction.put(RULES_KEY, writeVersionChange(new ByteWriter(), this.active).done())',
     replace: '',
-    by: inGroup('a snapshot brings its rules'),
+    by: inGroup('a snapshot brings its cluster'),
   },
   {
     name: 'rules-change-left-half-done',
@@ -58,7 +58,7 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     file: GROUP,
     find: 'if (message.mark <= newest) writeMarker(peer, message.mark)',
     replace: '',
-    by: inGroup('new rules hold from one slot on'),
+    by: inGroup('from one slot on'),
   },
   {
     name: 'rules-mark-lost-with-its-segment',
@@ -79,7 +79,7 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     file: MARK,
     find: '  writeMarker(state, rules)\n  return isMarkerDurable(state, rules)',
     replace: '  return true',
-    by: inGroup('a snapshot brings its rules'),
+    by: inGroup('a snapshot brings its cluster'),
   },
   {
     name: 'rules-read-from-the-log-alone',
@@ -93,7 +93,7 @@ export const RULES_MUTANTS: readonly Mutant[] = [
     file: UPGRADE,
     find: '(knows ?? -1) < newest',
     replace: '(knows ?? newest) < newest',
-    by: inCluster('names who does not know'),
+    by: inCluster('the upgrade status names'),
   },
   {
     name: 'upgrade-wait-not-begun-anew',

@@ -19,21 +19,21 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'starts later is turned away' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'starts later is rejected' },
   },
   {
     name: 'former-process-listened-to',
     file: 'server/network/starts.ts',
     find: 'if (known !== undefined) known.isReplaced = true',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'heard last keeps its place' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'heard last keeps its replica' },
   },
   {
     name: 'restart-taken-for-a-copy',
     file: 'server/network/starts.ts',
     find: 'if (link !== null) presence.links.delete(link)',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'is no copy' },
+    by: { file: 'test/server/network/starts.test.ts', test: 'a restart is no' },
   },
   {
     name: 'misplaced-first-record-taken',
@@ -61,21 +61,21 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/node/waiters.ts',
     find: ' || this.ids[index] !== id',
     replace: '',
-    by: { file: 'test/server/node/waiters.test.ts', test: 'given back once' },
+    by: { file: 'test/server/node/waiters.test.ts', test: 'waiter is returned once' },
   },
   {
     name: 'batch-loses-a-command',
     file: 'server/replica/command-queue.ts',
     find: 'return this.commands.splice(0, count)',
     replace: 'return this.commands.splice(0, count + 1).slice(0, count)',
-    by: { file: PITFALLS, test: 'R1' },
+    by: { file: PITFALLS, test: 'each request of a batch' },
   },
   {
     name: 'replies-of-a-batch-mixed-up',
     file: 'server/replica/replica.ts',
     find: 'index += 1',
     replace: 'index += 2',
-    by: { file: PITFALLS, test: 'R1' },
+    by: { file: PITFALLS, test: 'each request of a batch' },
   },
   {
     name: 'lost-proposal-called-definite',
@@ -89,7 +89,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: 'for (const { id } of this.reads.confirming) this.replies.push({ id, reply })',
     replace: '',
-    by: { file: PITFALLS, test: 'R8' },
+    by: { file: PITFALLS, test: 'a leader is deposed' },
   },
   {
     name: 'sent-before-appended',
@@ -97,14 +97,14 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     find: 'this.append(output.records)\n    for (const { to, message } of output.sends) transport.send(to, message)',
     replace:
       'for (const { to, message } of output.sends) transport.send(to, message)\n    this.append(output.records)',
-    by: { file: 'test/server/node/host-order.test.ts', test: 'in the order promised' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'in the documented order' },
   },
   {
     name: 'announced-too-much',
     file: 'server/node/host.ts',
     find: 'this.durable = Math.max(this.durable, upTo)',
     replace: 'this.durable = this.counters.records',
-    by: { file: HOST, test: 'what arrives in one turn' },
+    by: { file: HOST, test: 'inputs of one turn' },
   },
   {
     name: 'flushed-slot-read-afterwards',
@@ -127,7 +127,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: {
       file: 'test/server/paxos/own-disk.test.ts',
-      test: 'a follower owes its leader an answer',
+      test: 'a follower waits for',
     },
   },
   {
@@ -147,7 +147,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: {
       file: 'test/server/network/transport.test.ts',
-      test: 'speaks other frames is turned away',
+      test: 'is rejected, and its frames',
     },
   },
   {
@@ -162,14 +162,14 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/storage/durable-store.ts',
     find: 'this.deferred.onReplaced()',
     replace: '',
-    by: { file: 'test/server/storage/store.test.ts', test: 'does not get into the next one' },
+    by: { file: 'test/server/storage/store.test.ts', test: 'not reach the next one' },
   },
   {
     name: 'half-a-slot-made-durable',
     file: 'server/replica/replica.ts',
     find: "assert(!this.isApplying, 'a state is kept only with all of its last slot')",
     replace: '',
-    by: { file: 'test/server/replica/replica.test.ts', test: 'fails half way' },
+    by: { file: 'test/server/replica/replica.test.ts', test: 'a slot that fails' },
   },
   {
     name: 'snapshot-sees-later-changes',
@@ -190,7 +190,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: "if (this.reads.waiting.length >= settings.reads) return 'overloaded'",
     replace: '',
-    by: { file: PITFALLS, test: 'G8' },
+    by: { file: PITFALLS, test: 'queue is bounded, refuses' },
   },
   {
     name: 'reply-from-whom-was-not-asked',

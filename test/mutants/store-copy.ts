@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const image = {
   file: 'test/server/storage/lmdb/image.test.ts',
-  test: 'nothing of what is written over',
+  test: 'none of the later ones',
 }
 const lent = (test: string) => ({ file: 'test/server/paxos/lent.test.ts', test })
 const copier = (test: string) => ({ file: 'test/server/runtime/store-copy/copier.test.ts', test })
@@ -39,35 +39,35 @@ export const STORE_COPY_MUTANTS: readonly Mutant[] = [
     file: SNAPSHOT,
     find: 'source.usedAt = state.now\n  if (!source.transfer',
     replace: 'if (!source.transfer',
-    by: lent('the log is kept'),
+    by: lent('the donor keeps its log'),
   },
   {
     name: 'log-behind-a-copy-sought-elsewhere',
     file: SNAPSHOT,
     find: '  noteDecided(state, from, decided)\n',
     replace: '',
-    by: lent('from who lent'),
+    by: lent('log is fetched from'),
   },
   {
     name: 'copy-brings-a-promise',
     file: LENDER,
     find: ".filter(({ type }) => type !== 'promise')",
     replace: '',
-    by: copier('the members and the mark alone'),
+    by: copier('members and the version'),
   },
   {
     name: 'copy-of-two-loans',
     file: LENDER,
     find: ' || session.id !== request.loan',
     replace: '',
-    by: copier('the last loan alone'),
+    by: copier('served for the latest'),
   },
   {
     name: 'piece-of-another-place',
     file: 'server/runtime/store-copy/protocol.ts',
     find: 'crc32(chunk, crc32(String(at)))',
     replace: 'crc32(chunk)',
-    by: copier('of another place'),
+    by: copier('lost, or from another'),
   },
   {
     name: 'copy-is-never-synced',
@@ -81,7 +81,7 @@ export const STORE_COPY_MUTANTS: readonly Mutant[] = [
     file: 'server/node/host.ts',
     find: 'await nextTurn()',
     replace: '',
-    by: { file: 'test/server/node/host-order.test.ts', test: 'knows of a loan' },
+    by: { file: 'test/server/node/host-order.test.ts', test: 'learns of a store' },
   },
   {
     name: 'copy-over-a-log',

@@ -22,21 +22,21 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/tracing.ts',
     find: 'dropped = missed',
     replace: 'dropped = 0',
-    by: { file: 'test/server/telemetry/pause.test.ts', test: 'what a pause leaves out' },
+    by: { file: 'test/server/telemetry/pause.test.ts', test: 'skipped during a pause' },
   },
   {
     name: 'busy-node-draws-one-in-a-hundred',
     file: REQUESTS,
     find: 'this.nextSampleAt = now + SAMPLE_INTERVAL_MS',
     replace: 'this.nextSampleAt = now',
-    by: { file: DRAWING, test: 'a busy node draws' },
+    by: { file: DRAWING, test: 'a busy node samples' },
   },
   {
     name: 'not-all-drawn-where-all-are-wanted',
     file: REQUESTS,
     find: '    if (ratio === 1) return true\n',
     replace: '',
-    by: { file: DRAWING, test: 'a busy node draws' },
+    by: { file: DRAWING, test: 'a busy node samples' },
   },
   {
     name: 'newest-held-span-dropped',
@@ -50,7 +50,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: "    return state.effects.event({ type: 'acceptedLate', slot, ballot, timing })",
     replace: '    return void ballot',
-    by: { file: TOLD, test: 'who answers later' },
+    by: { file: TOLD, test: 'the quorum, and later' },
   },
   {
     name: 'learned-slot-untold',
@@ -92,14 +92,14 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/instance-record.ts',
     find: '    if (this.late?.some(({ replica }) => replica === timing.replica)) return false\n',
     replace: '',
-    by: { file: INSTANCES, test: 'an acceptor that was away' },
+    by: { file: INSTANCES, test: 'an acceptor that answers' },
   },
   {
     name: 'span-of-a-dead-leader-lost',
     file: 'server/telemetry/traces/event-spans.ts',
     find: '        this.held.release()\n',
     replace: '',
-    by: { file: HANDOFFS, test: 'a follower keeps silent' },
+    by: { file: HANDOFFS, test: 'a follower exports no' },
   },
   {
     name: 'atomic-change-without-its-others',
@@ -108,7 +108,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     replace: 'keep(this.holding, partOf(event), this.moment(EVENT.finished, event))',
     by: {
       file: 'test/server/telemetry/atomic-changes.test.ts',
-      test: 'each shard that holds keys tells of it',
+      test: 'each shard that locks keys',
     },
   },
   {
@@ -116,20 +116,20 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/telemetry/traces/request-spans.ts',
     find: 'if (atomic !== undefined) return [atomicIds(context.cluster, atomic)]',
     replace: 'if (atomic !== undefined) return []',
-    by: { file: 'test/server/telemetry/requests.test.ts', test: 'what it decided is linked' },
+    by: { file: 'test/server/telemetry/requests.test.ts', test: 'slot that decided it' },
   },
   {
     name: 'old-news-told-as-new',
     file: 'server/telemetry/traces/span-context.ts',
     find: '    return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS',
     replace: '    return Math.abs(this.wallMs - loggedMs) > OLD_MS',
-    by: { file: HANDOFFS, test: 'old news' },
+    by: { file: HANDOFFS, test: 'replayed after a restart' },
   },
   {
     name: 'copy-missing-in-the-trace',
     file: 'server/telemetry/traces/handoffs.ts',
     find: 'planned ?? this.begin',
     replace: 'this.begin',
-    by: { file: HANDOFFS, test: 'the giver tells of the copy' },
+    by: { file: HANDOFFS, test: 'source traces the copy' },
   },
 ]

@@ -19,7 +19,7 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     file: 'server/http/watch/cluster-feed.ts',
     find: 'if (isOwnerMissing) sources.findDeparted()',
     replace: '',
-    by: { file: FEED, test: 'a watch finds it' },
+    by: { file: FEED, test: 'watch finds a group' },
   },
   {
     name: 'watch-passes-over-a-gap',

@@ -83,7 +83,7 @@ test('a build that fails changes nothing, and the next one is made', () => {
   assert.is(build(), 3)
 })
 
-test('without the compiler it says what to do, unless there is nothing to compile', () => {
+test('without the compiler the build says what to do, unless there is nothing to compile', () => {
   build()
   rmSync(join(folder, 'node_modules'), { recursive: true })
   assert.is(build(), 1, 'after npm prune --omit=dev')

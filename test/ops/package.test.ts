@@ -69,7 +69,7 @@ function run(command: string, args: readonly string[], cwd: string, env = {}): s
   })
 }
 
-test('it holds what it runs on, and no sources, tests or maps', () => {
+test('the package has its runtime files, and no sources, tests or maps', () => {
   assert.ok(statSync(tarball).size < PACKED_BYTES_MAX, `${statSync(tarball).size} bytes`)
   const files = run('tar', ['-tzf', tarball], folder).trim().split('\n')
   const others = files.filter(file => /\.map$|(?<!\.d)\.tsx?$|\/(?:test|chaos)\//.test(file))
@@ -79,7 +79,7 @@ test('it holds what it runs on, and no sources, tests or maps', () => {
   )
 })
 
-test('its types hold in a strict program that checks libraries too', () => {
+test("the package's types hold in a strict program that checks libraries too", () => {
   const program = `import { Clerk, type ClerkOptions, ShardglassError } from 'shardglass'
     const options: ClerkOptions = { shardmasters: ['http://127.0.0.1:1'], token: 'token' }
     const clerk = new Clerk(options)

@@ -37,11 +37,11 @@ async function mark(folder: string, rules: number): Promise<void> {
   await wal.close()
 }
 
-test('newer rules can be held back', async () => {
+test('a newer cluster version can be held back', async () => {
   assert.is((await cluster.shardmasters().upgrade()).isHeld, true)
 })
 
-test('a release that is too old refuses to start in one sentence, and is not hurried', async () => {
+test('a release that is too old refuses to start in one sentence, and is not restarted quickly', async () => {
   const { name, folder } = cluster.node('sm0')
   await cluster.kill(name, 'SIGTERM')
   await mark(folder, NEWEST + 1)

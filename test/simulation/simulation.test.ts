@@ -74,7 +74,7 @@ test('a cluster is upgraded from version 2 under drawn faults', () => {
   assert.ok(counters.has('release: back to version 2'))
 })
 
-test('the same seed gives the same run, here and in another process, another seed another', async () => {
+test('the same seed gives the same run, also in another process, and another seed a different one', async () => {
   for (const isSingle of [true, false]) {
     const shape = { isSingle, seconds: 8 }
     const first = runSeed(drawOptions(7, shape))
@@ -91,7 +91,7 @@ test('the same seed gives the same run, here and in another process, another see
   }
 })
 
-test('a run that fails is made smaller, and still fails the same way', () => {
+test('a failing run is shrunk, and still fails the same way', () => {
   // Nobody can be elected in so short a time after a leader's crash: a violation to work with.
   const drawn = drawOptions(3, { isSingle: true, seconds: 4 })
   const settings = { ...drawn.settings, electionMin: 60_000_000, electionMax: 90_000_000 }

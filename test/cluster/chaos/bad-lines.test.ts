@@ -6,7 +6,7 @@ import { shortChaos } from '../../support/cluster/chaos-program.ts'
 const test = suite('chaos, bad lines')
 
 for (const fault of ['loss', 'delay']) {
-  test(`nothing is lost or told wrong: ${fault}`, () => shortChaos(fault))
+  test(`no write is lost and no response is wrong: ${fault}`, () => shortChaos(fault))
 }
 
 test.run()

@@ -6,7 +6,7 @@ import { chaosProgram } from '../../support/cluster/chaos-program.ts'
 
 const test = suite('crash points')
 
-test('what was acknowledged is there after a stop and a power cut at some operations', async () => {
+test('acknowledged writes survive a stop and a power cut at sampled disk operations', async () => {
   const output = await chaosProgram('run-crashpoints', ['--every', '29'])
   if (output === null) return
   const [points = 0, wrong = -1] = [...(output.split('\n').at(-2)?.matchAll(/\d+/g) ?? [])]

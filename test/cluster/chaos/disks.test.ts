@@ -6,7 +6,7 @@ import { shortChaos } from '../../support/cluster/chaos-program.ts'
 const test = suite('chaos, disks')
 
 for (const fault of ['full-disk', 'slow-disk', 'slow-disks', 'sync-error']) {
-  test(`nothing is lost or told wrong: ${fault}`, () => shortChaos(fault))
+  test(`no write is lost and no response is wrong: ${fault}`, () => shortChaos(fault))
 }
 
 test.run()

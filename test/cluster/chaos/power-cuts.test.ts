@@ -7,7 +7,7 @@ import { chaosProgram, shortChaos } from '../../support/cluster/chaos-program.ts
 
 const test = suite('chaos, power cuts')
 
-test('nothing is lost or told wrong: power-cut-all', () => shortChaos('power-cut-all'))
+test('no write is lost and no response is wrong: power-cut-all', () => shortChaos('power-cut-all'))
 
 test('power cuts lose no answered write, and do when syncs only claim to have happened', async () => {
   const output = await chaosProgram('run-powercut', ['--cycles', '4', '--control-cycles', '10'])

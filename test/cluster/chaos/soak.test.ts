@@ -21,7 +21,7 @@ function looks(name: string, grown: (minute: number) => number): readonly Sample
   }))
 }
 
-test('a process grows by the slope after its warm-up', () => {
+test("a process's growth is the slope after its warm-up", () => {
   const [line] = summaryOf(
     looks('kv1-0', minute => Math.min(minute, 20) + minute / 20),
     20,
@@ -31,7 +31,7 @@ test('a process grows by the slope after its warm-up', () => {
   assert.equal([line?.files, line?.sockets, line?.logEntriesMax], [[29, 29], [20, 22], 6_000])
 })
 
-test('what one has more and another less is no growth, what all have more is', () => {
+test('memory that shifts between processes is no growth, but a rise in all of them is', () => {
   const slopes = (all: readonly number[]) =>
     growthOf(
       summaryOf(

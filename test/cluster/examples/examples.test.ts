@@ -34,7 +34,7 @@ test('each job of the queue is done once, by any of its workers', async () => {
   assert.equal(done.sort(), names.sort())
 })
 
-test('settings are told whole, at first and after each change', async () => {
+test('settings are delivered whole, at first and after each change', async () => {
   const clerk = await cluster.packagedClerk()
   await clerk.put('settings/colour', 'blue')
   await clerk.put('settings/size', '7')

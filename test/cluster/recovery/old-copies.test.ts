@@ -15,7 +15,7 @@ prepare(test, async () => {
 })
 test.after(() => cluster?.stop())
 
-test('it has no vote: nothing acknowledged is lost, and it learns again', async () => {
+test('an old copy of a directory has no vote, loses no acknowledged write, and catches up', async () => {
   const [one, two, three] = cluster.group(1) as [ClusterNode, ClusterNode, ClusterNode]
   const clerk = cluster.clerk(30_000)
   await clerk.put('w0', 'before')
@@ -46,7 +46,7 @@ test('it has no vote: nothing acknowledged is lost, and it learns again', async 
   }
 })
 
-test('ordinary restarts, and that of a whole cluster, are none', async () => {
+test('ordinary restarts, also of a whole cluster, are not taken for old copies', async () => {
   const names = cluster.nodes.map(({ name }) => name)
   const before = new Map(cluster.nodes.map(({ name, output }) => [name, output.length]))
   for (let turn = 0; turn < 2; turn++) {

@@ -198,7 +198,7 @@ test('a node that joins with the id of a running replica says so, and stays out'
   }
 })
 
-test('after all that, a power cut needs no command', async () => {
+test('after these recoveries, a power cut needs no command', async () => {
   const { num } = await latest()
   await restart(
     cluster.nodes.map(({ name }) => name),

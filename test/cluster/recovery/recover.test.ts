@@ -31,13 +31,13 @@ async function decidedAt({ name }: ClusterNode): Promise<number> {
   return isRecord(slots) ? Number(slots.decided) : Number.NaN
 }
 
-test('nothing is given up while a majority is there', async () => {
+test('recovery is refused while a majority is alive', async () => {
   const said = await recover('--yes')
   assert.match(textOf(said), '3 of 3 replicas are reachable: nothing is lost')
   assert.is(said.code, 2)
 })
 
-test('what is left serves again, and new disks get their votes', async () => {
+test('the survivor serves again, and new disks get their votes', async () => {
   const [one, two, three] = cluster.group(1) as [ClusterNode, ClusterNode, ClusterNode]
   const clerk = cluster.clerk(30_000)
   for (let key = 0; key < 20; key++) await clerk.put(`key${key}`, `value ${key}`)

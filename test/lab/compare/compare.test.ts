@@ -45,7 +45,7 @@ test('a row is met by the median of its pairs, in the direction that is wanted',
   assert.match(pageTable([throughput!]), '| put-64 | puts | 43.0/s | 10.0/s | 4.30 |')
 })
 
-test('a row that only states misses nothing', () => {
+test('a row without a target never misses', () => {
   const row = ROWS.find(({ name }) => name === 'limit-64')
   if (row === undefined) throw new Error('no row')
   const [line] = linesOf({ row, pairs: [{ ours: figures(5), theirs: figures(10) }] })
@@ -65,12 +65,12 @@ test('the report says which rows had more pairs, and which fell short', () => {
   assert.not.match(text, '| get-16 |', 'a row that its neighbours speak for')
 })
 
-test('of what grows the page has the ends and the middle', () => {
+test('for a growing series the page shows the ends and the middle', () => {
   const text = growthText(['m'], ['', 'rate'], [['1', '2', '3', '4', '5'].map(cell => [cell, '9'])])
   assert.is(text, 'm.\n\n|  | rate |\n| --- | --- |\n| 1 | 9 |\n| 3 | 9 |\n| 5 | 9 |')
 })
 
-test('the middle of an even number of values lies between two', () => {
+test('the median of an even number of values lies between two', () => {
   assert.equal(spreadOf([4, 1, 3, 2]), { median: 2.5, min: 1, max: 4 })
 })
 
@@ -128,12 +128,12 @@ test('a wrong flag gets a sentence, and help is there', async () => {
   assert.match((await ran(['--pairs', 'x'])).output, /^--pairs is a number above 0, not x/)
 })
 
-test('interrupted, even more than once, it leaves neither a process nor a folder', async () => {
+test('an interrupted comparison leaves no process or folder, even after several signals', async () => {
   await interrupted('run-compare', ['--row', 'bare-256'])
   await interrupted('run-scaling', ['--of', 'replicas'])
 })
 
-test('closed twice at once, it removes its folder only when nothing runs there', async () => {
+test('a bench that is closed twice at once removes its folder only when nothing runs there', async () => {
   const bench = new Bench()
   await bench.have(['bare'])
   const { pids } = bench.system('bare')
@@ -206,7 +206,7 @@ test('the bare log answers when a majority has a value on disk', async () => {
   }
 })
 
-test('a pair with etcd, with a gRPC client and without wrk', async () => {
+test('a pair with etcd runs with a gRPC client and without wrk', async () => {
   if (!hasProgram('etcd'))
     return console.log('\nSKIPPED: comparison with etcd: etcd is not installed')
   const folder = mkdtempSync(join(tmpdir(), 'compare-test-'))
@@ -230,7 +230,7 @@ test('a pair with etcd, with a gRPC client and without wrk', async () => {
   }
 })
 
-test('two builds of Shardglass beside each other', async () => {
+test('two builds of Shardglass are compared side by side', async () => {
   const root = resolve(import.meta.dirname, '../../..')
   const terms = ['--pairs', '1', '--seconds', '1', '--warmup', '1', '--generator', 'load']
   const { output, code } = await ran(['--row', 'put-16', '--against', root, ...terms])
@@ -303,7 +303,7 @@ test('a bound on our own figure is missed, however much worse theirs is', () => 
   assert.equal([isMet(90), isMet(110)], [false, true])
 })
 
-test('so is one that it is to reach', () => {
+test('a minimum for our own figure is missed in the same way', () => {
   const [row] = rowsNamed(['import'])
   const isMet = (perSecond: number) =>
     linesOf({ row: row!, pairs: [{ ours: figures(perSecond), theirs: figures(1) }] })[0]?.isMet

@@ -41,7 +41,7 @@ test('a thousand watchers hear of their keys to the end, and the delay of one is
   }
 })
 
-test("a watcher that is told late shows in the delay from the put's answer", async () => {
+test("a watcher that is notified late shows in the delay from the put's answer", async () => {
   let stream: ServerResponse | null = null
   let lateMs = 0
   const server = createServer(async (request, response) => {

@@ -13,7 +13,7 @@ const HISTORIES = 30_000
 
 const test = suite('linearizability checker')
 
-test('agrees with brute force on small histories, legal and illegal', () => {
+test('the checker agrees with brute force on small histories, legal and illegal', () => {
   const counts = { legal: 0, illegal: 0, unknown: 0 }
   for (let seed = 1; seed <= HISTORIES; seed++) {
     const random = new Random(seed, 'small')

@@ -85,7 +85,7 @@ for (const [name, history] of Object.entries(PLANTED)) {
   })
 }
 
-test('what may have been is none', () => {
+test('a possible history has no anomaly', () => {
   assert.is(findAnomaly([]), null)
   const overlapping = [did(ALL, '', 'x=a'), did(ALL, 'x0'), did(ALL, 'x1=a')]
   assert.is(findAnomaly(overlapping), null)
@@ -94,7 +94,7 @@ test('what may have been is none', () => {
   assert.is(findAnomaly([did([0, FOR_EVER], '', 'x=a', 'unknown'), did([5, 6], 'x0')]), null)
 })
 
-test('a circle is told with what makes it', () => {
+test('a cycle is reported with the dependencies that form it', () => {
   const lost = [did([0, 9], 'x0', 'x=a'), did([1, 8], 'x0', 'x=b')]
   const text = findAnomaly(lost) ?? ''
   assert.match(text, /^c\d+ \[0, 9\] read x \(0\), replaced by → c\d+ \[1, 8\] read x \(0\), repl/)
@@ -139,7 +139,7 @@ function randomHistory(random: Random, count: number, isTorn: boolean): Transact
   return history
 }
 
-test('what one copy has run is none, and most of what was torn is found', () => {
+test('serial histories have no anomaly, and most torn ones are found', () => {
   let found = 0
   for (let seed = 1; seed <= 200; seed++) {
     assert.is(findAnomaly(randomHistory(new Random(seed, 'whole'), 100, false)), null, `${seed}`)

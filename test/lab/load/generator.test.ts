@@ -53,7 +53,7 @@ test('a transaction has as many puts as were asked for', async () => {
   assert.match(String(readPlan(['--op', 'list', '--target', 'redis'])), /^--op list: only with/)
 })
 
-test('what is refused is counted as failed, and said', async () => {
+test('refused operations are counted as failed, and reported', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const url = ['--url', `http://127.0.0.1:${port}`]

@@ -16,7 +16,7 @@ test('a core that this process keeps busy is not idle', () => {
   assert.ok(share >= 0 && share <= 1 - 0.5 / os.cpus().length, String(share))
 })
 
-test('the pace of a disk is no less than it took from outside, and leaves no file', async () => {
+test('the measured disk latency agrees with the elapsed time, and the probe leaves no file', async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'shardglass-pace-'))
   try {
     const startedAt = performance.now()

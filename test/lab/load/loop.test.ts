@@ -113,7 +113,7 @@ test('generators that share a sequence of keys leave none out', async () => {
   )
 })
 
-test('what began before the warm-up was over is not counted', async () => {
+test('operations that began during the warm-up are not counted', async () => {
   const answerer = new Answerer(() => 2)
   const recorder = new Recorder(1)
   const plan = { ...planOf('--seconds', '0.2', '--clients', '2'), warmup: 0.2 }

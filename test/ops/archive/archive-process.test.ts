@@ -122,7 +122,7 @@ test('a batch whose answer was lost is sent again, and is there once', async () 
   assert.match(archive.output, /stopped/)
 })
 
-test('a token that is issued or withdrawn while it runs counts without a restart', async () => {
+test('a token that is issued or withdrawn while the archive runs counts without a restart', async () => {
   archive = new ArchiveProcess(folder)
   const running = archive
   await running.start()
@@ -136,7 +136,7 @@ test('a token that is issued or withdrawn while it runs counts without a restart
   await until('the reader to be let in', async () => (await status()) === 'found')
 })
 
-test('it stands back for replicas on the same machine, with the threads that do its work', async () => {
+test('the archive and its worker threads run at a lower priority than replicas', async () => {
   archive = new ArchiveProcess(folder)
   await archive.start()
   const { pid } = archive
@@ -162,7 +162,7 @@ test('a second archive in the same folder refuses to start, and the first goes o
   assert.is(answer.type === 'answer' && answer.status, 200)
 })
 
-test('a full disk refuses batches, keeps what it has, and goes on when there is room', async () => {
+test('a full disk refuses batches, keeps what it has, and goes on when there is space', async () => {
   const small = join(folder, 'small')
   mkdirSync(small)
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', small])

@@ -107,7 +107,7 @@ function got(path: string, token: string | null = TOKENS.reader) {
   })
 }
 
-test('each route is for those who are named, and for nobody else', async () => {
+test('each route admits only its listed roles', async () => {
   for (const { method, path, role } of app.routes) {
     const real = path.replace(/\{traceId\}/, 'a'.repeat(32)).replace(/\{\w+\}/g, '1')
     const ask = (token: string | null) =>
@@ -139,7 +139,7 @@ test('exports are answered in their encoding, plain or gzip', async () => {
   assert.is((await exported(Buffer.alloc(0), {})).status, 200, 'no spans at all')
 })
 
-test('what is refused of a batch is counted in its answer, and the rest is stored', async () => {
+test('the rejected spans of a batch are counted in its response, and the rest are stored', async () => {
   const good = JSON.parse(jsonBody([instanceSpan({ slot: 9_100, startMicros: MICROS })]).toString())
   const scope = good.resourceSpans[0].scopeSpans[0]
   scope.spans.push({ ...scope.spans[0], traceId: 'javascript:alert(1)' })
@@ -234,7 +234,7 @@ test('a batch with hostile times, ids, nesting and texts is bounded, and comes b
   assert.is(stored?.events[0]?.atMicros, MICROS)
 })
 
-test('questions that are not understood are refused', async () => {
+test('malformed queries are refused', async () => {
   const bad = [
     '/v1/instances?gid=x',
     '/v1/instances?gid=-1',
@@ -300,7 +300,7 @@ test('the description names every route, and the page shows it', async () => {
   assert.match(await (await got('/docs', null)).text(), /trace archive/)
 })
 
-test('what was answered waits no more: any number of large batches is taken one after the other', async () => {
+test('an answered batch leaves the queue, so any number of large batches is accepted in sequence', async () => {
   const body = Buffer.alloc(8 * 1024 * 1024, ' ')
   for (let count = 0; count < 10; count++) {
     const { type } = await archive.store({ encoding: 'json', isGzip: false, body })

@@ -30,7 +30,7 @@ test.before.each(() => {
   breaker = new CircuitBreaker(() => nowMs)
 })
 
-test('who comes after one that waited in vain is told so without a wait', async () => {
+test('after one query timed out, the next fails without waiting', async () => {
   assert.is(codeOf(await ask(late, 300)), 'timeout')
   for (let times = 0; times < 5; times++) {
     const startedAt = performance.now()
@@ -40,7 +40,7 @@ test('who comes after one that waited in vain is told so without a wait', async 
   assert.is(asked, 1)
 })
 
-test('after a rest one question is tried, and its answer ends the silence', async () => {
+test('after a pause one trial query is sent, and its response closes the breaker', async () => {
   await ask(late, 300)
   nowMs = 5_000
   assert.equal(await ask(found, 0), found)
@@ -48,7 +48,7 @@ test('after a rest one question is tried, and its answer ends the silence', asyn
   assert.is(asked, 3)
 })
 
-test('the one that is tried is not waited for long, and nobody else is tried with it', async () => {
+test('the trial query has a short timeout, and no other is sent with it', async () => {
   await ask(late, 300)
   nowMs = 5_000
   const startedAt = performance.now()
@@ -59,7 +59,7 @@ test('the one that is tried is not waited for long, and nobody else is tried wit
   assert.is(asked, 2)
 })
 
-test('an answer that comes too late for the one who tried is good for the next', async () => {
+test('a response that is too late for the trial query still closes the breaker for the next', async () => {
   await ask(late, 300)
   nowMs = 5_000
   assert.is(codeOf(await ask(found, 400)), 'timeout')
@@ -73,7 +73,7 @@ test('an archive that is not there costs no wait, and is asked every time', asyn
   assert.is(asked, 3)
 })
 
-test('a slow refusal is an answer', async () => {
+test('a slow refusal counts as a response', async () => {
   const no: Found<number> = { type: 'failed', code: 'refused', reason: 'not yours' }
   assert.is(codeOf(await ask(no, 300)), 'refused')
   assert.equal(await ask(found, 0), found)

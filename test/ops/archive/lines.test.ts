@@ -50,7 +50,7 @@ test('an instance that was thinned has the same line, and the same events, as a 
   assert.is(plain(one).filter(({ made }) => made).length, 1)
 })
 
-test('the gist tells who was asked later, too', () => {
+test('the summary also shows which acceptors were asked later', () => {
   const whole = instanceSpan({ slot: 7, startMicros: MICROS })
   const gist = { [ATTR.acceptors]: '1:330/100/120,2:20330/100/120/20000' }
   const [span] = decoded({ ...whole, events: [], attributes: { ...whole.attributes, ...gist } })
@@ -58,7 +58,7 @@ test('the gist tells who was asked later, too', () => {
   assert.equal(accepted, [undefined, 20_000])
 })
 
-test('a gist that is none is no error, and neither are numbers that are no events', () => {
+test('a malformed summary or malformed packed events cause no error', () => {
   const gists = ['', 'x', '1:2/3', '1:2/3/4,;', '9'.repeat(400)]
   const lists = ['x', [], [1, 2, 3, 'x'], [1, -2], [0.5], [2 ** 52], [1, 2, 0, 0, 1, 2, 3]]
   const all = [

@@ -36,7 +36,7 @@ function withFields(fields: JsonSpan): ReturnType<typeof decodeJsonSpans> {
   return decodeJsonSpans(Buffer.from(JSON.stringify(body)))
 }
 
-test('ids, times and names that are none are rejected, each with a reason', () => {
+test('invalid ids, times and names are rejected, each with a reason', () => {
   const rows: readonly (readonly [JsonSpan, RegExp])[] = [
     [{ traceId: '' }, /trace id/],
     [{ traceId: '<img src=x onerror=alert(1)>abcd' }, /trace id/],
@@ -68,7 +68,7 @@ test('a clock that was set back makes no negative duration, and a far event stan
   assert.is(far?.events[0]?.atMicros, far?.startMicros)
 })
 
-test('what is too much of is cut, in both encodings alike', () => {
+test('oversized fields are truncated, in both encodings alike', () => {
   const many = readableSpan({
     name: 'n'.repeat(NAME_LENGTH_MAX * 2),
     traceId: TRACE,

@@ -157,7 +157,7 @@ test('an instance is found by group and slot, whole', () => {
   assert.is(runQuery(search, { type: 'instance', gid: 1, slot: SLOTS + 5 }), null)
 })
 
-test("another formation's instance comes first when it is newer", () => {
+test('an instance of another incarnation of the group comes first when it is newer', () => {
   const found = shape.instanceAnswer.parse(runQuery(search, { type: 'instance', gid: 1, slot: 4 }))
   assert.equal(
     found.spans.map(({ startMicros }) => startMicros),
@@ -264,7 +264,7 @@ test('handoffs are listed once, with both sides, however small the pages', () =>
   assert.is(whole.spans.length, 2)
 })
 
-test('a question has one deadline, however many searches it is', () => {
+test('a query has one deadline, however many searches it needs', () => {
   const afterChecks = (count: number) => {
     let left = count
     return () => left-- <= 0
@@ -304,7 +304,7 @@ test("a request's answer has the instances that it is linked to", () => {
   assert.is(runQuery(search, { type: 'request', traceId: 'b'.repeat(32) }), null)
 })
 
-test('the timeline has what is rare, in words; the general search any span', () => {
+test('the timeline has rare spans, in words, and the general search has any span', () => {
   const timeline: ArchiveQuery = { type: 'timeline', filter: ALL, page: page() }
   const { entries } = shape.timelineAnswer.parse(runQuery(search, timeline))
   assert.equal(
@@ -380,7 +380,7 @@ test('a thousand odd names do not hide the names of the project', () => {
   reader.close()
 })
 
-test('what is written after a question is found by the next one', () => {
+test('spans written after one query are found by the next', () => {
   const decoder = new ProtobufDecoder()
   const late = instanceSpan({ gid: 1, slot: 70_000, startMicros: START + 1_000, outcome: 'lease' })
   assert.is(runQuery(search, { type: 'instance', gid: 1, slot: 70_000 }), null)

@@ -96,7 +96,7 @@ test('a batch sent again is known although its segment is full and closed', () =
   assert.equal(open.store([first]), [{ ...NONE, duplicate: 1_000 }])
 })
 
-test('the oldest leave when there are too many bytes, and the disk has them back', () => {
+test('the oldest segments are evicted beyond the size limit, and their disk space is freed', () => {
   const bytesMax = 2 * 1024 ** 2
   const open = opened({ bytesMax })
   for (let slot = 1; slot < 60_000; slot += 2_000) {
@@ -117,7 +117,7 @@ function bytesIn(dir: string): number {
   return readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0)
 }
 
-test('spans leave when they are old enough, not before, and come in no more', () => {
+test('spans expire at the retention age, not before, and older ones are not accepted', () => {
   const open = opened({ ageMsMax: DAY_MS })
   const old = spans(1, 10)
   open.store([old])
@@ -250,7 +250,7 @@ test('a newest segment with damage behind its first pages is set aside at a star
   }
 })
 
-test('a newest segment with a damaged index makes room for another one', () => {
+test('a newest segment with a damaged index is replaced by another one', () => {
   const open = opened()
   open.store([spans(1, 100)])
   const path = open.segments().at(-1)?.path ?? ''
@@ -264,7 +264,7 @@ test('a newest segment with a damaged index makes room for another one', () => {
   assert.equal(again.store([spans(1, 100)]), [{ ...NONE, duplicate: 100 }])
 })
 
-test('a closed segment that is damaged stops nothing, and is told of once', () => {
+test('a closed segment that is damaged stops nothing, and is reported once', () => {
   for (const spoil of [spoilBlocks, (path: string) => spoilPage(path, 'spans_by_trace')]) {
     rmSync(folder, { recursive: true, force: true })
     const notes: string[] = []

@@ -91,7 +91,7 @@ function trace(words: string, more: readonly string[] = []): Promise<Ran> {
   return new Promise(resolve => child.on('close', code => resolve({ code, ...said })))
 }
 
-test('an instance is told, or why there is none', async () => {
+test('an instance is shown, or the reason why there is none', async () => {
   const found = await trace('instance 1/7')
   assert.is(found.code, 0, found.err)
   assert.match(found.out, /^slot 7 of group 1: decided after/)
@@ -122,7 +122,7 @@ test('the slowest come first, with what took their time', async () => {
   assert.is(few.instances.length, 1)
 })
 
-test('moves are listed, and one is told from both sides', async () => {
+test('moves are listed, and one is shown from both sides', async () => {
   const { out } = await trace('handoff')
   assert.is(out.trimEnd().split('\n').length, 4)
   assert.match(
@@ -148,7 +148,7 @@ test('a request leads to the instance that decided it', async () => {
   assert.match(none.err, /has no trace 9{32}\n.*slow or failed/)
 })
 
-test('what is absent is JSON for those who asked for JSON', async () => {
+test('a missing result is reported as JSON under --json', async () => {
   const rows = [
     ['instance 1/4711', /no trace of slot 4711/],
     ['handoff 99', /no handoff of shard 99/],

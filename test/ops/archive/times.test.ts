@@ -79,7 +79,7 @@ test('numbers since 1970 are told apart by their length', () => {
   assert.is(timeOf('0', 0), 0)
 })
 
-test('what is no time is none', () => {
+test('text that is not a time is refused', () => {
   const texts = [
     '',
     ' ',
@@ -100,7 +100,7 @@ test('what is no time is none', () => {
   for (const text of ['5', '', '6M', '1.5 M', '6mo']) assert.is(durationOf(text), null, text)
 })
 
-test('whatever is printed is taken back', () => {
+test('every printed time can be parsed back', () => {
   const micros = fc.integer({ min: 1e15, max: 4e15 })
   fc.assert(
     fc.property(micros, moment => {

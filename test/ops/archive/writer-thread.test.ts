@@ -32,7 +32,7 @@ function body(batch: number, count: number): Uint8Array {
   return gzipSync(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] }))
 }
 
-test('what came in together is written in parts when it is much', async () => {
+test('a large batch is written in parts', async () => {
   const data = { folder, sync: 'normal', bytesMax: 64 * 1024 ** 2, ageMsMax: 86_400_000 }
   const worker = startThread('writer-thread', data)
   const tell = (message: ToWriter): void => worker.postMessage(message)

@@ -115,7 +115,7 @@ test('a leader attests no later time than a quorum has confirmed', () => {
 })
 
 for (const hasOperator of [false, true]) {
-  test(`it finds nothing through ${hasOperator ? 'disasters and their repair' : 'faults'}`, async () => {
+  test(`the audit finds nothing through ${hasOperator ? 'disasters and their repair' : 'faults'}`, async () => {
     for (const seed of [1, 2]) {
       const { violation, counters } = await playSeed(seed, {
         ...LIGHT,

@@ -45,7 +45,7 @@ async function checked(flags = {}) {
   return [status, ...[...findings, ...notes].map(({ condition }) => condition)]
 }
 
-test('it finds the cluster from a shardmaster or any node, and says what it did not check', async () => {
+test('shardctl health finds the cluster from a shardmaster or any node, and says what it did not check', async () => {
   assert.deepEqual(await checked(), ['good'])
   assert.deepEqual(await checked({ shardmasters: '', endpoints: `${base}/kv` }), ['good'])
   assert.deepEqual(await checked({ archive: '' }), ['good', 'NoArchive'])

@@ -42,7 +42,7 @@ function holdPort(port: number): Promise<Server> {
   return new Promise(done => server.listen(port, '127.0.0.1', () => done(server)))
 }
 
-test('ports of others: free ones are named, and a folder where there is data already', async () => {
+test('when other programs hold the ports, free ones are suggested, and a folder if data exists', async () => {
   await refuseIfTaken(cluster, 'npm start')
   const server = await holdPort(cluster.nodes[0]?.port ?? 0)
   try {
@@ -56,7 +56,7 @@ test('ports of others: free ones are named, and a folder where there is data alr
   }
 })
 
-test('its own processes: another cluster gets ports and a folder of its own', async () => {
+test('when its own processes hold the ports, another cluster gets its own ports and folder', async () => {
   mkdirSync(join(folder, 'kv2b'))
   const release = await lockFolder(join(folder, 'kv2b'))
   const [text, data] = await wayOut()

@@ -89,14 +89,14 @@ test('a process that dies is started again', async () => {
   assert.match(one.output(), /exited with code 137; restarting in 0\.2 s/)
 })
 
-test('one that dies at once is started again ever more slowly', async () => {
+test('a process that dies at once is started again ever more slowly', async () => {
   const one = supervise('process.exit(3)')
   await until('four starts', () => one.pids().length === 4)
   const delays = [...one.output().matchAll(/restarting in ([\d.]+) s/g)].map(match => match[1])
   assert.equal(delays.slice(0, 3), ['0.2', '0.6', '1'])
 })
 
-test('one that refuses to start is not hurried', async () => {
+test('a process that refuses to start is not restarted quickly', async () => {
   const one = supervise('process.exit(78)')
   await until('the announcement', () => one.output().includes('restarting'))
   assert.match(one.output(), /exited with code 78; restarting in 5 s/)
@@ -153,7 +153,7 @@ test('nothing is started again for a starter that is gone', async () => {
   assert.match(one.output(), /is gone/)
 })
 
-test('what the first keys do not need starts when the groups that serve them do', async () => {
+test('processes that the first keys do not need start with the groups that serve those keys', async () => {
   const loading = join(folder, 'loading')
   writeFileSync(loading, '')
   const env = { SHARDGLASS_LOADING: loading }

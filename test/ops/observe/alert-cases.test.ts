@@ -81,7 +81,7 @@ if (hasPromtool) {
     assert.is(tried, CASES.length)
   })
 
-  test('a case that does not hold is told', () => {
+  test('a case that does not hold is reported', () => {
     const [first] = CASES
     const swapped = { alert: first!.alert, fires: first!.spares, spares: first!.fires }
     assert.not(run(ALERT_GROUPS[0]!, [swapped], 5).ok)

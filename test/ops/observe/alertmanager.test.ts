@@ -20,7 +20,7 @@ test.after(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-test('no alert keeps back a graver one, nor itself through others', () => {
+test('no alert inhibits a graver one, nor itself through others', () => {
   const rankOf = (name: string): number =>
     RANKS.indexOf(ALERTS.find(alert => alert.name === name)?.severity ?? '')
   const effects = (name: string): readonly string[] =>

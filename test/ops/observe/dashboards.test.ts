@@ -83,7 +83,7 @@ test('exemplars are asked for where the metric has them, and nowhere else', () =
   assert.equal(missing, [])
 })
 
-test('a title is a thing or a question, and ends in no stop', () => {
+test('a title is a thing or a question, and ends in no full stop', () => {
   const titles = BOARDS.flatMap(panelsOf).map(({ title }) => title)
   assert.equal(
     titles.filter(title => !/^[A-Z].*[^.\s]$/.test(title)),
@@ -157,7 +157,7 @@ test('a series that is always zero is not in the legend, unless zero is bad news
   assert.equal(['Errors by code', 'Free disk space'].map(hidesZeros), [true, false])
 })
 
-test('the linter finds what it is for', () => {
+test('the linter finds each kind of fault that it checks for', () => {
   const [sound] = dashboards
   const spoil = (change: (copy: Record<string, never>) => void): readonly string[] => {
     const copy = structuredClone(sound) as unknown as Record<string, never>

@@ -142,7 +142,7 @@ async function neverWithData(
 
 if (!hasPrometheus) {
   console.log('\nSKIPPED: dashboards and alerts against a real Prometheus: it is not installed')
-  test('there is nothing to try without Prometheus', () => assert.not(hasPrometheus))
+  test('the tests against Prometheus are skipped without it', () => assert.not(hasPrometheus))
 } else {
   test('every process is scraped, once, with its labels, and follows a join', async () => {
     const { nodes } = cluster.cluster

@@ -72,7 +72,7 @@ if (hasPrometheus) {
   console.log('SKIPPED: npm run observe: prometheus is not installed')
 }
 
-test('without Prometheus it says so, and does not hold up a Procfile', async () => {
+test('without Prometheus the launcher says so, and does not hold up a Procfile', async () => {
   const nowhere = { PATH: folder }
   assert.is(await start(nowhere), 78)
   assert.match(output, 'Prometheus is not installed')

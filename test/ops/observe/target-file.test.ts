@@ -36,7 +36,7 @@ async function shardmaster(told: Told): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-test('one that is behind, fails or is down does not count', async () => {
+test('a shardmaster that is behind, fails or is down does not count', async () => {
   const newest = await shardmaster({ config: 10, groups: ['a'] })
   const behind = await shardmaster({ config: 9, groups: ['a', 'left'] })
   const failing = await shardmaster({ config: 11, groups: ['x'], status: 503 })
@@ -51,13 +51,13 @@ test('one that is behind, fails or is down does not count', async () => {
   assert.is(await newestTargets({ shardmasters: [down, failing], token }), null)
 })
 
-test('of those with the newest configuration, one counts that also knows a group that is leaving', async () => {
+test('among shardmasters with the newest configuration, one that knows a leaving group is preferred', async () => {
   const follower = await shardmaster({ config: 10, groups: ['a'] })
   const leader = await shardmaster({ config: 10, groups: ['a', 'leaving'] })
   assert.is((await newestTargets({ shardmasters: [follower, leader], token }))?.length, 2)
 })
 
-test('the file follows, and keeps what is known while nobody answers', async () => {
+test('the target file follows changes, and keeps its targets while no shardmaster responds', async () => {
   const told: Told = { config: 1, groups: ['a', 'b'] }
   const path = join(folder, 'targets.json')
   const shardmasters = [await shardmaster(told)]

@@ -123,7 +123,7 @@ function expectRows(title: string, expected): Promise<void> {
   }, expected)
 }
 
-test('a healthy cluster: every tile and state timeline', async () => {
+test('every tile and state timeline is right for a healthy cluster', async () => {
   await eventually(() => wrongTiles('healthy'), [])
   await expectRows('Leader by replica', { 'leader, green': 3, 'follower, blue': 6 })
   await expectRows('Readiness and voter status', { 'ready, green': 9 })
@@ -138,7 +138,7 @@ test('a cluster that Prometheus does not scrape has no value on any tile', async
     assert.equal(await samplesOf(tile, { cluster: 'other' }), [], tile.title)
 })
 
-test('a dead group: every tile, also with another group selected, and every state timeline', async () => {
+test('every tile and state timeline shows a dead group, also with another group selected', async () => {
   for (const { name } of cluster.group(2)) await cluster.kill(name)
   await eventually(() => wrongTiles('dead'), [])
   await eventually(() => wrongTiles('dead', { group: '1', replica: '0' }), [])

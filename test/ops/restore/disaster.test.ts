@@ -134,7 +134,7 @@ test('a nightly job and a follower back up keys, tokens and revocations with the
   assert.equal((await ctl(['backup', nightly], env(JOB))).err, '')
 })
 
-test('both keep the old backups when every machine is lost and created again', async () => {
+test('both jobs keep the old backups when every machine is lost and created again', async () => {
   const [oldChain] = await chainsIn(folder)
   const saved = fs.readFileSync(nightly)
   const identity = await createAnew({ admin: SECOND_ADMIN, forgotten: FIRST_ADMIN })

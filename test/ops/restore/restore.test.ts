@@ -109,7 +109,7 @@ test('an interrupted restore leaves every node closed until it is abandoned', as
   assert.deepEqual(await contents(), {})
 })
 
-test('it resumes from a pipe under a new leader; waiting clients and a new group then go on', async () => {
+test('a restore resumes from a pipe under a new leader; waiting clients and a new group then go on', async () => {
   const expected = await stateOf(await openSnapshot(file))
   const patient = cluster.clerk(120_000)
   const watch = patient.watch({ prefix: 'key/' })
@@ -194,7 +194,7 @@ test('--shard restores the keys of those shards of this cluster', async () => {
   }
 })
 
-test('what a client writes after the comparison is not overwritten', async () => {
+test("a client's write after the comparison is not overwritten", async () => {
   const path = await writeBackup(`${file}2`, [put('r/changed', 'old'), put('r/missing', 'old')])
   const write = (value, ...keys) => Promise.all(keys.map(key => clerk.put(`r/${key}`, value)))
   await write('new', 'changed', 'extra')

@@ -33,7 +33,7 @@ async function halfRestored() {
   return { rig, source }
 }
 
-test('after a crash of everything at any step it resumes, and sends no record twice', async () => {
+test('after a crash of everything at any step a restore resumes, and sends no record twice', async () => {
   for (let steps = 1; steps <= 5; steps++) {
     const rig = new RestoreRig()
     const source = rig.sourceOf(MANY)
@@ -170,7 +170,7 @@ test('a shard too large to be counted exactly is discarded to its last key', asy
   assert.deepEqual([rig.contents(), rig.held(1, 0)], [{}, 0])
 })
 
-test('it waits for shards that are still moving', async () => {
+test('a restore waits for shards that are still moving', async () => {
   const rig = new RestoreRig()
   rig.configure(2, 2, 1, 1)
   const source = rig.sourceOf(FEW)

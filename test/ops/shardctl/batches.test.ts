@@ -32,13 +32,13 @@ function puts(count: number, value: string): readonly Operation[] {
   return Array.from({ length: count }, (_, index) => ({ op: 'put', key: `k${index}`, value }))
 }
 
-test('thousands of small values are under way at once, and few large ones', async () => {
+test('thousands of small values are in flight at once, and few large ones', async () => {
   const [small, large] = [await run(puts(10_000, 'v')), await run(puts(100, MEGABYTE))]
   assert.equal([small.done, small.most], [10_000, 3_000])
   assert.equal([large.done, large.most], [100, 3])
 })
 
-test('what is said last of a key holds, though a later batch is quicker', async () => {
+test('the last value of a key wins, whichever batch is quicker', async () => {
   const { values } = await run([...puts(1_000, 'old'), { op: 'put', key: 'k7', value: 'new' }])
   assert.is(values.get('k7'), 'new')
 })

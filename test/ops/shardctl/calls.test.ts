@@ -84,7 +84,7 @@ test('arguments that are not UTF-8 are refused, wherever they stand', async () =
   assert.equal([whole.code, whole.out], [0, 'hello'], 'a real replacement character is a character')
 })
 
-test("arguments are told by the process's bytes, and by their text where there are none", () => {
+test("arguments are checked by the process's raw bytes, or by their text if those are unavailable", () => {
   const line = (...words: readonly (string | Buffer)[]): Buffer =>
     Buffer.concat(words.flatMap(word => [Buffer.from(word), Buffer.of(0)]))
   const bad = Buffer.from([0x63, 0xe9])
@@ -143,7 +143,7 @@ test('a value is any bytes of a file or pipe, and one that is too large is not s
   for (const key of ['large', 'folder']) assert.not(seen.has(`PUT /v1/kv/${key}`))
 })
 
-test('every error is JSON for who asked for JSON, and says the way out', async () => {
+test('every error is JSON under --json, and names the remedy', async () => {
   const calls = ['nonsense --json', '--timeout soon get k --json']
   for (const { code, err } of await Promise.all(calls.map(line => sh(`shardctl ${line}`)))) {
     assert.is(code, 2)

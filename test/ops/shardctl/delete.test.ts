@@ -8,7 +8,7 @@ import type { ListOptions } from '../../../server/client/clerk.ts'
 
 const test = suite('shardctl del --prefix')
 
-test('many keys go shard by shard, a few of each in turn', async () => {
+test('many keys are deleted shard by shard, a few of each in turn', async () => {
   const keys = Array.from({ length: 1_000 }, (_, index) => String(1_000 + index))
   const turns: (number | undefined)[] = []
   async function* list({ after = '', shard, limit }: ListOptions) {
@@ -27,7 +27,7 @@ test('many keys go shard by shard, a few of each in turn', async () => {
   assert.equal(turns, [undefined, 0, 1, 0, 1, 0, 1])
 })
 
-test('one that breaks off says how many keys are gone', async () => {
+test('an interrupted delete says how many keys are gone', async () => {
   async function* list() {
     for (let index = 0; index < 250; index++) yield { key: `many/${index}` }
     throw new Error('no next page')
@@ -48,7 +48,7 @@ test('one that breaks off says how many keys are gone', async () => {
   assert.match(detail, /^no next page; at least 200 keys are deleted/)
 })
 
-test('one that is refused from its first key on says no more than why', async () => {
+test('a delete that is refused from its first key reports only the reason', async () => {
   async function* list() {
     yield { key: 'many/0' }
   }

@@ -37,7 +37,7 @@ const utf16 = (text: string, isBig = false) => {
 }
 const WANTED = ['a=1', 'größe=x;y', 'c=']
 
-test('lines of JSON, in whatever encoding, with whatever ends', async () => {
+test('JSON lines are read in any encoding and with any line ending', async () => {
   const lines = [
     '{"key":"a","value":"1"}',
     '',
@@ -53,7 +53,7 @@ test('lines of JSON, in whatever encoding, with whatever ends', async () => {
   }
 })
 
-test('a table of long values, though only its beginning is looked at first', async () => {
+test('a table of long values is recognised from its beginning alone', async () => {
   const long = 'many words, "in quotes"\n'.repeat(40_000)
   const rows = Array.from({ length: 5 }, (_, index) => {
     return `key ${index},"${long.replaceAll('"', '""')}"\n`
@@ -69,7 +69,7 @@ test('a table of long values, though only its beginning is looked at first', asy
   assert.equal(keys, ['key 0', 'key 1', 'key 2', 'key 3', 'key 4'])
 })
 
-test('tables with their columns in any order, with any separator, under a title', async () => {
+test('tables are read with columns in any order, any separator, and a title line', async () => {
   const tables = [
     'key,value\na,1\n"größe","x;y"\nc,\n',
     'Key;Value\r\na;1\r\n\r\ngröße;"x;y"\r\nc;\r\n',
@@ -85,7 +85,7 @@ test('tables with their columns in any order, with any separator, under a title'
   }
 })
 
-test('dumps of etcd and Consul', async () => {
+test('dumps of etcd and Consul are read', async () => {
   const base64 = (text: string) => Buffer.from(text).toString('base64')
   const pairs = [
     ['a', '1'],
@@ -102,7 +102,7 @@ test('dumps of etcd and Consul', async () => {
   assert.equal(await read('{"header":{"revision":9}}'), [], 'nothing was there')
 })
 
-test('what cannot be read is named with its place', async () => {
+test('unreadable input is reported with its position', async () => {
   const cases: readonly (readonly [string | Buffer, string])[] = [
     [Buffer.from('key,value\ngr\xf6\xdfe,1', 'latin1'), '--encoding windows-1252'],
     ['{"key":"a","value":"1"}\nnothing', 'line 2 is not valid JSON'],
@@ -141,7 +141,7 @@ test('a wrong quote in one of the first rows is named, too', async () => {
   )
 })
 
-test('how long a key has left is taken along', async () => {
+test("a key's remaining TTL is imported", async () => {
   const lines = '{"key":"a","value":"1","ttl":1.5}\n{"key":"b","value":"2"}\n'
   for (const file of [lines, `[${lines.replace('\n', ',')}]`]) {
     const found: (number | undefined)[] = []
@@ -152,7 +152,7 @@ test('how long a key has left is taken along', async () => {
   assert.match(await refusal('{"key":"a","value":"1","ttl":"soon"}'), /line 1: "ttl"/)
 })
 
-test('a key whose time was over when it was exported ends at once, and the file goes on', async () => {
+test('a key that had expired when it was exported expires at once, and the import goes on', async () => {
   const file = Buffer.from('{"key":"a","value":"1","ttl":0}\n{"key":"b","value":"2"}\n')
   const found: (number | undefined)[] = []
   for await (const { ttlMs } of eachPair(Readable.from([file]), {})) found.push(ttlMs)
@@ -165,7 +165,7 @@ async function notesOn(file: string): Promise<string> {
   return notes.join('; ')
 }
 
-test('the lines of a node are read, and said to be a part where their last one is missing', async () => {
+test("a node's list as lines is read, and reported as partial if its last line is missing", async () => {
   const lines =
     '{"key":"a","version":1,"value":"1"}\n{"key":"b","version":2,"value":{"base64":"Mg=="}}\n'
   assert.equal(await read(`${lines}{"next":null}\n`), ['a=1', 'b=2'])
@@ -175,7 +175,7 @@ test('the lines of a node are read, and said to be a part where their last one i
   assert.match(await refusal('{"keys":[{"key":"a","value":"1"}],"next":null}'), 'has no "key"')
 })
 
-test('what a dump has and its keys will lack is said', async () => {
+test('dump metadata that the import drops is reported', async () => {
   const kvs = [
     { key: 'YQ==', lease: 7587 },
     { key: 'Yg==', value: 'MQ==' },
@@ -189,7 +189,7 @@ test('what a dump has and its keys will lack is said', async () => {
   assert.is(await notesOn('[{"key":"a","flags":0,"value":""}]'), '')
 })
 
-test('spaces beside separators stay in the values, which is said', async () => {
+test('spaces beside separators stay in the values, which is reported', async () => {
   assert.equal(await read('key, value\na, 1\n'), ['a= 1'])
   assert.match(await notesOn('key, value\na, 1\n'), 'are kept')
   assert.is(await notesOn('key,value\na,1 2\n'), '')
@@ -284,7 +284,7 @@ test('a TTL is read from every format', async () => {
   }
 })
 
-test('contradictory and ambiguous input is refused with its place', async () => {
+test('contradictory and ambiguous input is refused with its position', async () => {
   const consul = value => `[{"key":"a","flags":0,"value":${value}}]`
   for (const value of ['8080', '"8080"', '"hello"', '"hello world"', '"my-host1"', 'true']) {
     assert.match(await refusal(consul(value)), /^entry 1: .*Consul value/)
@@ -312,7 +312,7 @@ test('contradictory and ambiguous input is refused with its place', async () => 
   }
 })
 
-test('whatever is skipped or assumed gets a note', async () => {
+test('everything that is skipped or assumed gets a note', async () => {
   for (const [file, note] of [
     ['a,1\nb,2\nkey,value\nc,3', /line 1: skipped "a,1".*line 2: skipped "b,2"/],
     ['key,value,expires\na,1,5\nb,2,6', 'line 2 and 1 more: column "expires" is ignored'],

@@ -61,12 +61,12 @@ async function printed(world: DirectedShards, command): Promise<string> {
   return text
 }
 
-test('an export has the key', async () => {
+test('an export includes a key that a committed transaction still locks', async () => {
   const text = await printed(afterCommit(), session => exportKeys(session, 'g/', {}))
   assert.is(text, '{"key":"g/new","value":"v"}\n')
 })
 
-test('a delete by prefix removes the key', async () => {
+test('a delete by prefix removes a key that a committed transaction still locks', async () => {
   const world = afterCommit()
   const text = await printed(world, session => deleteKeys(session, 'g/', { yes: true }))
   assert.match(text, /^1 key/)

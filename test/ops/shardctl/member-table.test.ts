@@ -21,14 +21,14 @@ function saidOf(learner: object): string {
   ]).join()
 }
 
-test('a learner is said to be so far in its snapshot, and then in the log', () => {
+test("a learner's progress is shown in its snapshot, and then in the log", () => {
   assert.is(saidOf({ snapshot: { bytes: 250e6 } }), 'b learner: 250 of about 1000 MB copied')
   assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learner: 1010 MB copied')
   assert.match(saidOf({ snapshot: { bytes: 1010e6, total: 2e9 } }), '1010 of about 2000 MB copied')
   assert.is(saidOf({ slots: { decided: 50 } }), 'b learner: 40 slots behind')
 })
 
-test('one that is to go counts for as long as its leader hears it', () => {
+test('a replica pending removal counts for as long as its leader hears it', () => {
   const said = (silentMicros: number): string => {
     const members = [0, 1, 2].map(replica => ({ replica, silentMicros }))
     const views = ['leader', 'follower'].map((role, replica) => {
@@ -44,7 +44,7 @@ test('one that is to go counts for as long as its leader hears it', () => {
   assert.match(said(2_000_000), 'group 1: 2 of 3 vote: the next failure stops it')
 })
 
-test('one that is to go and leads counts for as long as its followers are ready', () => {
+test('a leader pending removal counts for as long as its followers are ready', () => {
   const said = (isReady: boolean, third = ''): string => {
     const members = [0, 1, 2].map(replica => ({ replica, silentMicros: null }))
     const views = [0, 1].map(replica => {

@@ -58,13 +58,13 @@ function leaderAndFollower(durable: readonly number[], voters: readonly number[]
   )
 }
 
-test('who is outdone by another change makes its own of what is there then', async () => {
+test('a change that loses a race is recomputed from the new configuration', async () => {
   const { servers, session } = clusterWith([3, 4])
   assert.is(await add(session, '1', url(9), {}), 0)
   assert.equal(servers, [1, 2, 3, 4, 9].map(url))
 })
 
-test('not where the configuration was named', async () => {
+test('a change that names its configuration is not recomputed after a lost race', async () => {
   const { servers, session } = clusterWith([3])
   try {
     await add(session, '1', url(9), { ifConfig: '5' })
@@ -75,7 +75,7 @@ test('not where the configuration was named', async () => {
   assert.equal(servers, [1, 2, 3].map(url))
 })
 
-test('a new replica does not get the id of one that is to go and votes yet', async () => {
+test('a new replica does not get the id of a voter pending removal', async () => {
   const cases = [
     { voters: [0, 1, 2], places: (own: string) => ['', own, '', url(9)] },
     { voters: [1, 2], places: (own: string) => [url(9), own] },
@@ -112,7 +112,7 @@ test('a removed replica is needed until most of the others have on their disks w
   }
 })
 
-test('an added replica is waited for until not the leader alone knows that it votes', async () => {
+test('an added replica is waited for until more replicas than the leader know that it votes', async () => {
   const durable = [40, 39]
   const members = [0, 1]
   const nodes = await leaderAndFollower(durable, members)
@@ -160,7 +160,7 @@ test('a group that writes all the time is not waited for until its disks have ca
   assert.is(await remove(session, '1/1', flags).finally(() => node.close()), CODE.ok)
 })
 
-test('who waits for a replacement is told how far the new replica is', async () => {
+test("a wait for a replacement shows the new replica's progress", async () => {
   const status = { gid: 1, replica: 2, role: 'stranger', snapshot: { bytes: 5e6, total: 9e6 } }
   const learner = await scriptedNode(() => ({ status: 200, body: statusJson(status) }))
   const nodes = await leaderAndFollower([40, 40], [0, 1])
@@ -182,7 +182,7 @@ test('who waits for a replacement is told how far the new replica is', async () 
   assert.match(said, `${learner.url} learner: 5 of about 9 MB copied`)
 })
 
-test('a group that has its majority with one that is to go is not taken for lost', async () => {
+test('a group whose majority includes a replica pending removal is not taken for lost', async () => {
   const members = [0, 1, 2].map(replica => ({ replica, incarnation: `i${replica}` }))
   const own = {
     gid: 1,

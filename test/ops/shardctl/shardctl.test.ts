@@ -38,7 +38,7 @@ test('values go in and come out byte for byte', async () => {
   })
 })
 
-test('what is not there, and what does not hold, ends with 1', async () => {
+test('a missing key and a failed condition exit with 1', async () => {
   assert.is((await shardctl(['get', 'nothing'])).code, 1)
   assert.is((await shardctl(['del', 'nothing'])).code, 1)
   await shardctl(['put', 'held', 'a'])
@@ -51,7 +51,7 @@ test('what is not there, and what does not hold, ends with 1', async () => {
   assert.is((await shardctl(['get', 'held'])).code, 1)
 })
 
-test('keys live for a time, and numbers are added to', async () => {
+test('shardctl sets TTLs and adds to numbers', async () => {
   assert.is((await shardctl(['put', 'short', 'x', '--ttl', '1h'])).code, 0)
   const listed = JSON.parse((await shardctl(['export', 'short'])).out.toString())
   assert.ok(listed.ttl > 3_000 && listed.ttl <= 3_600, String(listed.ttl))
@@ -148,7 +148,7 @@ test('a change that changes nothing says so', async () => {
   assert.match(joined.out.toString(), 'group 1 has already joined: nothing changes\n')
 })
 
-test('history tells who did what and why, newest first', async () => {
+test('history shows who did what and why, newest first', async () => {
   const history = await json('history', '--limit', '5')
   const ops = history.map((config: { cause: { op: string } }) => config.cause.op)
   assert.equal(ops.slice(0, 3), ['move', 'join', 'join'])
@@ -167,7 +167,7 @@ test('keys can be reached through endpoints alone', async () => {
   assert.equal([code, out.toString()], [0, 'v1'])
 })
 
-test('all of it works with one shardmaster down, and status says which', async () => {
+test('every command works with one shardmaster down, and status says which', async () => {
   await cluster.kill('sm0')
   assert.is((await shardctl(['get', 'm1'])).out.toString(), 'v1')
   const { code, out } = await shardctl(['status'])

@@ -20,15 +20,15 @@ function minuteOfGivingUp(waitSeconds?: string): number {
   return minute
 }
 
-test('it waits while things get further, and five minutes more', () => {
+test('a wait lasts while there is progress, and five minutes more', () => {
   assert.is(minuteOfGivingUp(), 25)
 })
 
-test('a time that is given holds, whatever gets further', () => {
+test('an explicit timeout holds regardless of progress', () => {
   assert.is(minuteOfGivingUp('600'), 10)
 })
 
-test('parts of shards and of snapshots are progress, and what clients write is none', () => {
+test('chunks of shards and snapshots count as progress, and client writes do not', () => {
   const shards = [
     { shard: 0, phase: 'awaited', bytes: 20 },
     { shard: 0, phase: 'serving', bytes: 4_000 },

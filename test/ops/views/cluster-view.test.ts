@@ -22,7 +22,7 @@ function leader(gid: number, config: number | null, shards: readonly object[] = 
 
 const down: NodeView = { url: 'http://down', status: null, error: 'unreachable' }
 
-test('a shard on its way counts once, although two groups tell of it', () => {
+test('a shard on its way counts once, although two groups report it', () => {
   const giver = leader(1, 5, [
     { shard: 3, phase: 'leaving', peer: 2 },
     { shard: 4, phase: 'serving', peer: 0 },
@@ -34,7 +34,7 @@ test('a shard on its way counts once, although two groups tell of it', () => {
   assert.equal(progressOf([giver, receiver, down], [1, 2]), { config: 5, moving: 2 })
 })
 
-test('the slowest group tells how far the configuration is', () => {
+test('the slowest group determines how far the configuration is', () => {
   assert.equal(progressOf([leader(1, 5), leader(2, 4)], [1, 2]), { config: 4, moving: 0 })
 })
 

@@ -76,7 +76,7 @@ function plainInstance(more: object = {}) {
   })
 }
 
-test('an instance is told step by step, in words and to scale', () => {
+test('an instance is shown step by step, in words and to scale', () => {
   const text = instanceText(1, 4_711, archived(plainInstance()), 100)
   assert.is(
     text,
@@ -94,7 +94,7 @@ test('an instance is told step by step, in words and to scale', () => {
   )
 })
 
-test('who was asked later is told with that', () => {
+test('an acceptor that was asked later is marked so', () => {
   const attributes = { [ATTR.acceptor]: 1, [ATTR.asked]: 14_000, [ATTR.durable]: 300 }
   const events = [event(EVENT.proposed, MICROS), event(EVENT.accepted, MICROS + 15_000, attributes)]
   const text = instanceText(1, 4_711, archived(plainInstance({ events })), 100)
@@ -124,7 +124,7 @@ test('an acceptor that wrote a span of its own stands among the steps', () => {
   assert.match(alone, /no leader's span, only acceptors' own/)
 })
 
-test('an acceptance that the leader tells after the decision is not told as a refusal', () => {
+test('an acceptance that the leader reports after the decision is not shown as a refusal', () => {
   const { traceId } = plainInstance().spanContext()
   const late = readableSpan({
     name: SPAN.accept,
@@ -148,7 +148,7 @@ test('an acceptance that the leader tells after the decision is not told as a re
   assert.not.match(text, /refused/)
 })
 
-test('every leader that proposed in a slot is told, and logs of other formations are named', () => {
+test('every leader that proposed in a slot is shown, and logs of other incarnations are named', () => {
   const first = instanceSpan({ slot: 9, startMicros: MICROS, ballot: '3.0' })
   const second = instanceSpan({
     slot: 9,
@@ -222,7 +222,7 @@ test('a request that changed keys in several groups shows what each of them did'
   assert.match(textOf('failed'), /shard 9 unlocks its keys, unchanged in slot 72/)
 })
 
-test('a picture of no length, or of far too many steps, is one all the same', () => {
+test('a diagram is drawn even for zero duration or far too many steps', () => {
   const step = (atMicros: number) => ({ atMicros, sinceMicros: atMicros, actor: 'x', text: 'y' })
   assert.match(waterfall([step(5)], { isActorShown: true }), /^0 µs {2}x {2}y {2}\|\* +\|$/)
   const many = waterfall(
@@ -261,7 +261,7 @@ test("a handoff is one story of both sides, and says which side's span is missin
   assert.match(half, /ok, pause unknown\n[\s\S]*no span of the destination/)
 })
 
-test('clients wait from the freeze until the taker serves, whenever the giver hears of it', () => {
+test('clients wait from the freeze until the destination serves, whenever the source hears of it', () => {
   const told = (...events: readonly (readonly [string, number])[]) => ({
     events: events.map(([name, seconds]) => ({ name, atMicros: MICROS + seconds * 1e6 })),
   })
@@ -274,7 +274,7 @@ test('clients wait from the freeze until the taker serves, whenever the giver he
   assert.is(pauseOf([told([EVENT.frozen, 3]), taker]), 0, 'by clocks that differ')
 })
 
-test('what took most of an instance is named', () => {
+test('the slowest phase of an instance is named', () => {
   const of = (...events: ReturnType<typeof event>[]) =>
     slowestPart(instanceLine(stored(plainInstance({ events }))[0]!))
   const answer = (acceptor: number, at: number, durable: number, isQuorum = false) =>

@@ -35,7 +35,7 @@ function state(knows: readonly (number | null)[], more: Partial<UpgradeState> = 
   }
 }
 
-test('says of each replica that is waited for what is to be done', () => {
+test('the text says what to do about each replica that is waited for', () => {
   const views = [node(1, 0, [0, 1]), node(1, 1, null)]
   const lines = upgradeText(state([null, null, null]), views).split('\n')
   assert.match(lines.find(line => line.startsWith('1 ')) ?? '', /^1 +0 +new +older +silent$/)
@@ -47,7 +47,7 @@ test('says of each replica that is waited for what is to be done', () => {
   ])
 })
 
-test('says when the newest rules begin by themselves, or that they are held back', () => {
+test('the text says when the newest cluster version begins by itself, or that it is held back', () => {
   const ready = state([1, 1, 1], { startsInMs: 59.5 * 60_000 })
   assert.match(
     upgradeText(ready, []),
@@ -56,7 +56,7 @@ test('says when the newest rules begin by themselves, or that they are held back
   assert.match(upgradeText({ ...ready, isHeld: true }, []), 'on hold (--hold-upgrade)')
 })
 
-test('says how many groups have changed, and when nothing is left to do', () => {
+test('the text says how many groups have changed, and when nothing is left to do', () => {
   const all = state([1, 1, 1], { rules: 1 })
   const [masters, one] = all.groups
   const begun = { ...all, groups: [{ ...masters!, rules: 1 }, one!] }

@@ -166,7 +166,7 @@ test('every command of shardctl has the results and exit codes that it had', asy
   await calls.configCalls(shardctl, third)
 })
 
-test('the archive is asked as it was', async () => {
+test('the archive answers the queries that it did before', async () => {
   const archive = site(cluster.archive.url)
   // It runs behind all others, and nodes send what happened meanwhile when it is there.
   await until(

@@ -31,7 +31,7 @@ test('a byte string is read as it was written, whatever came before it', () => {
   reader.end()
 })
 
-test('nor does it end behind the bytes that there are', () => {
+test('a byte string cannot extend past the end of the buffer', () => {
   const bytes = new ByteWriter().byteString('client').done()
   const reader = new ByteReader(bytes.subarray(0, 4))
   assert.throws(

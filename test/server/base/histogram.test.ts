@@ -17,7 +17,7 @@ test('a value counts in the first interval whose bound it does not exceed', () =
   assert.is(histogram.sum, 0 + 1 + 1.01 + 2 + 4 + 4.01 + 1e9)
 })
 
-test('each interval keeps the latest value that came with a mark', () => {
+test('each interval keeps the latest value that came with an exemplar', () => {
   const histogram = new ExemplarHistogram([1, 2])
   histogram.addMarked(0.5, 7, 1000)
   histogram.addMarked(0.7, 8, 2000)
@@ -29,7 +29,7 @@ test('each interval keeps the latest value that came with a mark', () => {
   assert.equal([...histogram.times], [2000, 0, 3000])
 })
 
-test('bounds are those that they are said to be', () => {
+test('the bucket bounds are as declared', () => {
   assert.equal(powers({ first: 1, factor: 4, count: 3 }), [1, 4, 16])
   assert.is(LATENCY_SECONDS[0], 0.00025)
   assert.is(LATENCY_SECONDS.at(-1), 4.096)

@@ -74,7 +74,7 @@ test('a switch that was added after a row was released is off in that row', () =
   }
 })
 
-test('each row stands at its number', () => {
+test('each row is at the index of its cluster version', () => {
   assert.equal(
     RULES.map(({ number }) => number),
     [...RULES.keys()],

@@ -164,7 +164,7 @@ test('200 wrong calls of the shardmaster client are refused alike', async () => 
   await Promise.all([client.close(), master.close()])
 })
 
-test('no client is made with options that cannot be', () => {
+test('a client with invalid options is not created', () => {
   const right = { shardmasters: ['http://127.0.0.1:1'], token: 't' }
   const wrong = fc.oneof(
     noOptions,

@@ -37,7 +37,7 @@ async function outcomeOf(work: Promise<unknown>): Promise<string> {
   }
 }
 
-test('20,000 puts at once all go well, each once, within bounded memory', async () => {
+test('20,000 puts at once all succeed, each once, within bounded memory', async () => {
   const kv = new KvNode()
   slowed(kv)
   await withServer(kv.app, async server => {
@@ -97,7 +97,7 @@ test('a call without a deadline of its own is not late while others are served b
   await Promise.all([connections.close(), kv.close()])
 })
 
-test('nor when that node falls silent, and it goes to another', () => {
+test('a queued call is also not late when its node falls silent and it moves to another', () => {
   const call = new Call({ op: 'get', key: 'a' }, { timeoutMs: 1_000, hasDefaultTimeout: true })
   const silent = { servedAt: 0 }
   call.enter(silent)

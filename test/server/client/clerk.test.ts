@@ -58,7 +58,7 @@ test('a repeated write keeps its number, the next one has the next', async () =>
   assert.is(kv.got[0]!.headers.authorization, 'Bearer t')
 })
 
-test("a clerk's traceparent goes with all that it asks for, at shardmasters too", async () => {
+test("a clerk's traceparent goes with all its requests, at shardmasters too", async () => {
   const kv = await node(() => OK)
   const traceParent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
   const { clerk, master } = await clerkOf([kv], { traceParent })
@@ -268,7 +268,7 @@ test('a call that is refused here leaves nothing that waits', async () => {
   assert.equal(getEventListeners(signal, 'abort'), [])
 })
 
-test('a first attempt that is under way when the time ends may have an effect', async () => {
+test('a first attempt that is in flight at the deadline may have an effect', async () => {
   const kv = await node((_, count) => (count === 1 ? OK : 'silence'))
   const { clerk } = await clerkOf([kv])
   await clerk.put('a', 'so that the node is known')
@@ -289,7 +289,7 @@ test('values come back byte for byte, absent keys as null', async () => {
   assert.is(await clerk.get('none'), null)
 })
 
-test('a condition that does not hold is told with the version that is there', async () => {
+test('a failed condition is reported with the current version', async () => {
   const kv = await node(() => refusal(412, 'condition-failed', { version: 9 }))
   const { clerk } = await clerkOf([kv])
   assert.equal(await clerk.cas('a', 'x', 3), { isWritten: false, version: 9 })

@@ -77,7 +77,7 @@ async function codeOf(work: Promise<unknown>): Promise<string> {
   }
 }
 
-test('a lone call goes at once; what comes while requests are under way goes with the next', async () => {
+test('a lone call is sent at once; calls made while requests are in flight share the next', async () => {
   const held: (() => void)[] = []
   const kv = new KvNode()
   const { submit } = kv.backend
@@ -197,7 +197,7 @@ test('deadlines and signals are those of the call, not of the batch', async () =
   assert.is(await slow, 'timeout unknown')
 })
 
-test('what waits and was never sent certainly did nothing', async () => {
+test('a call that waited and was never sent certainly has no effect', async () => {
   const kv = await node(() => 'silence')
   const clerk = await clerkOf(kv.url, { attemptTimeoutMs: 5_000 })
   const first = ['a', 'b', 'c', 'd'].map(async key => {
@@ -220,7 +220,7 @@ test('a batch that is refused for one of its operations refuses no other', async
   assert.equal(outcomes, ['ok', 'forbidden not_applied', 'ok'])
 })
 
-test('a node that knows no compact batches is asked for each operation alone', async () => {
+test('a node without compact batches gets each operation alone', async () => {
   const kv = await node(request =>
     request.target === '/v1/batch'
       ? refusal(415, 'unsupported-media-type', { outcome: 'not_applied' })
@@ -288,7 +288,7 @@ test('no request has more than a thousand operations, nor two on one key', async
   }
 })
 
-test('whatever is refused, lost or late, each call runs once', async () => {
+test('each call runs once despite refusals, losses and delays', async () => {
   for (let seed = 1; seed <= 2; seed++) {
     const random = new Random(seed, 'coalescing')
     const kv = new KvNode()

@@ -12,7 +12,7 @@ import { scriptedNode } from './scripted-node.ts'
 const test = suite('connections')
 const EXCHANGES = 100
 
-test('exchanges that are over are let go', async () => {
+test('finished exchanges are released', async () => {
   setFlagsFromString('--expose-gc')
   const collect: () => void = runInNewContext('gc')
   const node = await scriptedNode(() => ({ status: 204 }))

@@ -71,14 +71,14 @@ test.after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('is served though that one and the owner that it knows name each other', async () => {
+test('a shard is served though a lagging group and the owner that it knows name each other', async () => {
   await move(shard, 4, [2, 3, 4])
   await until([2], ({ shards }) => shards.every(one => one.shard !== shard))
   await move(shard, 1, [2, 3, 4])
   await assertServed('one')
 })
 
-test('is served though yet another group is to have it from the one that lags', async () => {
+test('a shard is served though a third group is to get it from the lagging one', async () => {
   await move(shard, 3, [2, 3, 4])
   await assertServed('two')
 })

@@ -100,7 +100,7 @@ test('a transaction that only reads is checked from two keys on', async () => {
 
 const WRITTEN = { status: 204, headers: { etag: '"1"' } }
 
-test('watches leave each other, and puts, their connections', async () => {
+test('watches do not take the connections of other watches or of puts', async () => {
   const node = await scriptedNode(({ method }) => (method === 'PUT' ? WRITTEN : 'silence'))
   open.push(node)
   const clerk = clerkOf({ endpoints: [node.url] })
@@ -109,7 +109,7 @@ test('watches leave each other, and puts, their connections', async () => {
   assert.equal(await clerk.put('key', 'value', { timeoutMs: 5_000 }), { version: 1 })
 })
 
-test('a put does not wait behind atomic changes that wait for their keys', async () => {
+test('a put does not wait behind transactions that wait for their keys', async () => {
   const node = await scriptedNode(({ method }) => (method === 'PUT' ? WRITTEN : 'silence'))
   open.push(node)
   const clerk = clerkOf({ endpoints: [node.url] })
@@ -120,7 +120,7 @@ test('a put does not wait behind atomic changes that wait for their keys', async
   assert.equal(await clerk.put('key', 'value', { timeoutMs: 2_500 }), { version: 1 })
 })
 
-test('lists and atomic changes belong to the trace of their Clerk', async () => {
+test('lists and transactions belong to the trace of their Clerk', async () => {
   const node = await scriptedNode(() => COUNTED)
   const traceParent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`
   const clerk = new Clerk({ endpoints: [node.url], token: 't', traceParent })
@@ -133,7 +133,7 @@ test('lists and atomic changes belong to the trace of their Clerk', async () => 
   )
 })
 
-test('a change of nothing is done, and a list without any group says so', async () => {
+test('an empty transaction succeeds, and a list without any group says so', async () => {
   const clerk = clerkOf({ shardmasters: [await urlOf(() => configOf(0, [0, 0], {}))] })
   assert.equal(await clerk.atomic([], []), { isDone: true })
   const said = await clerk.count({ timeoutMs: 1_000 }).then(String, String)

@@ -19,7 +19,7 @@ const steps = fc.array(
   { maxLength: 300 },
 )
 
-test('no number is given twice, none under way is said to be over, and lanes stay narrow', () => {
+test('no number is issued twice or acknowledged while in flight, and lanes stay narrow', () => {
   fc.assert(
     fc.property(steps, script => {
       const numbering = new Numbering()
@@ -48,7 +48,7 @@ test('no number is given twice, none under way is said to be over, and lanes sta
   )
 })
 
-test('numbers that are over are said to be over', () => {
+test('finished request numbers are acknowledged', () => {
   const numbering = new Numbering()
   const [first, second, third] = [numbering.take(1), numbering.take(1), numbering.take(1)]
   numbering.release(second)
@@ -70,7 +70,7 @@ function spansAreNarrow(out: readonly Numbers[]): boolean {
   })
 }
 
-test('a write that was served at once is said to be over with the next one', async () => {
+test('a write that was served at once is acknowledged with the next one', async () => {
   const node = await scriptedNode(() => ({ status: 204, headers: { etag: '"7"' } }))
   const clerk = new Clerk({ endpoints: [node.url], token: 't' })
   try {

@@ -9,7 +9,7 @@ import { until } from '../../support/cluster/cluster.ts'
 const test = suite('a Clerk whose shardmasters are gone')
 const CONFIG = { shards: [1], groups: { 1: ['http://a'] }, partitioner: 'hash', cause: {}, at: 0 }
 
-test('nodes are asked for them before the question to the old ones is given up', async () => {
+test('nodes are asked for the new shardmasters before the query to the old ones times out', async () => {
   const asked: (readonly string[])[] = []
   let num = 0
   const shardmasters = {

@@ -8,7 +8,7 @@ const test = suite('retry')
 
 const refusal = new ShardglassError({ code: 'no-leader', detail: '', outcome: 'not_applied' })
 
-test('pauses double up to 150 ms, each with as much chance as certainty', () => {
+test('pauses double up to 150 ms, and half of each is jitter', () => {
   for (let tries = 0; tries < 100; tries++) {
     const ceiling = Math.min(150, 10 * 2 ** tries)
     const waitMs = backoffMs(tries)
@@ -16,7 +16,7 @@ test('pauses double up to 150 ms, each with as much chance as certainty', () => 
   }
 })
 
-test('a second without a leader is over for a client soon after it is over', async () => {
+test('a client resumes soon after a leaderless second ends', async () => {
   const startedAt = performance.now()
   let lastRefusedAt = 0
   const doneAt = await untilDone(new CallTime(10_000, undefined), async () => {

@@ -14,7 +14,7 @@ const test = suite('router')
 const NAMES_ZERO = { type: 'urn:shardglass:wrong-group', config: 1, gid: 1, leader: 0 }
 const KNOWS_NONE = { type: 'urn:shardglass:no-leader' }
 
-test('two replicas that are cut off, of which one names the other, are not asked for ever', async () => {
+test('two replicas that are cut off, of which one names the other, are not asked forever', async () => {
   const servers = ['http://a:1', 'http://b:1', 'http://c:1', 'http://d:1', 'http://e:1']
   const master = await scriptedNode(() => configOf(1, [1, 1], { 1: servers }))
   const shardmasters = new ShardmasterClient({ shardmasters: [master.url], token: 't' })

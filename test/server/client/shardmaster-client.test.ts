@@ -64,7 +64,7 @@ test('a refusal is final and keeps its reason', async () => {
   assert.is(master.got.length, 1)
 })
 
-test('shardmasters of the first release are passed over where one knows of upgrades', async () => {
+test('shardmasters of the first release are skipped where one knows of upgrades', async () => {
   const state = { rules: 0, newest: 1, groups: [], isHeld: false, startsInMs: null }
   const body = JSON.stringify({ ...state, waitsFor: ['1/2'], without: [], later: true })
   const first = await node(() => refusal(404, 'not-found'))
@@ -140,7 +140,7 @@ test('nodes are asked for shardmasters after a second without one, and once a se
   assert.equal(asksAt([9_000, 9_900]), [])
 })
 
-test('a miss long after one that was answered in the end asks no nodes', async () => {
+test('a miss long after an earlier, resolved miss asks no nodes', async () => {
   const master = await node((_, count) =>
     count % 2 === 1 ? refusal(503, 'overloaded') : configOf(5, [0], {}),
   )
@@ -186,7 +186,7 @@ test('history is read as a list', async () => {
   )
 })
 
-test('an answer that is not a configuration is not taken for one', async () => {
+test('an answer that is not a configuration is not mistaken for one', async () => {
   const master = await node(() => ({ status: 200, body: '{"num":"1"}' }))
   try {
     await clientOf(master).query()

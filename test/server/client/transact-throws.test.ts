@@ -46,11 +46,11 @@ function order(price: number): Promise<string> {
 
 test.before.each(() => void written.splice(0))
 
-test('it begins anew where it has seen one key before a change and another after it', async () => {
+test('a transaction restarts if it read one key before a change and another after it', async () => {
   assert.equal([await order(10), written.length], ['ordered', 1])
 })
 
-test('the caller gets what is thrown at a true state, and nothing is written', async () => {
+test('an error thrown on a consistent state reaches the caller, and nothing is written', async () => {
   assert.equal([await order(11), written.length], ['Error: there is only 10', 0])
 })
 

@@ -39,7 +39,7 @@ test('changing a value that was read does not change the next read', async () =>
   })
 })
 
-test('a read of an own write returns the bytes of any typed array', async () => {
+test("a read of the transaction's own write returns the bytes of any typed array", async () => {
   await commitOf(async t => {
     t.put('a', Uint16Array.of(0x4141))
     assert.equal(String(await t.get('a')), 'AA')

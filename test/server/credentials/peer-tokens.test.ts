@@ -35,7 +35,7 @@ async function reread(name: string): Promise<void> {
   )
 }
 
-test('replicas that know the new token and those that do not yet go on together', async () => {
+test('replicas that know the new token and those that do not yet keep working together', async () => {
   const clerk = cluster.clerk()
   await clerk.put('k', '0')
   const names = cluster.nodes.map(({ name }) => name)
@@ -56,7 +56,7 @@ test('replicas that know the new token and those that do not yet go on together'
   assert.not.match(said, / error /)
 })
 
-test('a file that cannot be used leaves the former tokens, and one line', () => {
+test('an unusable file keeps the former tokens, and logs one line', () => {
   const lines: string[] = []
   const readers: (() => void)[] = []
   write(OLD, NEW)

@@ -47,7 +47,7 @@ test('a change of the file takes effect on connections that are open', async () 
   stop()
 })
 
-test('a change between the first reading and the following is not lost', () => {
+test('a change between the first read and the start of watching is not lost', () => {
   const auth = createAuth({ tokens: readTokens(path), peerTokens: () => [] })
   changeTokens(path, () => [{ name: 'new', role: 'reader', hash: hashToken(NEW) }])
   const lines: string[] = []
@@ -60,7 +60,7 @@ test('a change between the first reading and the following is not lost', () => {
   assert.equal(lines, [], 'no change is told of a file that is followed for the first time')
 })
 
-test('a file that is wrong, or open to others, changes nothing and is said', async () => {
+test('a file that is wrong, or open to others, changes nothing and is reported', async () => {
   const { isKnown, lines, stop } = following()
   writeFileSync(path, '[{"name":"x"}]')
   await until('the complaint', () => lines.length === 1)
@@ -72,7 +72,7 @@ test('a file that is wrong, or open to others, changes nothing and is said', asy
   stop()
 })
 
-test('what is written is whole, for its owner alone, and leaves nothing beside it', () => {
+test('the file is written whole, for its owner only, and leaves no temporary file', () => {
   changeTokens(path, known => [
     ...known,
     { name: 'b', role: 'writer', hash: hashToken(NEW), prefix: 'p/' },

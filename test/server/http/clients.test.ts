@@ -45,7 +45,7 @@ test('a part of a value is never taken for the whole', async () => {
 /** What curl --http2 and Java's client send with their first request. */
 const H2C = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABk' }
 
-test('a wish to upgrade is ignored, with a body and without, and the connection goes on', async () => {
+test('an Upgrade header is ignored, with or without a body, and the connection stays usable', async () => {
   const warnings: Error[] = []
   const onWarning = (warning: Error) => warnings.push(warning)
   process.on('warning', onWarning)
@@ -71,7 +71,7 @@ test('a wish to upgrade is ignored, with a body and without, and the connection 
   assert.equal(warnings, [], 'nothing is left behind on the connections')
 })
 
-test('a value that was packed for its way is refused, one in chunks is taken', async () => {
+test('a compressed body is refused, and a chunked one is accepted', async () => {
   await eachWay(async (ask, way) => {
     if (way.includes('without a server')) return // no transfer
     const put = (coding: string) =>
@@ -82,7 +82,7 @@ test('a value that was packed for its way is refused, one in chunks is taken', a
   })
 })
 
-test('a read of a part gets the whole', async () => {
+test('a Range request gets the whole value', async () => {
   await eachWay(async (ask, way) => {
     await ask({ ...PUT, target: '/v1/kv/a' })
     const headers = { range: 'bytes=2-', 'if-range': '"1"' }
@@ -187,7 +187,7 @@ test('a read is 304 for a version that is known, weak or listed, and 412 for ano
   })
 })
 
-test('version 0 means absent in a batch, too, in what is asked and what is answered', async () => {
+test('version 0 means absent in a batch, too, in requests and responses', async () => {
   await eachWay(async (ask, way) => {
     const run = async (...ops: readonly object[]) => {
       const body = JSON.stringify({ ops: ops.map(op => ({ key: 'b', ...op })) })
@@ -225,7 +225,7 @@ type Results = {
   readonly results: readonly { readonly status: number; readonly version: number }[]
 }
 
-test('a drawn Idempotency-Key makes any write happen once, whoever repeats it', async () => {
+test('a random Idempotency-Key makes any write happen once, whoever repeats it', async () => {
   await eachWay(async (ask, way, node) => {
     const headers = { 'idempotency-key': '"8e03978e-40d5-43e8-bc93-6894a57f9324"' }
     const bare = { 'idempotency-key': '8e03978e-40d5-43e8-bc93-6894a57f9324' }
@@ -271,7 +271,7 @@ test('a numbered write over one of several versions is repeated to the same answ
   })
 })
 
-test('a refusal reaches a client that sends on and wants the connection closed', async () => {
+test('a refusal reaches a client that keeps sending and wants the connection closed', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const size = 4 * 1024 * 1024
@@ -293,7 +293,7 @@ test('a refusal reaches a client that sends on and wants the connection closed',
   })
 })
 
-test('a later traceparent is read as far as it is known, and tracestate goes on', async () => {
+test('a traceparent of a later version is read as far as it is known, and tracestate is passed on', async () => {
   const ids = `${'a'.repeat(32)}-${'b'.repeat(16)}`
   await eachWay(async (ask, way) => {
     const trace = { traceparent: `01-${ids}-01-more`, tracestate: 'vendor=state' }
@@ -316,7 +316,7 @@ test('a later traceparent is read as far as it is known, and tracestate goes on'
 const PAGE = 'https://app.example.org'
 const FOREIGN = { origin: PAGE, 'sec-fetch-site': 'cross-site' }
 
-test('a page of an origin that is allowed may ask, and read what answers say', async () => {
+test('a page of an allowed origin may send requests and read the responses', async () => {
   for (const [corsOrigins, shown, credentials] of [
     [[PAGE, 'http://localhost:3000'], PAGE, 'true'],
     [['*'], '*', undefined],
@@ -351,7 +351,7 @@ test('a page of an origin that is allowed may ask, and read what answers say', a
   }
 })
 
-test('a page of any other origin is told nothing, and writes nothing', async () => {
+test('a page of any other origin can neither read nor write', async () => {
   for (const corsOrigins of [undefined, ['https://other.example.org', 'http://app.example.org']]) {
     await eachWay(
       async (ask, way) => {

@@ -11,7 +11,7 @@ const test = suite('expectations')
 
 const HEAD = `HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${TOKENS.admin}\r\n`
 
-test('a client that asks before it sends a body is told not to, or to go on', async () => {
+test('a client that sends Expect: 100-continue gets a refusal or 100 Continue', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const put = (length: number) =>
@@ -33,7 +33,7 @@ test('a client that asks before it sends a body is told not to, or to go on', as
   })
 })
 
-test('who asks, and then sends the body without waiting for the word, has the answer all the same', async () => {
+test('a client that sends its body without waiting for 100 Continue still gets the response', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const length = 1024 * 1024 + 1

@@ -41,7 +41,7 @@ test('a message is passed on with its headers, and its answer goes back', async 
   )
 })
 
-test('nobody but a peer gets in, and a peer gets in nowhere else', async () => {
+test('only peers may use the peer endpoint, and they may use no other route', async () => {
   const node = new KvNode()
   let calls = 0
   const more = {
@@ -98,7 +98,7 @@ test('odd types and methods are refused, a failing transport is a 500', async ()
   await withServer(node.app, work, { onPeerPost, onUpgrade })
 })
 
-test('the channel gets the socket and what came early; closing the server ends it', async () => {
+test('the channel gets the socket and the bytes that came early; closing the server ends it', async () => {
   const node = new KvNode()
   let early = ''
   const onUpgrade = (_: unknown, socket: { write(text: string): unknown }, head: Buffer): void => {
@@ -120,7 +120,7 @@ test('the channel gets the socket and what came early; closing the server ends i
   )
 })
 
-test('a message may have the size of the largest, and no more', async () => {
+test('a message may have the maximum size, and no more', async () => {
   const node = new KvNode()
   let length = 0
   const onPeerPost = (_: string, __: unknown, body: Buffer) => {

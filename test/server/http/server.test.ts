@@ -37,7 +37,7 @@ async function isAlive(node: KvNode, port: number): Promise<void> {
   assert.equal(node.faults, [])
 }
 
-test('raw targets name keys exactly, and what others would rewrite is refused', async () => {
+test('raw targets name keys exactly, and those that proxies would rewrite is refused', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const taken = { '/v1/kv//a//': '/a//', '/v1/kv/%2561': '%61', '/v1/kv/%0d%0a': '\r\n' }
@@ -67,7 +67,7 @@ test('raw targets name keys exactly, and what others would rewrite is refused', 
 
 const REFUSED = { code: 'bad-request', outcome: 'not_applied' }
 
-test("what Node's parser refuses is problem+json too, and nothing is lost", async () => {
+test("a request that Node's parser refuses gets problem+json too, and nothing is lost", async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const put = `PUT /v1/kv/a ${HEAD}`
@@ -136,7 +136,7 @@ test('requests sent without waiting run one after the other', async () => {
   })
 })
 
-test('garbage after a request that is under way is never taken for its answer', async () => {
+test('garbage after a request that is in flight is never mistaken for its answer', async () => {
   const node = new KvNode()
   const waiting: (() => void)[] = []
   node.backend.submit = (request, done) => {
@@ -171,7 +171,7 @@ test('half a request ends with 408, and others are served meanwhile', async () =
 
 const TIMED_OUT = { status: 408, code: 'request-timeout' }
 
-test('connections beyond the bound are closed, and come back when there is room', async () => {
+test('connections beyond the bound are closed, and accepted again below it', async () => {
   const node = new KvNode()
   const work = async ({ port }: { port: number }) => {
     const held = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')]
@@ -186,7 +186,7 @@ test('connections beyond the bound are closed, and come back when there is room'
   await withServer(node.app, work, { bounds: { connectionsMax: 2 } })
 })
 
-test('who takes a node for a proxy is told so, and HTTP/1.0 needs no Host', async () => {
+test('a client that takes a node for a proxy is told so, and HTTP/1.0 needs no Host', async () => {
   const node = new KvNode()
   await withServer(node.app, async ({ port }) => {
     const connected = await rawExchange(port, 'CONNECT db:443 HTTP/1.1\r\nHost: db:443\r\n\r\n')
@@ -200,7 +200,7 @@ test('who takes a node for a proxy is told so, and HTTP/1.0 needs no Host', asyn
   })
 })
 
-test('what is sent behind an ignored upgrade keeps no connection open', async () => {
+test('bytes sent after an ignored upgrade keep no connection open', async () => {
   const node = new KvNode()
   await withServer(node.app, async server => {
     const upgrade = `GET /v1/kv/a ${HEAD}Connection: Upgrade\r\nUpgrade: h2c\r\n\r\n`
@@ -260,7 +260,7 @@ test('HEAD is GET without the body, on a connection that goes on', async () => {
   assert.equal(printed, [], 'the adapter did not try to answer once more')
 })
 
-test('closing ends event streams, waits for requests under way, then cuts', async () => {
+test('closing ends event streams, waits for requests in flight, then cuts connections', async () => {
   const masters = new ShardmasterNode()
   await withServer(masters.app, async server => {
     const path = '/v1/config/watch?after=0'

@@ -43,7 +43,7 @@ async function heardAcross(tokens: Parameters<typeof createAuth>[0]['tokens']): 
   return heard
 }
 
-test('a stream tells no more once its token is revoked, or is for other keys', async () => {
+test('a stream sends nothing more once its token is revoked, or is for other keys', async () => {
   const [reader, ...others] = AUTH_OPTIONS.tokens
   assert.is(await heardAcross(others), 'before broken')
   assert.is(await heardAcross([{ ...reader, prefix: 'tenant/' }]), 'before broken')

@@ -62,7 +62,7 @@ test('requests count by operation and outcome, and each ends once', async () => 
   assert.equal([traffic.reads, traffic.writes, traffic.staleReads], [3, 4, 1])
 })
 
-test('the time is that of operations that were run, marked with the slot of writes', async () => {
+test("latency counts only executed operations, and a write's exemplar is its slot", async () => {
   const node = new KvNode({ traffic: new Traffic(1) })
   const { traffic } = node.app.shared
   await withServer(node.app, async ({ port }) => {
@@ -88,7 +88,7 @@ test('the time is that of operations that were run, marked with the slot of writ
   assert.ok(sum > 0 && sum < 5, `${sum} s`)
 })
 
-test("another group's slot marks nothing: its log has another name", async () => {
+test("another group's slot is no exemplar, since it belongs to another log", async () => {
   const node = new KvNode({ traffic: new Traffic(2) })
   const { traffic } = node.app.shared
   await withServer(node.app, async ({ port }) => {

@@ -66,7 +66,7 @@ const frames = oneof(
   record({ type: constant('callReply'), id: uint, reply: replies }),
 )
 
-test('what has a binary form arrives as it would in JSON, and keeps none of the frame', () => {
+test('a binary call decodes as its JSON form does, and retains none of the frame', () => {
   let count = 0
   const check = frame => {
     const bytes = encode(frame)

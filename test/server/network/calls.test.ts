@@ -56,7 +56,7 @@ test('a request is passed on and answered', async () => {
   assert.equal(await a.transport.call(a.self, GET, 100), { type: 'overloaded' })
 })
 
-test('many requests under way at once get their own answers', async () => {
+test('many requests in flight at once get their own answers', async () => {
   const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
   introduce(a, b)
   const dones: (() => void)[] = []
@@ -98,7 +98,7 @@ test('a request that never left is definite, one that did is not', async () => {
   assert.ok(performance.now() - brokenAt < 1_000, 'known at once')
 })
 
-test('a reply to a call comes from whom was asked, once', async () => {
+test('a reply is accepted once, and only from the peer that was called', async () => {
   const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
   introduce(a, b)
   b.onCall = (_, done) => {

@@ -156,7 +156,7 @@ test('a connection that carries nothing any more is replaced within half a secon
   assert.is(a.transport.counters.failures.silent, 1)
 })
 
-test('what is sent while it is doubted arrives over the fresh one', async () => {
+test('a message sent while a connection is suspect arrives over the new one', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
   let sent = 1
@@ -170,7 +170,7 @@ test('what is sent while it is doubted arrives over the fresh one', async () => 
   assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
 })
 
-test('no ping takes it along on a connection that stays doubted', async () => {
+test('a ping does not carry a waiting message onto a connection that is still suspect', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
   proxy.isTaking = false
@@ -187,7 +187,7 @@ test('no ping takes it along on a connection that stays doubted', async () => {
   assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
 })
 
-test('a request that was passed on over it is known to be lost at once', async () => {
+test('a request forwarded over a cut connection is known to be lost at once', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
   const get = { type: 'get', key: 'k', consistency: 'linearizable' } as const
@@ -196,13 +196,13 @@ test('a request that was passed on over it is known to be lost at once', async (
   assert.equal(await asked, { type: 'unreachable', isDefinite: false })
 })
 
-test('one whose peer is only silent is asked, and kept', async () => {
+test('a connection whose peer is merely quiet is pinged, and kept', async () => {
   const { a, b, proxy } = await pair()
   await sayUntil(a, b, () => (b.transport.counters.sent.pong ?? 0) >= 3)
   assert.is(proxy.connections, 1)
 })
 
-test('who is heard again on another connection looks after its own', async () => {
+test('a replica that hears a peer on another connection checks its own connection to it', async () => {
   const { a, b, proxy } = await pair()
   b.transport.send([a.self], beat(1))
   await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
@@ -214,7 +214,7 @@ test('who is heard again on another connection looks after its own', async () =>
   await until(() => proxy.connections === 2, 'a fresh connection')
 })
 
-test('one that carries answers to earlier questions, and no new ones, is replaced too', async () => {
+test('a connection that carries only responses to earlier pings is replaced too', async () => {
   const { a, b, proxy } = await pair()
   b.urls.delete('1/0')
   proxy.deafen()
@@ -228,7 +228,7 @@ test('one that carries answers to earlier questions, and no new ones, is replace
   assert.is(proxy.connections, 2)
 })
 
-test('a round trip that lay in a cut makes nobody patient with the next one', async () => {
+test('a round trip that spanned an outage does not lengthen the next timeout', async () => {
   const { a, b, proxy } = await pair()
   const roundTrip = (): number => a.transport.peers()[0]?.roundTripMicros ?? 0
   await sayUntil(a, b, () => roundTrip() > 0)
@@ -247,7 +247,7 @@ test('a round trip that lay in a cut makes nobody patient with the next one', as
   )
 })
 
-test('while its own is doubted, the connection on which the other is heard is used', async () => {
+test('while the outgoing connection is suspect, a live incoming one is used', async () => {
   const { a, b, proxy } = await pair()
   const way = await new CutProxy(a.port).start()
   open.push(way)
@@ -266,7 +266,7 @@ test('while its own is doubted, the connection on which the other is heard is us
   assert.is(proxy.connections, 1)
 })
 
-test('one on which nothing is heard either is not used in its place', async () => {
+test('an incoming connection that is silent too is not used instead', async () => {
   const { a, b, proxy } = await pair()
   const way = await new CutProxy(a.port).start()
   open.push(way)
@@ -286,7 +286,7 @@ test('one on which nothing is heard either is not used in its place', async () =
   assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
 })
 
-test('a way on which all takes long is left two round trips', async () => {
+test('a high-latency connection is given two round trips', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
   proxy.delayMs = 250
@@ -315,7 +315,7 @@ test('a dial that was connected and is not answered is not waited for', async ()
   assert.ok(tookMs < PEER_CONNECT_MS / 2, `${tookMs} ms`)
 })
 
-test('much on its way is left the time that it takes', async () => {
+test('a large amount of data in flight is given the time that it needs', async () => {
   const { a, b, proxy } = await pair()
   proxy.cut()
   const value = Buffer.alloc(PEER_SUSPECT_BYTES + 1)

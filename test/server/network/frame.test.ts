@@ -52,20 +52,20 @@ function assertRoundTrip<T>(schema: Schema<T>, value: T): void {
   assert.equal(normal(value), before, 'encoding changes nothing')
 }
 
-test('every message survives both forms exactly', () => {
+test('every message survives both encodings exactly', () => {
   for (const message of MESSAGES) assertRoundTrip(messageSchema, message)
   const types = new Set(MESSAGES.map(message => message.type))
   assert.is(types.size, 21, 'all types are there')
 })
 
-test('every request and reply survives both forms exactly', () => {
+test('every request and reply survives both encodings exactly', () => {
   for (const request of KV_REQUESTS) assertRoundTrip(shardkvCalls.request, request)
   for (const reply of KV_REPLIES) assertRoundTrip(shardkvCalls.reply, reply)
   for (const request of MASTER_REQUESTS) assertRoundTrip(shardmasterCalls.request, request)
   for (const reply of MASTER_REPLIES) assertRoundTrip(shardmasterCalls.reply, reply)
 })
 
-test('the messages of every instance survive their own form, at all bounds', () => {
+test('the messages of every instance survive their compact encoding, at all bounds', () => {
   const most = Number.MAX_SAFE_INTEGER
   const top = { round: most, replica: most, incarnation: 'f'.repeat(64) }
   const kinds = new Set<string>()

@@ -4,7 +4,7 @@ import { PeerQueue } from '../../../server/network/link.ts'
 
 const test = suite('what waits for a peer')
 
-test('a queue drops its oldest, and never its newest', () => {
+test('a queue drops its oldest message, and never its newest', () => {
   const queue = new PeerQueue<{ size: number; name: string }>({ bytesMax: 10, countMax: 3 })
   const names = (items: readonly { name: string }[]) => items.map(item => item.name).join('')
   assert.is(names(queue.push({ size: 4, name: 'a' })), '')

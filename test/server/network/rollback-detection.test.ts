@@ -30,7 +30,7 @@ function startCounts(count: number): StartCounts {
   }
 }
 
-test('a start that somebody knows already is that of an old copy', () => {
+test('a start count that a peer already knows reveals an old copy of the directory', () => {
   const versions = { wire: 3, wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
   const own = startCounts(1)
   const says = (start: string, count: number, incarnation = 'a') =>
@@ -44,7 +44,7 @@ test('a start that somebody knows already is that of an old copy', () => {
   assert.ok(says('another life', 1, 'b'))
 })
 
-test('it is turned away, and hears why', async () => {
+test('an old copy is rejected, and told why', async () => {
   let isTold = false
   const start = async (replica: number, id: string, count: number, known = startCounts(count)) => {
     const node = await startPeer({
@@ -73,7 +73,7 @@ test('it is turned away, and hears why', async () => {
   await until('it is told', isHeard, 5_000)
 })
 
-test('a directory counts its starts, and remembers others', () => {
+test('a directory counts its starts, and remembers those of its peers', () => {
   const dir = mkdtempSync(join(tmpdir(), 'starts-'))
   const known = { incarnation: 'a', start: 'b', count: 3 }
   const first = openStartCounts(dir)

@@ -60,7 +60,7 @@ function leave(starts: PeerStarts, presence: Presence): void {
   starts.leave(presence, link)
 }
 
-test('the one that was heard last keeps its place until it is silent', () => {
+test('the process that was heard last keeps its replica id until it falls silent', () => {
   let now = 0
   const starts = new PeerStarts(
     () => {},
@@ -80,7 +80,7 @@ test('the one that was heard last keeps its place until it is silent', () => {
   assert.is(starts.enter(speaker(ONE, 'first')), null)
 })
 
-test('a process that is gone makes room at once, when its last connection is closed', () => {
+test('a process that is gone frees its replica id at once, when its last connection is closed', () => {
   const starts = new PeerStarts(() => 0)
   const first = present(starts.enter(speaker(ONE, 'first')))
   assert.is(present(starts.enter(speaker(ONE, 'first'))), first, 'each process may have several')
@@ -90,7 +90,7 @@ test('a process that is gone makes room at once, when its last connection is clo
   present(starts.enter(speaker(ONE, 'second')))
 })
 
-test('another life of the replica, and other replicas, are others', () => {
+test('another incarnation of the replica, or another replica, is no duplicate', () => {
   const starts = new PeerStarts(() => 0)
   const first = present(starts.enter(speaker(ONE, 'first')))
   present(starts.enter(speaker({ ...ONE, replica: 2 }, 'second')))
@@ -99,7 +99,7 @@ test('another life of the replica, and other replicas, are others', () => {
   assert.is(starts.onHeard(first), false, 'an emptied directory has no use for the former one')
 })
 
-test('the copy that starts later is turned away, and both are told who it is', async () => {
+test('the duplicate that starts later is rejected, and both processes are told which it is', async () => {
   const told: (Sender | null)[] = []
   const saidOfItself: (Sender | null)[] = []
   const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
@@ -122,7 +122,7 @@ test('the copy that starts later is turned away, and both are told who it is', a
   assert.equal(decidedOf(a), [1, 3])
 })
 
-test('a restart is no copy: it is let in when the former process is gone', async () => {
+test('a restart is no duplicate: it is admitted once the former process is gone', async () => {
   const a = await start({ replica: 0 })
   const b = await start({ replica: 1, start: 'b1' })
   introduce(a, b)
@@ -136,7 +136,7 @@ test('a restart is no copy: it is let in when the former process is gone', async
   assert.is(a.transport.counters.failures.twin, 0)
 })
 
-test('who stood still meanwhile takes a restart for a restart', async () => {
+test("a replica that was paused meanwhile still recognises a peer's restart", async () => {
   const told: (Sender | null)[] = []
   const onDuplicate = (peer: Sender | null) => told.push(peer)
   const a = await start({ replica: 0, onDuplicate })
@@ -159,7 +159,7 @@ test('who stood still meanwhile takes a restart for a restart', async () => {
   )
 })
 
-test('whoever hears the former life of a peer does not take itself for a copy', async () => {
+test("a replica that hears a peer's former process does not take itself for a duplicate", async () => {
   const told: (Sender | null)[] = []
   const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
   const former = await start({ replica: 1 })
@@ -173,7 +173,7 @@ test('whoever hears the former life of a peer does not take itself for a copy', 
   next.destroy()
 })
 
-test('a copy at the address of the first is not spoken to while that one is there', async () => {
+test("a duplicate at the original's address is sent nothing while the original runs", async () => {
   const told: (Sender | null)[] = []
   const a = await start({ replica: 0, onDuplicate: peer => told.push(peer) })
   const b = await start({ replica: 1, start: 'b1' })

@@ -146,7 +146,7 @@ test('a peer may have a few channels open to us; then the oldest is closed', asy
   for (const socket of rest) socket.destroy()
 })
 
-test('what is flushed has left before the turn ends', async () => {
+test('flushed messages are sent before the turn ends', async () => {
   const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
   introduce(a, b)
   a.transport.send([b.self], beat(1))
@@ -197,7 +197,7 @@ test('dials to a dead replica grow rare', async () => {
 
 for (const kind of ['mute', 'open'] as const) {
   const what = kind === 'mute' ? 'accepts and never answers' : 'opens a channel and never answers'
-  test(`a peer that ${what} is given up, and delays nobody`, async () => {
+  test(`a peer that ${what} is dropped, and delays nobody`, async () => {
     const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
     introduce(a, b)
     const hole = await startStub(kind, 2)
@@ -231,7 +231,7 @@ test('an idle channel is not pinged, a used one is', async () => {
   assert.is(trips.length, 1)
 })
 
-test('what waits for a peer that does not read is bounded, and the oldest go', async () => {
+test('the queue for a peer that does not read is bounded, and drops the oldest messages', async () => {
   const a = await start({ replica: 0 })
   const hole = await startStub('deaf')
   a.urls.set('1/1', hole.url)
@@ -250,7 +250,7 @@ test('what waits for a peer that does not read is bounded, and the oldest go', a
   assert.ok(queuedBytes <= 2 * MESSAGE_BYTES_MAX, `${queuedBytes} bytes`)
 })
 
-test('what is more than a window goes out as the peer reads', async () => {
+test('data beyond one window is sent as the peer reads', async () => {
   const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
   introduce(a, b)
   for (let count = 0; count < 40; count++) {
@@ -269,7 +269,7 @@ const STRANGERS: readonly (readonly [string, PeerNodeOptions])[] = [
 ]
 
 for (const [what, options] of STRANGERS) {
-  test(`a sender with ${what} is turned away by both ways`, async () => {
+  test(`a sender with ${what} is rejected in both transport modes`, async () => {
     const b = await start({ replica: 1 })
     for (const mode of ['channel', 'post'] as const) {
       const stranger = await start({ ...options, mode })
@@ -287,7 +287,7 @@ for (const [what, options] of STRANGERS) {
   })
 }
 
-test('a URL that leads to another replica is noticed by both ways', async () => {
+test('a URL that leads to another replica is noticed in both transport modes', async () => {
   const b = await start({ replica: 1 })
   for (const mode of ['channel', 'post'] as const) {
     const a = await start({ replica: 0, mode })
@@ -307,7 +307,7 @@ test('a listener that is no replica of the cluster is not talked to', async () =
   assert.is(liar.chunks.length, 0)
 })
 
-test('who speaks other frames is turned away, and not listened to', async () => {
+test('a peer with another frame format is rejected, and its frames are ignored', async () => {
   const a = await start({ replica: 0 })
   const refused = await dialRaw(a, undefined, { 'shardglass-frames': '1' }).catch(
     error => error.message,
@@ -363,13 +363,13 @@ for (const url of [null, 'http://127.0.0.1:1']) {
   })
 }
 
-test('a message for whom there is no way is counted', async () => {
+test('a message for a peer without a route is counted', async () => {
   const a = await start({ replica: 0 })
   a.transport.send([{ gid: 9, replica: 0 }], beat(1))
   assert.is(a.transport.counters.failures.noRoute, 1)
 })
 
-test('nonsense as a URL harms nobody', async () => {
+test('a malformed URL does no harm', async () => {
   for (const mode of ['channel', 'post'] as const) {
     const a = await start({ replica: 0, mode })
     for (const [index, url] of [

@@ -45,7 +45,7 @@ const LATER = { 'shardglass-wire': '4-7', 'shardglass-rules': '0-12' }
 
 const messagesOf = (node: PeerNode) => node.received.map(({ message }) => message)
 
-test('the first release, which says no version, is not sent what it does not know', async () => {
+test('the first release, which states no version, is not sent what it does not know', async () => {
   const node = await startPeer({ replica: 0 })
   const first = await startRaw('open')
   node.urls.set('1/1', first.url)
@@ -148,7 +148,7 @@ test('options of cluster version 3 are not sent while a peer might skip them', a
   }
 })
 
-test('a peer of this build is sent all', async () => {
+test('a peer of this build is sent everything', async () => {
   for (const mode of ['channel', 'post'] as const) {
     const one = await startPeer({ replica: 0, mode })
     const other = await startPeer({ replica: 1, mode, incarnation: 'bb' })
@@ -174,7 +174,7 @@ function attached(header: string, bytes: Uint8Array): Buffer {
   return frame
 }
 
-test('what only a later release knows is left out and counted, and the connection goes on', async () => {
+test('a message that only a later release knows is skipped and counted; the connection stays', async () => {
   const node = await startPeer({ replica: 0 })
   const peer = await dialRaw(node, undefined, LATER)
   const kind = new ByteWriter()
@@ -253,7 +253,7 @@ test('a request that only a later release knows is answered at once, as without 
   await node.close()
 })
 
-test('the same holds for what comes by POST; a person is told of a wrong field', async () => {
+test('unknown messages by POST are treated alike, and a person is told of a wrong field', async () => {
   const node = await startPeer({ replica: 0 })
   const from = {
     authorization: 'Bearer secret',
@@ -280,7 +280,7 @@ test('the same holds for what comes by POST; a person is told of a wrong field',
   await node.close()
 })
 
-test('it is known of each peer which rules its build has', async () => {
+test("the cluster version that each peer's build supports is known", async () => {
   const told: [Address, Range][] = []
   const node = await startPeer({ replica: 0, onRules: (peer, rules) => told.push([peer, rules]) })
   const peer = { gid: 1, replica: 4 }
@@ -302,7 +302,7 @@ test('it is known of each peer which rules its build has', async () => {
   await node.close()
 })
 
-test('whoever dials or posts learns the rules of who answers, and tells its own', async () => {
+test('a dial or a POST exchanges the supported cluster versions in both directions', async () => {
   const numbers = RULES.map(({ number }) => number)
   const own = { from: Math.min(...numbers), to: Math.max(...numbers) }
   for (const mode of ['channel', 'post'] as const) {
@@ -345,7 +345,7 @@ test('no message outgrows what the first release takes', async () => {
   for (const name of bounds) assert.ok(Number(today[name]) <= first[name], name)
 })
 
-test('who does not know the rules that hold here is turned away, also when it was let in', async () => {
+test('a peer that lacks the current cluster version is rejected, even if it was admitted before', async () => {
   let least = 0
   const notes = []
   const node = await startPeer({
@@ -397,7 +397,7 @@ test('a peer that was upgraded since it was last seen is reached, whatever becam
   }
 })
 
-test('who knows no common version is turned away, with both ranges', () => {
+test('a peer without a common wire version is rejected, with both ranges', () => {
   const self = { gid: 1, replica: 0, incarnation: 'aa' }
   const identity = {
     self,

@@ -10,7 +10,7 @@ const test = suite('host order')
 
 for (const isAwaited of [true, false]) {
   const when = isAwaited ? 'first when others wait for it' : 'last when nobody does'
-  test(`an output is carried out in the order promised, the own disk ${when}`, async () => {
+  test(`a step's output is performed in the documented order, the local disk ${when}`, async () => {
     await checkOrder(isAwaited)
   })
 }
@@ -54,7 +54,7 @@ async function checkOrder(isAwaited: boolean): Promise<void> {
   assert.equal([rig.host.counters.records, rig.host.counters.recordBytes], [2, 12])
 }
 
-test('what a step leaves is asked for once the output is performed, before the own disk', async () => {
+test("a step's deferred work runs after its output is performed, before the local disk", async () => {
   const rig = createRig()
   rig.answer = inputs => {
     if (inputs.some(({ type }) => type === 'request')) {
@@ -69,7 +69,7 @@ test('what a step leaves is asked for once the output is performed, before the o
   assert.equal(typesOf(rig.steps), ['request tick', ''])
 })
 
-test('what a step leaves waits a turn while others wait for the own disk', async () => {
+test("a step's deferred work waits a turn while others wait for the local disk", async () => {
   const rig = createRig()
   rig.answer = inputs => {
     const isAsked = inputs.some(({ type }) => type === 'request')
@@ -80,7 +80,7 @@ test('what a step leaves waits a turn while others wait for the own disk', async
   assert.equal(rig.effects, ['append 6@7', 'flush sends', 'flush log', 'flush sends'])
 })
 
-test('who waits for the own disk is answered in the same turn, if it has written by then', async () => {
+test('a wait for the local disk ends in the same turn if the write has finished', async () => {
   const rig = createRig({ flushLog: ({ host }) => host.onDurable(1) })
   rig.answer = inputs => {
     if (inputs.some(({ type }) => type === 'request')) {
@@ -113,7 +113,7 @@ test('commands that wait for others get the next turn, whatever it brings, and n
   assert.equal(typesOf(rig.steps), ['request', 'request', ''])
 })
 
-test('a durable record from which nothing follows is told with the next input', async () => {
+test('a durable record from which nothing follows is reported with the next input', async () => {
   const rig = createRig()
   rig.answer = () => ({ isDurableAwaited: false })
   await turns()
@@ -125,7 +125,7 @@ test('a durable record from which nothing follows is told with the next input', 
   assert.equal(typesOf(rig.steps), ['tick', 'durable message'])
 })
 
-test('the core knows of a loan before the store is asked for its file', async () => {
+test('the core learns of a store copy before the store is asked for its file', async () => {
   const rig = createRig()
   await turns()
   await rig.host.lend(2)

@@ -43,7 +43,7 @@ function durableOf(step: Step | undefined): readonly number[] {
   })
 }
 
-test('what arrives in one turn is one step, after which nothing happens by itself', async () => {
+test('the inputs of one turn form one step, after which the host is idle', async () => {
   const rig = createRig()
   rig.host.deliver(PEER, BEAT)
   rig.host.submit('a', () => {})
@@ -73,7 +73,7 @@ test('a reply that submits again is served by the next step', async () => {
   assert.equal(typesOf(rig.steps), ['request tick', 'request'])
 })
 
-test('more waiters than can be held are told so, and the core is not', async () => {
+test('requests beyond the waiter limit are refused without reaching the core', async () => {
   const rig = createRig()
   for (let count = 0; count < WAITERS_MAX; count++) rig.host.submit('a', () => {})
   assert.equal(await new Promise(resolve => rig.host.submit('b', resolve)), OVERLOADED)
@@ -151,7 +151,7 @@ test('an earlier time replaces the timer', async () => {
   assert.ok(rig.steps.at(-1)!.now.micros >= soon)
 })
 
-test('the tick stands behind the messages that came before it', async () => {
+test('a tick is handled after the messages that arrived before it', async () => {
   const rig = createRig()
   rig.answer = () => ({ wakeAt: 1 })
   rig.host.deliver(PEER, BEAT)
@@ -267,7 +267,7 @@ test('a log that grows fast makes the store be flushed sooner, one flush at a ti
   await rig.host.stop({ graceMs: 0 })
 })
 
-test("another replica's state is made durable at once, or as soon as a flush has ended", async () => {
+test('an installed snapshot is made durable at once, or as soon as a flush has ended', async () => {
   const rig = createRig()
   let finish = () => {}
   rig.flushStore = () =>
@@ -350,7 +350,7 @@ test('a stopping replica hands over, finishes requests, then closes log and stor
   assert.equal(rig.fatal, [])
 })
 
-test('a request that only waits for news does not use up the grace', async () => {
+test('a long poll does not use up the grace period', async () => {
   const rig = createRig()
   rig.host.submit('watch', () => {})
   const startedAt = performance.now()
@@ -360,7 +360,7 @@ test('a request that only waits for news does not use up the grace', async () =>
   assert.equal(rig.effects.slice(-2), ['close log', 'close store'])
 })
 
-test('a leader that nobody relieves stops when the grace is over', async () => {
+test('a leader without a successor stops when the grace period ends', async () => {
   const rig = createRig()
   rig.role = 'leader'
   const startedAt = performance.now()
@@ -381,7 +381,7 @@ test('a failure while stopping closes nothing, and ends the wait', async () => {
   assert.is(rig.effects.includes('close log'), false)
 })
 
-test('the status tells of the replica and of its process', () => {
+test('the status describes the replica and its process', () => {
   const rig = createRig()
   const status = rig.host.status()
   assert.equal([status.kind, status.cluster, status.storage], ['shardkv', 'c', 'disk'])

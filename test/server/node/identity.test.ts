@@ -196,7 +196,7 @@ test('a long name is locked where folders have no names by handle, too', async (
   )
 })
 
-test('of many who try at the same time, one gets the lock', async () => {
+test('of many simultaneous openers, one gets the lock', async () => {
   const dir = fresh()
   fs.mkdirSync(dir, { recursive: true })
   for (let round = 0; round < 20; round++) {
@@ -208,7 +208,7 @@ test('of many who try at the same time, one gets the lock', async () => {
   assert.ok(fs.readdirSync(dir).length <= 2, fs.readdirSync(dir).join())
 })
 
-test('another process is refused while one holds it, stopped or not, and not after kill -9', async () => {
+test('another process is refused while one holds the directory, stopped or not, and not after kill -9', async () => {
   const dir = fresh()
   const holder = await hold(dir)
   assert.match(holder.line, /^open/)

@@ -70,7 +70,7 @@ class Leader {
   }
 }
 
-test('nobody is refused while new members elect the same leader', async () => {
+test('no request is refused while new members elect the same leader', async () => {
   const leader = new Leader()
   for (let change = 1; change <= 2; change++) {
     const queued = leader.call()
@@ -84,7 +84,7 @@ test('nobody is refused while new members elect the same leader', async () => {
   }
 })
 
-test('a write that was under way stays in doubt when the successor is named', async () => {
+test('a write that was in flight stays in doubt when the successor is named', async () => {
   const leader = new Leader()
   const asked = leader.call()
   await leader.stepsDown('handedOver', { type: 'unknown' })
@@ -93,7 +93,7 @@ test('a write that was under way stays in doubt when the successor is named', as
   assert.equal([reply, isDefinite], [notLeader(2), false])
 })
 
-test('a leader that is cut off, sick or outdone keeps nobody waiting', async () => {
+test('a leader that is cut off, unhealthy or preempted keeps no request waiting', async () => {
   for (const reason of ['noQuorum', 'unreachable', 'slowDisk', 'ballot'] as const) {
     const leader = new Leader()
     const asked = leader.call()

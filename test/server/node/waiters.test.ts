@@ -4,7 +4,7 @@ import { Waiters } from '../../../server/node/waiters.ts'
 
 const test = suite('waiters')
 
-test('each is given back once, under an id that no other has, however places are used again', () => {
+test('each waiter is returned once, under a unique id, however entries are reused', () => {
   const waiters = new Waiters<string>()
   const ids = new Set<number>()
   const called: string[] = []
@@ -35,7 +35,7 @@ test('each is given back once, under an id that no other has, however places are
   assert.is(waiters.take(open[0]!), undefined)
 })
 
-test('ids stay small for ever, and each is another than the one before', () => {
+test('ids stay small forever, and each differs from the one before', () => {
   const waiters = new Waiters<string>()
   let last = 0
   for (let round = 0; round < 20_000; round++) {

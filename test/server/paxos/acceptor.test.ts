@@ -7,7 +7,7 @@ import { DirectedGroup, ledGroup, ofType } from '../../support/core/directed-gro
 
 const test = suite('acceptor')
 
-test('nothing is claimed before it is durable (P1)', () => {
+test('no promise or acceptance is sent before it is durable', () => {
   const group = ledGroup()
   group.request(0, 'x')
   group.deliver(ofType('accept'))
@@ -16,7 +16,7 @@ test('nothing is claimed before it is durable (P1)', () => {
   assert.is(group.wire.filter(ofType('accepted')).length, 1)
 })
 
-test('an accept raises the promise: a delayed older accept is refused (P3)', () => {
+test('an accept raises the promise: a delayed older accept is refused', () => {
   const group = ledGroup()
   group.request(0, 'old')
   const late = group.drop(item => item.to === 2 && ofType('accept')(item))
@@ -40,7 +40,7 @@ test('an accept raises the promise: a delayed older accept is refused (P3)', () 
   )
 })
 
-test('a replica with an emptied disk has no vote, and learns (C1)', () => {
+test('a replica with an emptied disk has no vote, and learns', () => {
   const group = ledGroup()
   const first = group.request(0, 'x')
   group.settle([0, 1])
@@ -58,7 +58,7 @@ test('a replica with an emptied disk has no vote, and learns (C1)', () => {
   assert.is(group.replies.get(id), undefined, 'its acceptance makes no quorum')
 })
 
-test('the vote kept for a lease is not given to another candidate (T6)', () => {
+test('a vote reserved by a lease is not given to another candidate', () => {
   const group = ledGroup()
   group.pass(50)
   const [heartbeat] = group.wire
@@ -70,7 +70,7 @@ test('the vote kept for a lease is not given to another candidate (T6)', () => {
   assert.ok(answer?.message.type === 'reject' && answer.message.reason === 'lease')
 })
 
-test('an accept that comes again is answered at once, though it writes nothing new', () => {
+test('a duplicate accept is answered at once, though it writes nothing new', () => {
   const group = ledGroup()
   group.request(0, 'x')
   const [accept] = group.drop(item => item.to === 1 && ofType('accept')(item))
@@ -82,7 +82,7 @@ test('an accept that comes again is answered at once, though it writes nothing n
   assert.is(group.wire.filter(ofType('accepted')).length, 1)
 })
 
-test('a prepare that comes again is promised again at once', () => {
+test('a duplicate prepare is promised again at once', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.deliver(ofType('preVote'))
@@ -97,7 +97,7 @@ test('a prepare that comes again is promised again at once', () => {
   assert.is(group.wire.filter(ofType('promise')).length, 1)
 })
 
-test('a late accept of a deposed leader is refused by who learned another decision', () => {
+test('a late accept of a deposed leader is refused by a replica that learned another decision', () => {
   const group = new DirectedGroup(5)
   group.campaign(0)
   group.settle()

@@ -25,11 +25,11 @@ function play(isChanging: boolean, seeds: number): number {
   return emptied
 }
 
-test('whatever happens to one group, all copies and all answers are of one history', () => {
+test('under random faults, all replicas and all responses of a group agree on one history', () => {
   play(false, SEEDS)
 })
 
-test('and so they are where disks are lost again and again, and get their votes back', () => {
+test('the history stays consistent when disks are lost repeatedly and their replicas regain votes', () => {
   const emptied = play(true, SEEDS)
   assert.ok(emptied > 2 * SEEDS, `${emptied} disks`)
 })

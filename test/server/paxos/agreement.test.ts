@@ -31,7 +31,7 @@ function withValueAtOne(): DirectedGroup {
   return group
 }
 
-test('P1: the end of an older write is no vote of the leader for a newer record', () => {
+test("the sync of an older record does not count as the leader's vote for a newer one", () => {
   const group = led()
   const before = group.life(0).durable - group.life(0).base
   const id = group.request(0, 'x')
@@ -45,7 +45,7 @@ test('P1: the end of an older write is no vote of the leader for a newer record'
   assert.is(group.replies.get(id)?.log, 'x')
 })
 
-test('P2: a vote for an earlier ballot of the same leader does not count for its next one', () => {
+test('a vote for an earlier ballot of the same leader does not count for its next one', () => {
   const group = led(0)
   group.request(0, 'x')
   group.deliver(item => item.to === 1 && ofType('accept')(item))
@@ -67,7 +67,7 @@ test('P2: a vote for an earlier ballot of the same leader does not count for its
   assert.is(group.status(0).slots.decided, last.slot - 1)
 })
 
-test('P3: a prepare below the promise changes nothing and is refused', () => {
+test('a prepare below the promise changes nothing and is refused', () => {
   const group = led(0)
   elect(group, 1, [2])
   group.drop(() => true)
@@ -81,7 +81,7 @@ test('P3: a prepare below the promise changes nothing and is refused', () => {
   assert.is(group.status(2).ballot, before)
 })
 
-test('P3: a leader that promises a higher ballot proposes nothing more under its own', () => {
+test('a leader that promises a higher ballot proposes nothing more under its own', () => {
   const group = led(0)
   const open = group.request(0, 'x')
   group.drop(() => true)
@@ -96,7 +96,7 @@ test('P3: a leader that promises a higher ballot proposes nothing more under its
   assert.is(group.wire.filter(ofType('accept', 'heartbeat')).length, 0)
 })
 
-test('P3: a candidate that promises a higher ballot wins nothing under its own', () => {
+test('a candidate that promises a higher ballot wins nothing under its own', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.deliver(ofType('preVote'))
@@ -113,7 +113,7 @@ test('P3: a candidate that promises a higher ballot wins nothing under its own',
   assert.is(group.status(0).role, 'follower')
 })
 
-test('P4: the end of an older write lets no prepare leave', () => {
+test('the sync of an older record releases no prepare', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.deliver(ofType('preVote'))
@@ -124,7 +124,7 @@ test('P4: the end of an older write lets no prepare leave', () => {
   assert.is(group.wire.filter(ofType('prepare')).length, 2)
 })
 
-test('P4: ballots are in one total order, and those of two lives are never the same', () => {
+test('ballots are in one total order, and those of two incarnations are never the same', () => {
   const ballot = fc.record<Ballot>({
     round: fc.nat(3),
     replica: fc.nat(2),
@@ -140,7 +140,7 @@ test('P4: ballots are in one total order, and those of two lives are never the s
   )
 })
 
-test('P5: half of the members are no quorum', () => {
+test('half of the members are no quorum', () => {
   for (const count of [2, 4, 6]) {
     const group = led(0, count)
     const id = group.request(0, 'x')
@@ -153,7 +153,7 @@ test('P5: half of the members are no quorum', () => {
   }
 })
 
-test('P7: nothing is applied past a slot that is not decided', () => {
+test('nothing is applied past a slot that is not decided', () => {
   const group = led(0)
   const first = group.request(0, 'a')
   const late = group.drop(ofType('accept'))
@@ -167,7 +167,7 @@ test('P7: nothing is applied past a slot that is not decided', () => {
   assert.is(group.replies.get(second)?.log, 'ab')
 })
 
-test('P7: followers learn a decision with the next proposal, without a heartbeat', () => {
+test('followers learn a decision with the next proposal, without a heartbeat', () => {
   const group = led(0)
   group.request(0, 'a')
   group.settle()
@@ -179,7 +179,7 @@ test('P7: followers learn a decision with the next proposal, without a heartbeat
   )
 })
 
-test('P13: an inherited value is not decided until a quorum has it under the new ballot', () => {
+test('an inherited value is not decided until a quorum has it under the new ballot', () => {
   const group = withValueAtOne()
   elect(group, 2, [1])
   assert.is(group.life(2).machine.log, '')
@@ -199,7 +199,7 @@ test('P13: an inherited value is not decided until a quorum has it under the new
   )
 })
 
-test('P13: a watermark does not decide a value of an older ballot that it was not told about', () => {
+test('a watermark does not decide a value of an older ballot that it was not told about', () => {
   const group = withValueAtOne()
   elect(group, 2, [0])
   group.request(2, 'y')
@@ -212,7 +212,7 @@ test('P13: a watermark does not decide a value of an older ballot that it was no
   )
 })
 
-test('P13: a leader that is told of another value in its own slot answers nobody for it', () => {
+test('a leader that learns of another value in its own slot acknowledges no request of that slot', () => {
   const group = led(0)
   const id = group.request(0, 'x')
   const [accept] = group.drop(ofType('accept'))
@@ -232,7 +232,7 @@ test('P13: a leader that is told of another value in its own slot answers nobody
   assert.is(group.life(0).machine.log, '')
 })
 
-test('C1: a vote in the name of a former or a later life of a member does not count', () => {
+test('a vote from an earlier or later incarnation of a member does not count', () => {
   const group = led(0)
   const id = group.request(0, 'x')
   const [accept] = group.drop(ofType('accept'))
@@ -247,7 +247,7 @@ test('C1: a vote in the name of a former or a later life of a member does not co
   assert.is(group.replies.get(id), undefined)
 })
 
-test('C1: a replica with an emptied disk promises and accepts nothing', () => {
+test('a replica with an emptied disk promises and accepts nothing', () => {
   const group = led(0)
   group.restart(1, true)
   group.pass(500, [0, 1])
@@ -263,7 +263,7 @@ test('C1: a replica with an emptied disk promises and accepts nothing', () => {
   assert.ok(said.length > 0)
 })
 
-test('C1: a group is not formed before all of its replicas have met', () => {
+test('a group is not formed before all of its replicas have met', () => {
   const group = new DirectedGroup(3, { electionMax: ELECTION_MAX })
   for (const replica of [0, 1, 2]) group.restart(replica, true)
   group.drop(() => true)

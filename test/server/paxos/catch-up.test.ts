@@ -6,7 +6,7 @@ import { DirectedGroup, ofType, passLosing } from '../../support/core/directed-g
 
 const test = suite('catching up')
 
-test('after a silent replica it asks the one that told of decisions, not the next silent one', () => {
+test('after an unresponsive peer, a replica fetches from the one that announced decisions', () => {
   const group = new DirectedGroup(5)
   group.campaign(0)
   group.settle()
@@ -26,7 +26,7 @@ test('after a silent replica it asks the one that told of decisions, not the nex
   )
 })
 
-test('a peer that knows no more is not asked in a circle, but another one after a while', () => {
+test('a peer with no newer slots is not asked in a loop; another is asked after a while', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.settle()

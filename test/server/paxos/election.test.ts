@@ -7,7 +7,7 @@ import { DirectedGroup, ledGroup, type OnWire, ofType } from '../../support/core
 
 const test = suite('election')
 
-test('a prepare leaves only when its own promise is durable, and no ballot is used twice (P4)', () => {
+test('a prepare leaves only when its own promise is durable, and no ballot is used twice', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.deliver(ofType('preVote'))
@@ -26,7 +26,7 @@ test('a prepare leaves only when its own promise is durable, and no ballot is us
   assert.ok(second.message.ballot.round > first.message.ballot.round)
 })
 
-test('a promise for an older ballot is not counted for a newer one (P2)', () => {
+test('a promise for an older ballot is not counted for a newer one', () => {
   const group = new DirectedGroup(3)
   const elect = () => {
     group.campaign(0)
@@ -47,7 +47,7 @@ test('a promise for an older ballot is not counted for a newer one (P2)', () => 
   assert.is.not(group.status(0).role, 'leader')
 })
 
-test('of two accepted values the one of the higher ballot is proposed again (P6, P13)', () => {
+test('of two accepted values the one of the higher ballot is proposed again', () => {
   const group = ledGroup()
   group.request(0, 'first')
   // Only replica 1 has the first value, under the first ballot.
@@ -74,7 +74,7 @@ test('of two accepted values the one of the higher ballot is proposed again (P6,
   )
 })
 
-test('a hole is filled with a noop only after a quorum said that it is empty (P7)', () => {
+test('a hole is filled with a noop only after a quorum said that it is empty', () => {
   const group = ledGroup()
   group.request(0, 'a')
   group.drop(ofType('accept'))
@@ -95,7 +95,7 @@ test('a hole is filled with a noop only after a quorum said that it is empty (P7
   )
 })
 
-test('a candidate asks those again whose answer was lost, within its election', () => {
+test('a candidate resends prepares whose response was lost, within the same election', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   const soon = () => {
@@ -115,7 +115,7 @@ test('a candidate asks those again whose answer was lost, within its election', 
   assert.is(group.status(0).ballot, '1.0', 'under the same ballot')
 })
 
-test('of open values in one slot the one of the highest ballot is proposed again (P6)', () => {
+test('of open values in one slot the one of the highest ballot is proposed again', () => {
   const group = new DirectedGroup(5)
   group.campaign(0)
   group.settle()
@@ -155,7 +155,7 @@ test('a leader without a quorum of answers steps down, and says so to its client
   assert.is(group.replies.get(id)?.type, 'unknown')
 })
 
-test('a leader whose disk stands still steps down (G1)', () => {
+test('a leader whose disk stands still steps down', () => {
   const group = ledGroup()
   group.request(0, 'x')
   for (let passed = 0; passed < 2000; passed += 50) {

@@ -26,7 +26,7 @@ function led(): DirectedGroup {
   return group
 }
 
-test('the quorum rides on the decision, and who answers later is told too, the leader itself', () => {
+test("the decision event carries the quorum, and later acceptances are reported, the leader's too", () => {
   const group = led()
   group.request(0, 'x')
   group.deliver(({ to, message }) => message.type === 'accept' && to !== 0)
@@ -62,7 +62,7 @@ test('the quorum rides on the decision, and who answers later is told too, the l
   )
 })
 
-test('an accept that was sent again is told with its slot', () => {
+test('a resent accept is reported with its slot', () => {
   const group = led()
   group.request(0, 'x')
   group.drop(ofType('accept'))
@@ -71,7 +71,7 @@ test('an accept that was sent again is told with its slot', () => {
   assert.equal([...new Set(decided?.resends.map(({ to }) => to))].sort(), [1, 2])
 })
 
-test('of accepts that are sent again for long only the first are kept for the decision', () => {
+test('of many resends of an accept, only the first few are kept for the decision event', () => {
   const group = led()
   group.request(0, 'x')
   passLosing(group, 5_000, ofType('accept'))
@@ -85,7 +85,7 @@ test('of accepts that are sent again for long only the first are kept for the de
   )
 })
 
-test('a deposed leader tells its open slots, and its refusal names the slot', () => {
+test('a deposed leader reports its open slots, and its refusal names the slot', () => {
   const group = led()
   group.request(0, 'x')
   group.drop(ofType('accept'))
@@ -103,7 +103,7 @@ test('a deposed leader tells its open slots, and its refusal names the slot', ()
   assert.is(told(group, 0, 'rejected')[0]?.slot, second?.slot)
 })
 
-test('what a new leader inherits is told with the promises that it was found in', () => {
+test('a new leader reports inherited values with the promises that contained them', () => {
   const group = led()
   group.request(0, 'x')
   group.deliver(item => ofType('accept')(item) && item.to === 1)
@@ -128,7 +128,7 @@ test('what a new leader inherits is told with the promises that it was found in'
   ])
 })
 
-test('a slot that the leader learns from another replica, while its own proposal is open, is told', () => {
+test('a slot that the leader learns from another replica, while its own proposal is open, is reported', () => {
   const group = led()
   group.request(0, 'x')
   const [accept] = group.drop(ofType('accept'))
@@ -142,7 +142,7 @@ test('a slot that the leader learns from another replica, while its own proposal
   assert.equal([decided?.slot, decided?.isLearned, decided?.acceptors], [slot, true, []])
 })
 
-test('a replica tells once in its life what it was made from, and once that it is ready', () => {
+test('a replica reports once per start what it recovered from, and once that it is ready', () => {
   const group = new DirectedGroup(3)
   elect(group, 0, [1, 2])
   group.settle()

@@ -31,7 +31,7 @@ function bereft(): DirectedGroup {
 const alone = (group: DirectedGroup) =>
   group.lives.findIndex(({ incarnation }) => incarnation.endsWith('b'))
 
-test('it has all that it accepted, and serves at once', () => {
+test('the survivor has all that it accepted, and serves at once', () => {
   const group = bereft()
   const left = alone(group)
   const id = group.request(left, 'e')
@@ -43,7 +43,7 @@ test('it has all that it accepted, and serves at once', () => {
   assert.is(group.status(left).role, 'leader', 'and again after a power cut')
 })
 
-test('new disks learn from it, and vote when they are wanted', () => {
+test('empty replicas learn from the survivor, and vote once they are requested as voters', () => {
   const group = bereft()
   const left = alone(group)
   for (const replica of [0, 1, 2]) if (replica !== left) group.restart(replica, true)
@@ -57,7 +57,7 @@ test('new disks learn from it, and vote when they are wanted', () => {
   assert.equal([...new Set(group.lives.map(({ machine }) => machine.log))], ['abcde'])
 })
 
-test('who comes back with the former log hears of it, and neither side counts the other', () => {
+test('a replica that returns with the old log learns of the recovery; neither side counts the other', () => {
   const group = bereft()
   const left = alone(group)
   const others = [0, 1, 2].filter(replica => replica !== left)
@@ -71,7 +71,7 @@ test('who comes back with the former log hears of it, and neither side counts th
   assert.is(group.status(left).members.length, 1)
 })
 
-test('of two that went on alone from one log, neither is the former of the other', () => {
+test('of two replicas recovered by force from one log, neither supersedes the other', () => {
   assert.ok(isSupersededBy('a-b', 'a-b+1.cc'))
   assert.ok(isSupersededBy('a-b+1.cc', 'a-b+2.dd'))
   assert.not.ok(isSupersededBy('a-b+1.cc', 'a-b+1.dd'))

@@ -49,7 +49,7 @@ function assertLevelByTheLog(group: DirectedGroup): void {
   assert.is(group.life(2).machine.log, 'x'.repeat(100))
 }
 
-test('the log is kept for as long as the store is said to be lent, and no longer', () => {
+test('the donor keeps its log exactly as long as its store is being copied', () => {
   const { group, start } = overtaken()
   for (let turn = 0; turn < 4; turn++) {
     group.pass(4_000, [0, 1])
@@ -63,7 +63,7 @@ test('the log is kept for as long as the store is said to be lent, and no longer
   assert.ok(group.status(0).log.entries <= RETAINED)
 })
 
-test('the log is fetched from who lent the store, though another one leads by then', () => {
+test('the log is fetched from the donor, though another replica leads by then', () => {
   const { group, start } = overtaken()
   group.step(0, { type: 'handOver' })
   group.pass(100, [0, 1])
@@ -74,7 +74,7 @@ test('the log is fetched from who lent the store, though another one leads by th
   assertLevelByTheLog(group)
 })
 
-test('a copy gives no vote', () => {
+test('a copied store confers no vote', () => {
   const { group, start } = overtaken()
   start()
   assert.is(group.status(2).role, 'stranger')

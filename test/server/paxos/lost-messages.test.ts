@@ -34,7 +34,7 @@ function sentAfter(group: DirectedGroup, ms: number): number {
   return group.wire.filter(ofType('accept')).length
 }
 
-test('an accept is sent again after the time that answers take, not after the longest', () => {
+test('an accept is resent after the usual response time, not after the maximum', () => {
   const group = led(1)
   group.request(0, 'lost')
   assert.is(sentAfter(group, RESEND_MIN_MS - 5), 0)
@@ -42,7 +42,7 @@ test('an accept is sent again after the time that answers take, not after the lo
   assert.is(sentAfter(group, RESEND_MIN_MS + 1), 2, 'and again')
 })
 
-test('a leader asks to be woken for it', () => {
+test('a leader schedules a wake-up for the resend', () => {
   const group = led(1)
   group.request(0, 'lost')
   const { micros } = group.life(0)
@@ -50,7 +50,7 @@ test('a leader asks to be woken for it', () => {
   assert.ok(wakeAt <= micros + RESEND_MIN_MS * 1000, `in ${wakeAt - micros} µs`)
 })
 
-test('where answers are slow, what is only slow is not sent twice; never later than the bound', () => {
+test('slow responses cause no duplicate accept, and a resend is never later than its bound', () => {
   const group = led(60)
   group.request(0, 'slow')
   assert.is(sentAfter(group, 59), 0)
@@ -66,7 +66,7 @@ test('large values are sent again piece by piece, the oldest first', () => {
   assert.is(sentAfter(group, RESEND_MIN_MS + 1), 4)
 })
 
-test('a candidate whose ballot is outdone goes on with a higher one at once', () => {
+test('a candidate whose ballot is preempted goes on with a higher one at once', () => {
   const group = new DirectedGroup(3)
   // Replica 2 promised 1.1 to a candidate that is gone; 0 knows nothing of it.
   group.campaign(1)
@@ -101,7 +101,7 @@ test('a candidate that has begun to ask for promises has a whole timeout to get 
   assert.is(group.status(0).role, 'leader')
 })
 
-test('who is asked by one that lags too far, and misses the leader too, stands itself at once', () => {
+test('a replica that has lost its leader campaigns at once when a lagging candidate asks it', () => {
   const group = new DirectedGroup(3, { candidateLag: 3 })
   group.campaign(0)
   group.settle()
@@ -138,7 +138,7 @@ test('a lost request for decided slots is repeated soon, then ever later', () =>
   assert.equal(pauses.slice(0, 4), [80, 160, 320, 500])
 })
 
-test('who has just promised leaves that candidate time to win: two would outdo each other for ever', () => {
+test('a replica that has just promised gives that candidate time to win, to avoid a livelock', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.deliver(ofType('preVote'))

@@ -34,7 +34,7 @@ function leaderOf(group: DirectedGroup): number {
 
 const roles = (group: DirectedGroup) => group.lives.map((_, replica) => group.status(replica).role)
 
-test('a change holds some slots later, and another one before that has no effect', () => {
+test('a membership change takes effect some slots later, and a second one meanwhile has no effect', () => {
   const store = new TinyStore()
   const lives = (...names: readonly string[]) =>
     names.map((incarnation, replica) => ({ replica, incarnation }))
@@ -66,7 +66,7 @@ test('a replica that lost its disk gets its vote back, and then another one may 
   assert.equal([...texts], ['abcdefgh'.repeat(6)])
 })
 
-test('the vote of a life that is long silent goes to the next one a second after that has caught up', () => {
+test('the vote of a long-silent incarnation passes to the next a second after that has caught up', () => {
   const group = led(USUAL_WAITS)
   const lost = (leaderOf(group) + 1) % 3
   group.pass(11_000, [0, 1, 2].toSpliced(lost, 1))
@@ -77,7 +77,7 @@ test('the vote of a life that is long silent goes to the next one a second after
   assert.is(group.status(lost).role, 'follower')
 })
 
-test('it does not go to the next one while the former life may only be slow', () => {
+test('the vote does not pass on while the former incarnation may only be slow', () => {
   const group = led(USUAL_WAITS)
   const lost = (leaderOf(group) + 1) % 3
   group.restart(lost, true)
@@ -87,7 +87,7 @@ test('it does not go to the next one while the former life may only be slow', ()
   assert.is(group.status(lost).role, 'follower')
 })
 
-test('one that is wanted as one more votes when it has kept up for a second', () => {
+test('an additional replica votes once it has kept up for a second', () => {
   const group = led(USUAL_WAITS)
   const leader = leaderOf(group)
   const comer = (leader + 1) % 3
@@ -101,7 +101,7 @@ test('one that is wanted as one more votes when it has kept up for a second', ()
   assert.equal([group.status(comer).role, voters(group)], ['follower', [0, 1, 2]])
 })
 
-test('it gets no vote before it has all that its former life may have voted for', () => {
+test('a learner gets no vote before it has all that its former incarnation may have voted for', () => {
   const group = led()
   const leader = leaderOf(group)
   const lost = (leader + 1) % 3
@@ -119,7 +119,7 @@ test('it gets no vote before it has all that its former life may have voted for'
   assert.is(group.status(lost).role, 'follower')
 })
 
-test('it gets no vote before the snapshot that it was given is durable', () => {
+test('a learner gets no vote before the snapshot that it was given is durable', () => {
   const group = led({ retainedBytes: 600 })
   const leader = leaderOf(group)
   const lost = (leader + 1) % 3
@@ -134,7 +134,7 @@ test('it gets no vote before the snapshot that it was given is durable', () => {
   assert.is(group.status(lost).role, 'follower')
 })
 
-test("a member's former life votes no more once the next one does", () => {
+test("a member's former incarnation votes no more once the next one does", () => {
   const group = led()
   const lost = (leaderOf(group) + 1) % 3
   const former = group.life(lost).incarnation
@@ -157,7 +157,7 @@ test("a member's former life votes no more once the next one does", () => {
   assert.is(group.replies.get(id)?.log, 'x')
 })
 
-test('nobody proposes further than the members are known', () => {
+test('no slot is proposed whose voters are not yet known', () => {
   const group = led({ membersWindow: 2, pipelineSlots: 8 })
   const leader = leaderOf(group)
   group.drop(() => true)
@@ -199,7 +199,7 @@ test('a group grows to five and shrinks to three, and its log goes on', () => {
   )
 })
 
-test('a new replica takes the place of one that is to go in one change', () => {
+test('a new replica replaces an outgoing one in a single change', () => {
   const group = led()
   group.add()
   const gone = (leaderOf(group) + 1) % 3
@@ -214,7 +214,7 @@ test('a new replica takes the place of one that is to go in one change', () => {
   assert.equal([...new Set(numbers)], [1])
 })
 
-test('nobody is removed where the others could not go on', () => {
+test('no voter is removed if the others would lack a quorum', () => {
   const group = led()
   const leader = leaderOf(group)
   const [silent = 0, other = 0] = [0, 1, 2].filter(replica => replica !== leader)
@@ -227,7 +227,7 @@ test('nobody is removed where the others could not go on', () => {
   assert.equal(voters(group), [leader, silent].toSorted())
 })
 
-test('a new leader takes nobody for well before it has heard it', () => {
+test('a new leader counts no replica as healthy before hearing from it', () => {
   const group = led()
   const leader = leaderOf(group)
   const [next = 0, silent = 0] = [0, 1, 2].filter(replica => replica !== leader)
@@ -239,7 +239,7 @@ test('a new leader takes nobody for well before it has heard it', () => {
   assert.equal(voters(group).length, 3)
 })
 
-test('who was removed comes back only when it is wanted, and hears of the log by asking', () => {
+test('a removed replica rejoins only on request, and follows the log by polling', () => {
   const group = led()
   const gone = (leaderOf(group) + 1) % 3
   const staying = [0, 1, 2].filter(replica => replica !== gone)
@@ -255,7 +255,7 @@ test('who was removed comes back only when it is wanted, and hears of the log by
   assert.equal(voters(group), staying)
 })
 
-test('who lost an election, was removed and is wanted back gets its vote', () => {
+test('a replica that lost an election, was removed and is added again gets its vote', () => {
   const group = new DirectedGroup(3, QUICK, CHANGING)
   // Nobody else hears of its promises, which are above all that the others will need.
   for (let election = 0; election < 5; election++) {
@@ -275,7 +275,7 @@ test('who lost an election, was removed and is wanted back gets its vote', () =>
   assert.equal(voters(group), [0, 1, 2])
 })
 
-test('a leader that is to go hands over, and is removed by the next', () => {
+test('a leader pending removal hands over, and is removed by the next', () => {
   const group = led()
   const gone = leaderOf(group)
   want(group, ...[0, 1, 2].filter(replica => replica !== gone))
@@ -283,7 +283,7 @@ test('a leader that is to go hands over, and is removed by the next', () => {
   assert.is(voters(group).length, 2)
 })
 
-test('who stays alone does so for good, also after a power cut', () => {
+test('a replica that is left as sole voter stays so, also after a power cut', () => {
   const group = led()
   const last = leaderOf(group)
   group.wanted = [last]
@@ -297,7 +297,7 @@ test('who stays alone does so for good, also after a power cut', () => {
   assert.is(group.status(last).role, 'leader')
 })
 
-test('who loses its vote by a slot that it decides itself tells the others of it', () => {
+test('a leader that decides the slot that ends its vote announces the decision', () => {
   const group = new DirectedGroup(2, { ...QUICK, membersWindow: 4 }, CHANGING)
   group.pass(3_000)
   const last = leaderOf(group)
@@ -341,7 +341,7 @@ function electedLate(): { readonly group: DirectedGroup; readonly gone: number }
   return { group, gone }
 }
 
-test('who is elected late and then learns that it was removed stands no more', () => {
+test('a replica that is elected late and then learns of its removal stops campaigning', () => {
   const { group, gone } = electedLate()
   group.deliver(ofType('entries'))
   assert.is(group.status(gone).role, 'stranger')
@@ -349,7 +349,7 @@ test('who is elected late and then learns that it was removed stands no more', (
   assert.equal(group.drop(ofType('preVote', 'prepare')), [])
 })
 
-test('who hands over in the step that ends its vote has none', () => {
+test('a leader that hands over in the step that ends its vote has no vote afterwards', () => {
   const { group, gone } = electedLate()
   const [answer] = group.drop(ofType('entries'))
   assert.ok(answer?.message.type === 'entries')
@@ -361,7 +361,7 @@ test('who hands over in the step that ends its vote has none', () => {
   assert.is(group.status(gone).role, 'stranger')
 })
 
-test('by the first rules nobody gets a vote back', () => {
+test('at cluster version 0 no replica regains a vote', () => {
   const group = new DirectedGroup(3, QUICK, [RULES[0]])
   group.pass(3_000)
   const lost = (leaderOf(group) + 1) % 3
@@ -370,7 +370,7 @@ test('by the first rules nobody gets a vote back', () => {
   assert.is(group.status(lost).role, 'stranger')
 })
 
-test('nobody is removed where another one has died a moment before', () => {
+test('no voter is removed when another has just died', () => {
   const group = led()
   const leader = leaderOf(group)
   const [dead = 0, other = 0] = [0, 1, 2].filter(replica => replica !== leader)

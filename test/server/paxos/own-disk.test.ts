@@ -18,7 +18,7 @@ function led(): DirectedGroup {
   return group
 }
 
-test('a follower owes its leader an answer, until its record is durable', () => {
+test('a follower waits for its disk until the record that its leader awaits is durable', () => {
   const group = led()
   assert.not(isAwaited(group, 1))
   group.request(0, 'x')

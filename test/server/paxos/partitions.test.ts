@@ -20,7 +20,7 @@ function led(replica = 0, count = 3): DirectedGroup {
   return group
 }
 
-test('P10: five that ask at once over 200 ms agree on a leader within ten election timeouts', () => {
+test('five simultaneous candidates with 200 ms latency elect a leader within ten election timeouts', () => {
   overSeeds(10, seed => {
     const weather = { ...CALM, delayMin: 100_000, delayMax: 100_000 }
     const scenario = new Scenario({ seed, kind: 'register', replicas: 5, weather })
@@ -31,7 +31,7 @@ test('P10: five that ask at once over 200 ms agree on a leader within ten electi
   })
 })
 
-test('P11: a leader without a quorum of answers steps down within an election timeout', () => {
+test('a leader without a quorum of answers steps down within an election timeout', () => {
   const never = Number.POSITIVE_INFINITY
   const group = new DirectedGroup(3, { electionMax: ELECTION_MAX, leaderPingTimeout: never })
   group.campaign(0)
@@ -52,7 +52,7 @@ function connect(scenario: Scenario, links: readonly (readonly [number, number])
   }
 }
 
-test('P11: a hub that alone reaches everyone leads within 10 s, whoever led before', () => {
+test('a hub that alone reaches everyone leads within 10 s, whoever led before', () => {
   overSeeds(10, seed => {
     const scenario = new Scenario({ seed, kind: 'register', replicas: 5 })
     const hub = scenario.random.between(0, 4)
@@ -71,7 +71,7 @@ test('P11: a hub that alone reaches everyone leads within 10 s, whoever led befo
   })
 })
 
-test('P11: of a chain of three the one in the middle makes progress with either end', () => {
+test('of a chain of three the one in the middle makes progress with either end', () => {
   overSeeds(10, seed => {
     const scenario = new Scenario({ seed, kind: 'register', replicas: 3 })
     const middle = scenario.random.between(0, 2)
@@ -88,7 +88,7 @@ test('P11: of a chain of three the one in the middle makes progress with either 
   })
 })
 
-test('P12: a follower that does not hear its leader does not unseat it', () => {
+test('a follower that does not hear its leader does not unseat it', () => {
   const group = new DirectedGroup(3, { electionMax: ELECTION_MAX })
   group.campaign(0)
   group.settle()
@@ -103,7 +103,7 @@ test('P12: a follower that does not hear its leader does not unseat it', () => {
   assert.is(group.status(0).ballot, ballot)
 })
 
-test('G8: what is proposed and not decided is bounded in slots and in bytes', () => {
+test('undecided proposals are bounded in slots and in bytes', () => {
   for (const settings of [{ pipelineSlots: 3 }, { pipelineBytes: 250 }]) {
     const group = new DirectedGroup(3, { ...settings, batchOps: 1 })
     group.campaign(0)
@@ -122,7 +122,7 @@ test('G8: what is proposed and not decided is bounded in slots and in bytes', ()
   }
 })
 
-test('G8: an accept that is far ahead of what is known is not kept', () => {
+test('an accept far ahead of the known log is not kept', () => {
   const group = new DirectedGroup(3, { retainedSlots: 10 })
   group.campaign(0)
   group.settle()
@@ -138,7 +138,7 @@ test('G8: an accept that is far ahead of what is known is not kept', () => {
   }
 })
 
-test('G7: everything that was ever said comes again at the end, and changes nothing', () => {
+test('a replay of every message ever sent changes nothing', () => {
   const group = led(0)
   const said: OnWire[] = []
   const settle = () => {

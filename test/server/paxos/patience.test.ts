@@ -51,13 +51,13 @@ function untilReplaced(group: DirectedGroup, followers: readonly number[] = FOLL
   throw new Error('nobody leads')
 }
 
-test('one that was heard all the time is replaced soon', () => {
+test('a leader that was in constant contact is replaced soon after it falls silent', () => {
   const group = led()
   work(group, STEADY_MS + 100)
   assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
 })
 
-test('one that was late lately is given its time', () => {
+test('a leader that was recently late gets the full timeout', () => {
   const group = led()
   work(group, STEADY_MS + 100)
   group.pass(HEARTBEAT_MS, FOLLOWERS)
@@ -65,7 +65,7 @@ test('one that was late lately is given its time', () => {
   assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
 })
 
-test('so is the next of one that was only late, and was replaced for it', () => {
+test('the successor of a leader that was replaced for mere lateness gets the full timeout', () => {
   const group = led()
   work(group, STEADY_MS + 100)
   assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
@@ -77,14 +77,14 @@ test('so is the next of one that was only late, and was replaced for it', () => 
   assert.ok(untilReplaced(group, others) >= ELECTION_TIMEOUT_MIN_MS)
 })
 
-test('so is one that has nothing to say but heartbeats', () => {
+test('a leader that sends only heartbeats gets the full timeout', () => {
   const group = led()
   work(group, STEADY_MS + 100)
   group.pass(BUSY_MS + 1_000)
   assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
 })
 
-test('a follower that was cut off itself does not call it late', () => {
+test('a follower that was cut off itself does not call its leader late', () => {
   const group = led()
   work(group, STEADY_MS + 100)
   work(group, ELECTION_TIMEOUT_MIN_MS + 100, [0, 2])
@@ -92,7 +92,7 @@ test('a follower that was cut off itself does not call it late', () => {
   assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
 })
 
-test('where none was heard yet, elections have their time', () => {
+test('before any leader was heard, elections use the full timeout', () => {
   const group = groupOfThree()
   group.pass(STEADY_MS + 100, [0])
   group.told.length = 0
@@ -102,7 +102,7 @@ test('where none was heard yet, elections have their time', () => {
   assert.ok(tries > 0 && tries <= 5_000 / ELECTION_TIMEOUT_MIN_MS, `${tries} tries`)
 })
 
-test('a leader beats more often for a while after a proposal', () => {
+test('a leader sends heartbeats more often for a while after a proposal', () => {
   const group = led()
   const beats = (ms: number): number => {
     let count = 0

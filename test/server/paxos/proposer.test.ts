@@ -23,7 +23,7 @@ test('a put is decided in one round trip, and the followers learn it with the ne
   )
 })
 
-test('a leader counts its own vote only when its own record is durable (P1)', () => {
+test('a leader counts its own vote only when its own record is durable', () => {
   const group = ledGroup()
   const id = group.request(0, 'x')
   group.deliver(item => item.to === 1 && ofType('accept')(item))
@@ -35,7 +35,7 @@ test('a leader counts its own vote only when its own record is durable (P1)', ()
   assert.is(group.replies.get(id)?.log, 'x')
 })
 
-test('a doubled accepted counts once (P5)', () => {
+test('a duplicate accepted message counts once', () => {
   const group = ledGroup(5)
   const id = group.request(0, 'x')
   group.deliver(item => item.to === 1 && ofType('accept')(item))

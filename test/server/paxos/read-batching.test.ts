@@ -46,7 +46,7 @@ test('a lone reader does not wait', () => {
   }
 })
 
-test('readers that took turns share a confirmation from then on', () => {
+test('readers that alternated come to share one confirmation', () => {
   const group = ledGroup()
   ask(group, 2)
   ask(group, 2)
@@ -57,7 +57,7 @@ test('readers that took turns share a confirmation from then on', () => {
   assert.is(confirm(group), 4)
 })
 
-test('a turn that brings nothing ends the waiting', () => {
+test('an event-loop turn without a new read ends the wait', () => {
   const group = ledGroup()
   ask(group, 2)
   ask(group, 2)
@@ -67,7 +67,7 @@ test('a turn that brings nothing ends the waiting', () => {
   assert.is(confirm(group), 3)
 })
 
-test('many wait for nobody', () => {
+test('a large batch of reads does not wait for more', () => {
   const group = ledGroup()
   ask(group, GATHER_READS * 2)
   ask(group, GATHER_READS)

@@ -47,13 +47,13 @@ test('a leader without a quorum is not ready, one with a quorum is', () => {
   assert.is(group.status(1).isReady, false, 'its leader stepped down, and nobody followed')
 })
 
-test('a replica alone in its group is ready for ever', () => {
+test('a replica alone in its group is ready forever', () => {
   const group = led(1)
   group.pass(10_000)
   assert.equal(ready(group), [true])
 })
 
-test('it holds while the leadership is handed over and slots are on their way', () => {
+test('readiness holds during a leadership transfer with slots in flight', () => {
   const group = led(3)
   group.step(0, { type: 'handOver' })
   for (let ms = 0; ms < 2_000; ms += 10) {
@@ -67,7 +67,7 @@ test('it holds while the leadership is handed over and slots are on their way', 
   assert.ok(group.life(0).machine.log.length > 100)
 })
 
-test('a stall of the own process is no silence of the leader', () => {
+test('a stall of the local process does not count as silence of the leader', () => {
   const group = led(3)
   for (const life of group.lives) life.micros += 5_000_000
   assert.is(group.status(1).isReady, true, 'what came meanwhile was not read yet')

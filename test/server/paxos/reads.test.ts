@@ -7,7 +7,7 @@ import { ledGroup, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('reads')
 
-test('a deposed leader answers no read (T1)', () => {
+test('a deposed leader answers no read', () => {
   const group = ledGroup()
   group.request(0, 'old')
   group.settle()
@@ -36,7 +36,7 @@ test('a read waits for a confirmation that left after it came', () => {
   assert.is(group.replies.get(second)?.type, 'ok')
 })
 
-test('a read is done while others are asked to confirm it, and answered when they have', () => {
+test('a read executes during its confirmation round, and is answered after it', () => {
   const group = ledGroup()
   group.request(0, 'a')
   group.settle()

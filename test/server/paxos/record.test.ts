@@ -34,7 +34,7 @@ const record: fc.Arbitrary<LogRecord> = fc.oneof(
   }),
 )
 
-test('every record comes back as it was written (P8)', () => {
+test('every record is decoded as it was written', () => {
   fc.assert(
     fc.property(record, one => {
       assert.equal(decodeRecord(encodeRecord(one)), one)
@@ -43,7 +43,7 @@ test('every record comes back as it was written (P8)', () => {
   )
 })
 
-test('a record cut short, longer, or of an unknown kind is refused (S13)', () => {
+test('a record cut short, longer, or of an unknown kind is refused', () => {
   fc.assert(
     fc.property(record, fc.nat(), (one, cut) => {
       const bytes = encodeRecord(one)
@@ -66,7 +66,7 @@ function decodeBatch(bytes: Uint8Array) {
   return { wallMs, commands }
 }
 
-test('every batch comes back as it was written', () => {
+test('every batch is decoded as it was written', () => {
   fc.assert(
     fc.property(uint, fc.array(value, { maxLength: 40 }), (wallMs, commands) => {
       assert.equal(decodeBatch(encodeBatch({ wallMs, commands })), { wallMs, commands })
@@ -75,7 +75,7 @@ test('every batch comes back as it was written', () => {
   assert.equal(decodeBatch(new Uint8Array(0)).commands, [])
 })
 
-test('a batch of any size holds no memory but its own, for the log keeps it', () => {
+test('a batch of any size retains only its own memory, since the log keeps it', () => {
   for (const length of [0, 1, 500, 3_000, 4_000, 5_000, 100_000]) {
     const batch = encodeBatch({ wallMs: 1, commands: [Buffer.alloc(length)] })
     assert.ok(
@@ -112,7 +112,7 @@ test('the watermark reaches no further than the entries do without a gap', () =>
   assert.is(recover([{ type: 'learn', slot: 1, value: Buffer.from('x') }], 0).log.decided, 1)
 })
 
-test('entries that the store has applied stay for others, as far as they are whole', () => {
+test('applied entries are kept for other replicas, as far as they have no gap', () => {
   const { log } = recover([accept(1, 1), accept(3, 1), accept(4, 1, 3), accept(5, 1, 4)], 4)
   assert.equal([log.first, log.decided, log.highest], [3, 4, 5])
 })

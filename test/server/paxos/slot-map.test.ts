@@ -5,7 +5,7 @@ import { Random } from '../../support/random.ts'
 
 const test = suite('slot map')
 
-test('it holds what a map holds, in the order of slots, whatever comes and goes', () => {
+test('a SlotMap matches a Map, in slot order, under any insertions and deletions', () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = new Random(seed, 'slots')
     const plain = new Map<number, number>()

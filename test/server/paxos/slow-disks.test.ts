@@ -118,7 +118,7 @@ for (const ms of [400, 1_000, 4_000]) {
     'the only one': [ms],
   }
   for (const [kind, diskMs] of Object.entries(kinds)) {
-    test(`nobody stands twice, and the leader stays: ${kind}, ${ms} ms`, () => {
+    test(`no replica campaigns twice, and the leader stays: ${kind}, ${ms} ms`, () => {
       const slow = standing(diskMs)
       slow.until(() => slow.leader >= 0, 3 * ms + 100)
       slow.write(10, 300)
@@ -129,7 +129,7 @@ for (const ms of [400, 1_000, 4_000]) {
   }
 }
 
-test('candidates that stand at about the same time agree, however few are left', () => {
+test('candidates that campaign at about the same time agree, however few are left', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new Random(seed, 'slow disks')
     const count = random.pick([3, 5])
@@ -151,7 +151,7 @@ test('a leader goes on when all disks get slow at once', () => {
   assert.equal(slow.tellers('steppedDown'), [])
 })
 
-test('a leader gives way the sooner, the quicker the disks of others are', () => {
+test('a slow leader steps down the sooner, the faster the other disks are', () => {
   const givesWaySeconds = (othersMs: number): number => {
     const slow = standing([0, 0, 0])
     slow.until(() => slow.leader >= 0, 100)

@@ -40,7 +40,7 @@ function caughtUp(group: DirectedGroup): readonly OnWire['message'][] {
   return [...seen]
 }
 
-test('chunks come packed once the rules in them show that their source is a later release', () => {
+test('chunks are packed once their cluster version shows that the source is a later release', () => {
   const messages = caughtUp(farBehind(true))
   const chunks = messages.filter(message => message.type === 'snapshotChunk')
   assert.is(chunks.at(0)?.packed, undefined)
@@ -54,7 +54,7 @@ test('a source that may be the first release is asked with no field that it woul
   for (const fetch of fetches) assert.equal(Object.keys(fetch), ['type', 'slot', 'cursor'])
 })
 
-test('who asks for a chunk again, as a release that knows only lists, gets a list', () => {
+test('a receiver that requests a chunk again without packing support gets a list', () => {
   const group = farBehind(true)
   const from = { gid: 1, replica: 2, incarnation: group.life(2).incarnation }
   const chunkFor = (more: { readonly takesPacked?: true }) => {
@@ -76,7 +76,7 @@ test('any keys and values come out of a packed chunk as they went in', () => {
   fc.assert(fc.property(fc.array(fc.tuple(key, value)), isSame))
 })
 
-test('a packed chunk with one changed bit, or the same one in two words, is not taken', () => {
+test('a packed chunk with one flipped bit, or the same bit flipped in two words, is rejected', () => {
   const whole = encodeChunk([['key', Buffer.from('a value that ends within a word.!')]], true)
   const bytes = Buffer.from(whole.packed ?? [])
   assert.is.not(bytes.length % 4, 0)
@@ -93,7 +93,7 @@ test('a packed chunk with one changed bit, or the same one in two words, is not 
   }
 })
 
-test('a packed chunk with a key that no store takes is not taken', () => {
+test('a packed chunk with a key that no store accepts is rejected', () => {
   const entries = [['k'.repeat(STORE_KEY_BYTES_MAX + 1), Buffer.alloc(0)]] as const
   assert.is(decodeChunk(encodeChunk(entries, true)), null)
 })

@@ -72,7 +72,7 @@ test('the log is kept for as long as it is being fetched', () => {
   assertLevelAfter(group, 1)
 })
 
-test('the log is fetched from who gave the snapshot, though another one leads by then', () => {
+test('the log is fetched from the source of the snapshot, though another replica leads by then', () => {
   const { group, chunk } = overtaken()
   handOver(group)
   group.inject(chunk)
@@ -80,7 +80,7 @@ test('the log is fetched from who gave the snapshot, though another one leads by
   assertLevelAfter(group, 1)
 })
 
-test('who gave the snapshot and is gone is not waited for', () => {
+test('a snapshot source that is gone is not waited for', () => {
   const { group, chunk } = overtaken()
   handOver(group)
   group.inject(chunk)
@@ -96,7 +96,7 @@ test('the log that is kept for a snapshot has a bound, past which a newer one is
   assertLevelAfter(group, 2)
 })
 
-test('what a replica accepts while it waits for a snapshot has a bound in bytes', () => {
+test('the values that a replica accepts while it awaits a snapshot are bounded in bytes', () => {
   const { group, chunk } = overtaken({ ...BY_BYTES, snapshotLogBytes: 20_000 })
   for (let done = 0; done < 40; done++) {
     group.request(0, 'y'.repeat(1_000))
@@ -117,7 +117,7 @@ test('a replica that has reached that bound and is needed for a quorum votes onc
   assert.is(group.replies.get(id)?.type, 'ok')
 })
 
-test('a replica that gets level by the log meanwhile gives its snapshot up, and votes', () => {
+test('a replica that catches up through the log meanwhile abandons its snapshot, and votes', () => {
   const group = new DirectedGroup(3, { retainedSlots: RETAINED, snapshotLogBytes: 1 })
   group.campaign(0)
   group.settle()
@@ -145,7 +145,7 @@ test('a replica that gets level by the log meanwhile gives its snapshot up, and 
   assert.is(group.status(2).snapshot, undefined)
 })
 
-test('a replica says how much of a snapshot it has, until it has all', () => {
+test('a replica reports the progress of a snapshot until it is complete', () => {
   const { group, chunk } = overtaken({ snapshotChunkBytes: 1 })
   assert.equal(group.status(2).snapshot, { from: 0, bytes: 0 })
   group.inject(chunk)

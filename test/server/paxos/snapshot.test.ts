@@ -19,7 +19,7 @@ function farBehind(): DirectedGroup {
   return group
 }
 
-test('a replica far behind takes a snapshot and continues with the log (P9, S10)', () => {
+test('a replica far behind takes a snapshot and continues with the log', () => {
   const group = farBehind()
   assert.ok(group.status(0).log.entries <= 12, 'a dead replica holds up no trimming')
   group.pass(21_000)
@@ -50,7 +50,7 @@ test('a snapshot whose source falls silent is asked for elsewhere within three s
   assert.ok(asked > 0, 'the other one is asked')
 })
 
-test('a snapshot leaves its mark in the log', () => {
+test('a snapshot writes a marker in the log', () => {
   const group = farBehind()
   group.pass(21_000)
   assert.ok(group.life(2).records.some(record => record.type === 'installed'))

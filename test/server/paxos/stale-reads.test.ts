@@ -53,7 +53,7 @@ function depose(group: DirectedGroup): void {
   group.drop(() => true)
 }
 
-test('T1: a deposed leader that still thinks it leads gets its read confirmed by nobody', () => {
+test('a deposed leader that still thinks it leads gets no read confirmed', () => {
   const group = led()
   group.request(0, 'old')
   group.settle()
@@ -64,7 +64,7 @@ test('T1: a deposed leader that still thinks it leads gets its read confirmed by
   assert.is.not(group.replies.get(id)?.type, 'ok')
 })
 
-test('T1: a new leader answers no read before it has applied what earlier ones decided', () => {
+test('a new leader answers no read before it has applied what earlier ones decided', () => {
   const group = led()
   group.request(0, 'x')
   group.settle()
@@ -86,7 +86,7 @@ test('T1: a new leader answers no read before it has applied what earlier ones d
   assert.is(group.replies.get(id)?.log, 'x')
 })
 
-test('T2: a process that stood still between two steps reads nothing on its old lease', () => {
+test('a process that stood still between two steps reads nothing on its old lease', () => {
   const group = leased()
   advance(group, LEASE)
   const id = group.request(0, 'read')
@@ -95,7 +95,7 @@ test('T2: a process that stood still between two steps reads nothing on its old 
   assert.is(group.replies.get(id)?.log, 'old')
 })
 
-test('T3: wall clocks that jump by hours change no lease, no order and no session', () => {
+test('wall clocks that jump by hours change no lease, no order and no session', () => {
   const world = new DirectedShards(1, { readPath: 'lease' })
   world.configure(1, 1, 1, 1)
   world.settle()
@@ -113,7 +113,7 @@ test('T3: wall clocks that jump by hours change no lease, no order and no sessio
   }
 })
 
-test('T4: a leader whose clock is slow by all that is allowed loses its lease in time', () => {
+test('a leader whose clock is slow by the maximum drift loses its lease in time', () => {
   const group = leased()
   // As long as its followers keep their votes, by their own clocks.
   for (const replica of [1, 2]) group.life(replica).micros += LEASE
@@ -122,7 +122,7 @@ test('T4: a leader whose clock is slow by all that is allowed loses its lease in
   assert.is(group.replies.get(id), undefined)
 })
 
-test('T6: a lease counts from when the leader asked, not from when it was answered', () => {
+test('a lease counts from when the leader asked, not from when it was answered', () => {
   const group = led({ readPath: 'lease' })
   group.pass(150)
   advance(group, 2 * LEASE)
@@ -135,7 +135,7 @@ test('T6: a lease counts from when the leader asked, not from when it was answer
   assert.is(group.replies.get(id), undefined)
 })
 
-test('T6: a vote that is kept for a lease is kept over a restart too', () => {
+test('a vote reserved by a lease stays reserved across a restart', () => {
   const group = leased()
   group.restart(1)
   const from = { gid: 1, replica: 2, incarnation: 'a2' }
@@ -145,7 +145,7 @@ test('T6: a vote that is kept for a lease is kept over a restart too', () => {
   assert.ok(answer?.message.type === 'reject' && answer.message.reason === 'lease')
 })
 
-test("T6: the late word of a leader that gave up breaks no later leader's lease", () => {
+test("a late message from a leader that stepped down breaks no later leader's lease", () => {
   const group = led()
   group.request(0, 'old')
   group.settle()

@@ -61,7 +61,7 @@ test('a follower that stays silent is given up', () => {
   assert.is(write(1), false)
 })
 
-test('a leader tells how long its followers take for a slot', () => {
+test('a leader reports how long its followers take for a slot', () => {
   const { group } = led({})
   let micros = 0
   Object.assign(group.life(0).machine, {

@@ -36,7 +36,7 @@ function wait(group: DirectedGroup, ms: number): void {
   group.step(0, { type: 'tick' })
 }
 
-test('as many followers as are needed beside the leader get an accept at once', () => {
+test('only the followers needed for a quorum get an accept at once', () => {
   for (const [replicas, needed] of [
     [2, 1],
     [3, 1],
@@ -49,7 +49,7 @@ test('as many followers as are needed beside the leader get an accept at once', 
   }
 })
 
-test('the others are told of all slots since together, and have the same log then', () => {
+test('the other followers get the slots in batches, and end with the same log', () => {
   const group = led()
   const { decided } = group.status(0).slots
   const asked = new Set<number>()
@@ -69,7 +69,7 @@ test('the others are told of all slots since together, and have the same log the
   for (const { machine } of group.lives) assert.is(machine.log, '-abc')
 })
 
-test('they are told before any heartbeat, and of many bytes at once', () => {
+test('deferred accepts are sent before any heartbeat, and at once when they are large', () => {
   const group = led()
   group.request(0, 'x')
   group.settle()
@@ -83,7 +83,7 @@ test('they are told before any heartbeat, and of many bytes at once', () => {
   assert.is(receivers(accepts(group)).length, 2)
 })
 
-test('when those that were asked are late, everybody is, for a while', () => {
+test('when the chosen followers are late, accepts go to all for a while', () => {
   const group = led()
   group.request(0, 'x')
   const [asked] = receivers(group.drop(ofType('accept')))
@@ -105,7 +105,7 @@ test('when those that were asked are late, everybody is, for a while', () => {
   assert.equal(receivers(accepts(group)), others, 'who was heard last')
 })
 
-test('everybody is asked for longer when voters are late again soon', () => {
+test('accepts go to all for longer when voters are soon late again', () => {
   const group = led()
   const askedAllFor = (): number => {
     group.request(0, 'x')
@@ -130,7 +130,7 @@ test('everybody is asked for longer when voters are late again soon', () => {
   assert.is(askedAllFor(), ASK_ALL_MIN_MS)
 })
 
-test('they have as long as answers usually take, up to a bound', () => {
+test('the chosen followers get the usual response time, up to a bound', () => {
   const group = led()
   const pass = (micros: number) => {
     for (const life of group.lives) life.micros += micros
@@ -154,7 +154,7 @@ test('they have as long as answers usually take, up to a bound', () => {
   )
 })
 
-test('reads are confirmed by those alone, and by everybody when they are late', () => {
+test('reads are confirmed by the chosen followers, and by all when those are late', () => {
   const group = led()
   wait(group, 10) // that the last slot is decided is told, too
   group.settle()
@@ -171,7 +171,7 @@ test('reads are confirmed by those alone, and by everybody when they are late', 
   assert.ok(wakeAt > VOTERS_PATIENCE_MIN_MS * 1000, 'nobody is waited for any more')
 })
 
-test('who is late with reads is not asked alone again', () => {
+test('a follower that confirms reads late is not chosen alone again', () => {
   const group = led()
   wait(group, 10)
   group.settle()
@@ -184,7 +184,7 @@ test('who is late with reads is not asked alone again', () => {
   assert.is(group.replies.get(read)?.type, 'ok', 'without waiting again')
 })
 
-test('who has confirmed reads in time is not taken for late', () => {
+test('a follower that confirms reads in time is not counted as late', () => {
   const group = led()
   wait(group, 10)
   group.settle()

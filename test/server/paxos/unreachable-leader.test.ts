@@ -35,7 +35,7 @@ for (const [count, callers] of [
   [5, []],
   [5, [1]],
 ] as const) {
-  test(`of ${count} replicas, ${callers.length} of which reach it, it steps down`, () => {
+  test(`a leader that ${callers.length} of ${count} replicas can reach steps down`, () => {
     const group = led(count)
     passWithCallsOf(group, callers, LEADER_UNCALLED_MS - 500)
     assert.is(group.status(0).role, 'leader')
@@ -52,14 +52,14 @@ for (const [count, callers] of [
   [5, [1, 2]],
   [1, []],
 ] as const) {
-  test(`of ${count} replicas, ${callers.length} of which reach it, it leads on`, () => {
+  test(`a leader that ${callers.length} of ${count} replicas can reach keeps leading`, () => {
     const group = led(count)
     passWithCallsOf(group, callers, 3 * LEADER_UNCALLED_MS)
     assert.is(group.status(0).role, 'leader')
   })
 }
 
-test('calls are few: each follower makes two or three a second, and needs no answer', () => {
+test('each follower probes its leader two or three times a second, and needs no response', () => {
   const group = led(3)
   const seen = { hello: 0, helloReply: 0 }
   const see = ({ message: { type } }: OnWire): boolean => {
@@ -75,7 +75,7 @@ test('calls are few: each follower makes two or three a second, and needs no ans
   assert.is(seen.helloReply, 0)
 })
 
-test('a call goes along with the answer to a heartbeat: neither side is woken for it', () => {
+test('a probe travels with a heartbeat response, so neither side wakes for it', () => {
   const group = led(3)
   const alone: string[] = []
   for (let passed = 0; passed < 5_000; passed += 10) {
@@ -99,7 +99,7 @@ function passWithDeaf(group: DirectedGroup, deaf: readonly number[], ms: number)
   }
 }
 
-test('replicas that nobody reaches do not lead in turn: one that is well gets the chance', () => {
+test('unreachable replicas do not lead in turn: a healthy one gets its chance', () => {
   const group = new DirectedGroup(5, DEFAULT_SETTINGS)
   const leader = () => [0, 1, 2, 3, 4].find(replica => group.status(replica).role === 'leader')
   group.pass(3_000)

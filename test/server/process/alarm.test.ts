@@ -22,7 +22,7 @@ function timersOf(work: () => void): number {
   return count
 }
 
-test('what is due sooner moves it, and what is due later does when it would wake for nothing', () => {
+test('an earlier deadline moves the alarm; a later one only if it would wake for nothing', () => {
   const alarm = new Alarm(() => {})
   const set = (at: number, now: number): number => timersOf(() => alarm.set(at, now))
   assert.is(set(100_000, 0), 1)
@@ -33,7 +33,7 @@ test('what is due sooner moves it, and what is due later does when it would wake
   alarm.clear()
 })
 
-test('a replica that reads ten times in a millisecond moves it a few times in ten of them', () => {
+test('ten reads per millisecond move the alarm only a few times in ten milliseconds', () => {
   const alarm = new Alarm(() => {})
   const count = timersOf(() => {
     for (let now = 0; now < 10_000; now += 100) {
@@ -45,7 +45,7 @@ test('a replica that reads ten times in a millisecond moves it a few times in te
   alarm.clear()
 })
 
-test('it is called at the time', async () => {
+test('an alarm fires at its time', async () => {
   const startedAt = performance.now()
   await new Promise<void>(done => new Alarm(done).set(20_000, 0))
   assert.ok(performance.now() - startedAt >= 19)

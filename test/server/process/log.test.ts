@@ -22,7 +22,7 @@ function written(work: () => void): readonly string[] {
   return lines
 }
 
-test('the level and the form come from a flag, or else from the environment', () => {
+test('the level and the format come from a flag, or else from the environment', () => {
   const shown = (env: Record<string, string>, ...argv: string[]): string => {
     const { log } = createLogs('n', env, argv)
     const lines = written(() => {

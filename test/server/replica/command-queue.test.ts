@@ -52,7 +52,7 @@ test('a lone client does not wait', () => {
   assert.equal(sent(group), [1])
 })
 
-test('clients that took turns share a slot from then on', () => {
+test('clients that alternated come to share one slot', () => {
   const group = ledGroup()
   ask(group, 'a', 'b')
   ask(group, 'c', 'd')
@@ -65,7 +65,7 @@ test('clients that took turns share a slot from then on', () => {
   assert.equal(sent(group), [4])
 })
 
-test('a turn that brings nothing ends the waiting', () => {
+test('an event-loop turn without a new command ends the wait', () => {
   const group = ledGroup()
   ask(group, 'a', 'b')
   ask(group, 'c', 'd')
@@ -91,7 +91,7 @@ test('clients that are gone are forgotten', () => {
   assert.is(turns, 1, 'one that is alone again does not wait')
 })
 
-test('nobody waits for a slot where slots take long', () => {
+test('a batch does not wait for more commands when slots are slow', () => {
   const group = ledGroup(2 * GATHER)
   ask(group, 'a', 'b')
   ask(group, 'c')
@@ -100,7 +100,7 @@ test('nobody waits for a slot where slots take long', () => {
   assert.equal(sent(group), [2, 1])
 })
 
-test('nor where nobody knows yet how long they take', () => {
+test('a batch does not wait before the slot latency is known', () => {
   const group = new DirectedGroup(3, { batchWaitRoundTrip: GATHER })
   elect(group, 0, [1])
   ask(group, 'a')
@@ -109,7 +109,7 @@ test('nor where nobody knows yet how long they take', () => {
   assert.equal(sent(group).slice(-2), [1, 1])
 })
 
-test('a large batch waits for nobody', () => {
+test('a large batch does not wait for more commands', () => {
   const group = ledGroup()
   ask(group, 'a', 'b')
   ask(group, 'c'.repeat(GATHER_BYTES))

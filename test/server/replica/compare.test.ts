@@ -32,7 +32,7 @@ function told<Type extends Event['type']>(by: DirectedGroup, type: Type) {
   ) as { readonly replica: number; readonly event: Extract<Event, { type: Type }> }[]
 }
 
-test('replicas that applied the same hold the same, under writes and without', () => {
+test('replicas that applied the same log have equal states, with and without writes', () => {
   const same = group()
   for (let count = 0; count < 20; count++) {
     same.request(0, `${count}`)
@@ -46,7 +46,7 @@ test('replicas that applied the same hold the same, under writes and without', (
   }
 })
 
-test('they rest when all was compared, also under writes', () => {
+test('comparisons pause after a full pass, also under writes', () => {
   const comparisons = (comparePause: number): number => {
     const writing = group(3, { comparePause })
     const before = told(writing, 'statesCompared').length
@@ -61,7 +61,7 @@ test('they rest when all was compared, also under writes', () => {
   assert.ok(often > 20, `${often} comparisons`)
 })
 
-test('they do not rest before each turn had its comparison', () => {
+test('comparisons do not pause before every turn was compared', () => {
   const many = group(3, { comparePause: 1_000_000 })
   for (const { machine } of many.lives) machine.turns = 20
   many.pass(5_000)
@@ -72,7 +72,7 @@ test('they do not rest before each turn had its comparison', () => {
   assert.ok(seen >= 20, `${seen} comparisons`)
 })
 
-test('a follower that holds something else is told so, and nobody else', () => {
+test('only the follower whose state differs is told so', () => {
   const broken = group()
   damage(broken, 2)
   broken.pass(300)
@@ -80,14 +80,14 @@ test('a follower that holds something else is told so, and nobody else', () => {
   assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [2])
 })
 
-test('a leader that holds something else tells itself', () => {
+test('a leader whose state differs reports itself', () => {
   const broken = group()
   damage(broken, 0)
   broken.pass(300)
   assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [0])
 })
 
-test('where no majority holds the same, nobody is told to forget what it has', () => {
+test('without a matching majority, no replica is told to discard its state', () => {
   const broken = group()
   damage(broken, 1)
   damage(broken, 2)
@@ -96,7 +96,7 @@ test('where no majority holds the same, nobody is told to forget what it has', (
   assert.equal(told(broken, 'stateDiffers'), [])
 })
 
-test('two that differ wait for a third', () => {
+test('two replicas that differ wait for a third', () => {
   const broken = group()
   damage(broken, 1)
   broken.pass(700, [0, 1])
@@ -106,7 +106,7 @@ test('two that differ wait for a third', () => {
   assert.equal([...new Set(told(broken, 'stateDiffers').map(({ replica }) => replica))], [1])
 })
 
-test('who is past the slot in question says nothing', () => {
+test('a replica that is past the compared slot sends no checksum', () => {
   const late = group()
   for (const life of late.lives) life.micros += 300_000
   late.step(0, { type: 'tick' })
@@ -137,7 +137,7 @@ test('a late answer is not taken for that of the next question about the same sl
   assert.ok(told(slow, 'statesCompared').every(({ event }) => event.different?.length === 0))
 })
 
-test('who learned again with nothing but its log holds the same', () => {
+test('a replica rebuilt from its log alone has the same state', () => {
   const broken = group()
   damage(broken, 2)
   broken.pass(300)

@@ -68,7 +68,7 @@ function isCaughtUp(group: DirectedGroup): void {
   assert.is(group.life(2).machine.log, group.life(0).machine.log)
 }
 
-test('S10: whoever asks for a part of a snapshot again gets that part, and the next one after it', () => {
+test('a repeated request for a snapshot chunk gets that chunk, and the next one follows', () => {
   const group = behind(1)
   group.life(0).store.transact(each => {
     for (const key of ['a', 'b', 'c', 'd']) each.put(key, Buffer.from(key))
@@ -88,14 +88,14 @@ test('S10: whoever asks for a part of a snapshot again gets that part, and the n
   assert.equal(asked.map(keysAfter), [['b'], ['c'], ['b'], ['c'], ['d'], ['d']])
 })
 
-test('S9: the log is not cut before the store is durable, however much of it is applied', () => {
+test('the log is not cut before the store is durable, however much of it is applied', () => {
   const group = behind(1_000)
   assert.is(group.step(0, { type: 'tick' }).trimBelow, 1, 'the log begins with slot 1')
   assert.is(group.step(0, { type: 'flushed', slot: 20 }).trimBelow, 21)
   assert.is(group.step(0, { type: 'tick' }).trimBelow, 21)
 })
 
-test('S9: the applied slot leaves the store with what was applied, at every slot', () => {
+test('the store records the applied slot together with its effects, at every slot', () => {
   const world = new DirectedShards(1)
   world.configure(1, 1, 1, 1)
   for (let count = 0; count < 10; count++) {
@@ -106,7 +106,7 @@ test('S9: the applied slot leaves the store with what was applied, at every slot
   }
 })
 
-test('S9: a store that is durable up to any slot, with the log behind it, gives the same state', () => {
+test('a store that is durable up to any slot, with the log behind it, gives the same state', () => {
   for (let flushedAt = 0; flushedAt < 10; flushedAt++) {
     const world = new DirectedShards(1)
     world.configure(1, 1, 1, 1)
@@ -122,7 +122,7 @@ test('S9: a store that is durable up to any slot, with the log behind it, gives 
   }
 })
 
-test('S9: a read tells the slot that it saw, also right after a start', () => {
+test('a read reports the slot that it saw, also right after a start', () => {
   const world = new DirectedShards(1)
   world.configure(1, 1, 1, 1)
   world.settle()
@@ -139,7 +139,7 @@ test('S9: a read tells the slot that it saw, also right after a start', () => {
   assert.equal(JSON.stringify(replies), JSON.stringify([read]))
 })
 
-test('P9: a voter does not promise to who lacks slots that it has forgotten', () => {
+test('a voter does not promise to a candidate that lacks slots it has truncated', () => {
   const group = behind(1_000)
   for (const life of group.lives) life.micros += 500_000
   const from = { gid: 1, replica: 2, incarnation: 'a2' }
@@ -155,7 +155,7 @@ test('P9: a voter does not promise to who lacks slots that it has forgotten', ()
   assert.is(group.status(1).ballot, '1.0')
 })
 
-test('P8: a value that was learned outlives a restart, over one that was accepted before', () => {
+test('a learned value survives a restart, and overrides one that was accepted before', () => {
   const group = new DirectedGroup(3)
   group.campaign(0)
   group.settle()
@@ -177,7 +177,7 @@ test('P8: a value that was learned outlives a restart, over one that was accepte
   assert.is(group.life(1).machine.log, 'y')
 })
 
-test('S10: a snapshot that comes when the log has got there on its own is no step back', () => {
+test('a snapshot that arrives after the log has caught up rolls nothing back', () => {
   const group = behind(10_000)
   const chunk = nextChunk(group)
   assert.ok(chunk.message.type === 'snapshotChunk' && chunk.message.isLast)
@@ -194,7 +194,7 @@ test('S10: a snapshot that comes when the log has got there on its own is no ste
   isCaughtUp(group)
 })
 
-test('S10: nor is one that the log has passed while it still lacks later slots', () => {
+test('a snapshot that the log has passed rolls nothing back while later slots are missing', () => {
   const group = behind(10_000)
   const chunk = nextChunk(group)
   for (let count = 0; count < 5; count++) {
@@ -214,14 +214,14 @@ test('S10: nor is one that the log has passed while it still lacks later slots',
   isCaughtUp(group)
 })
 
-test('S10: what the state machine holds in memory follows a snapshot', () => {
+test("the state machine's in-memory state follows a snapshot", () => {
   const group = behind(10_000)
   group.inject(nextChunk(group))
   assert.is(group.life(2).machine.log, 'x'.repeat(50))
   isCaughtUp(group)
 })
 
-test('S10: an older snapshot, or the same one again, changes nothing', () => {
+test('an older snapshot, or the same one again, changes nothing', () => {
   const group = behind(10_000)
   const chunk = nextChunk(group)
   group.inject(chunk)
@@ -236,7 +236,7 @@ test('S10: an older snapshot, or the same one again, changes nothing', () => {
   isCaughtUp(group)
 })
 
-test('S10: an accepted value above a snapshot is kept', () => {
+test('an accepted value above a snapshot is kept', () => {
   const group = behind(10_000)
   const chunk = nextChunk(group)
   const id = group.request(0, 'y')
@@ -252,7 +252,7 @@ test('S10: an accepted value above a snapshot is kept', () => {
   assert.is(group.life(1).machine.log, `${'x'.repeat(50)}y`)
 })
 
-test('S10: whose request a snapshot overtakes is told that its outcome is not known', () => {
+test('a request that a snapshot overtakes gets an unknown outcome', () => {
   const group = new DirectedGroup(3, { pipelineSlots: 1, batchOps: 1 })
   group.campaign(0)
   group.settle()
@@ -295,7 +295,7 @@ test('S10: whose request a snapshot overtakes is told that its outcome is not kn
   ])
 })
 
-test('S11: a lost chunk is asked for again, and the transfer goes on from there', () => {
+test('a lost chunk is asked for again, and the transfer goes on from there', () => {
   const group = behind(1)
   const first = nextChunk(group)
   assert.ok(first.message.type === 'snapshotChunk' && !first.message.isLast)
@@ -309,7 +309,7 @@ test('S11: a lost chunk is asked for again, and the transfer goes on from there'
   isCaughtUp(group)
 })
 
-test('S11: a chunk that was damaged on its way, or that others are missing before, is not taken', () => {
+test('a chunk that is damaged or out of order is rejected', () => {
   const group = behind(1)
   const first = nextChunk(group)
   assert.ok(first.message.type === 'snapshotChunk')
@@ -326,7 +326,7 @@ test('S11: a chunk that was damaged on its way, or that others are missing befor
   isCaughtUp(group)
 })
 
-test('G5: without a free file handle the log waits, and what is asked of it is done in the end', async () => {
+test('without a free file handle the log waits, and completes its writes in the end', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk, { segmentBytes: 256 })
   let isOut = true
@@ -376,7 +376,7 @@ async function runFailing(failing: number): Promise<{ disk: WalDisk; isAllDone: 
   return { disk, isAllDone: count < failing }
 }
 
-test('G10: whichever operation on the disk fails, the log stops, and has lost nothing', async () => {
+test('the log stops and loses nothing, whichever disk operation fails', async () => {
   for (let failing = 1; ; failing++) {
     const { isAllDone } = await runFailing(failing)
     if (isAllDone) {

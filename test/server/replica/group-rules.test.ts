@@ -37,7 +37,7 @@ function ranBy(made: DirectedGroup, replica: number): string {
   return made.life(replica).machine.ranBy.join('')
 }
 
-test('new rules hold from one slot on, on all replicas and after a restart', () => {
+test('a new cluster version applies from one slot on, on all replicas and after a restart', () => {
   const made = group()
   made.request(0, 'rules')
   made.pass(100)
@@ -50,7 +50,7 @@ test('new rules hold from one slot on, on all replicas and after a restart', () 
     assert.is(ranBy(made, replica), `0${NEWEST}`, `replica ${replica}`)
 })
 
-test('a command that was under way goes by the rules of its slot', () => {
+test('a command in flight is applied under the cluster version of its slot', () => {
   const made = group()
   mark(made)
   made.request(0, 'b')
@@ -75,7 +75,7 @@ test('a member that is away is waited for, unless it was given up', () => {
   assert.is(made.life(2).core.marked, NEWEST, 'and what it learned has marked its log')
 })
 
-test('a member that lost its disk does not hold newer rules up, once its former life is surely gone', () => {
+test('a member that lost its disk does not block an upgrade once its old incarnation is surely gone', () => {
   const made = group({ replaceAfter: 2_000_000 })
   made.restart(2, true)
   made.request(0, 'rules')
@@ -128,7 +128,7 @@ test('the next leader goes on with a change that was begun', () => {
   assert.equal(rulesOf(made), [NEWEST, NEWEST, NEWEST])
 })
 
-test('a snapshot brings its rules, and is not taken before the log is marked', () => {
+test('a snapshot brings its cluster version, and is not installed before the log is marked', () => {
   const made = group({ retainedSlots: 2, retainedBytes: 100 })
   made.request(0, 'rules 2')
   made.pass(1_000, [0, 1])

@@ -36,7 +36,7 @@ class Leader {
   }
 }
 
-test('it is the wall clock where that runs as time does', () => {
+test('log time follows a wall clock that runs normally', () => {
   const leader = new Leader()
   for (const ms of [0, 1, 40, 5_000, 3 * DAY, 90 * DAY]) {
     leader.pass(ms)
@@ -51,7 +51,7 @@ test('the first time in a log is the wall clock', () => {
   assert.is(afterNoops.at({ wallMs: START, micros: 9 }), START)
 })
 
-test('a clock set far ahead is followed by a day, and then no faster than twice the time', () => {
+test('log time follows a clock set far ahead by a day, and then at no more than double speed', () => {
   const leader = new Leader()
   leader.wallMs += 80 * DAY
   assert.is(leader.write(), START + DAY)
@@ -61,14 +61,14 @@ test('a clock set far ahead is followed by a day, and then no faster than twice 
   }
 })
 
-test('after a clock is set back the time goes on slowly until that is there again', () => {
+test('after a clock is set back, log time advances slowly until the clock has caught up', () => {
   const leader = new Leader()
   leader.wallMs -= DAY
   assert.is(leader.pass(3_600_000).write(), START + 1_800_000)
   assert.is(leader.pass(2 * DAY).write(), leader.wallMs)
 })
 
-test('whatever clocks do, it never goes back, nor ahead of what passed by more than a day', () => {
+test('log time never goes back, nor runs over a day ahead of elapsed time, whatever clocks do', () => {
   for (let seed = 1; seed <= 200; seed++) {
     const random = new Random(seed, 'clock')
     const leader = new Leader()
@@ -83,7 +83,7 @@ test('whatever clocks do, it never goes back, nor ahead of what passed by more t
   }
 })
 
-test('what earlier leaders wrote ahead of time counts, too', () => {
+test('time that earlier leaders wrote ahead counts toward the bound', () => {
   const [time, wallMs] = [new LogTime(), START + 80 * DAY]
   time.observe(START, 0)
   time.observe(START + DAY / 2, 0)

@@ -65,7 +65,7 @@ test('a leader that was elected anew before it came to apply anything notices it
   assert.equal(told, [true])
 })
 
-test('a slot that fails half way is in nothing that is kept', () => {
+test('a slot that fails halfway leaves nothing in the stored state', () => {
   const group = ledGroup()
   const { store, machine } = group.life(0)
   machine.apply = () => {

@@ -12,7 +12,7 @@ const AS_TEXT: ReplyCodec<string> = {
   decode: bytes => Buffer.from(bytes).toString(),
 }
 
-test('replies that were acknowledged leave their room to later ones', () => {
+test('acknowledged replies free their space for later ones', () => {
   const session = new OpenSession(null, AS_TEXT)
   for (let acked = 0; acked < 10; acked += 2) {
     const batch = [1, 2].map(more => ({ client: 'c', number: acked + more, acked, fingerprint: 7 }))

@@ -22,7 +22,7 @@ function addresses(): Addresses {
   return new Addresses({ ...given, cluster: 'test', config: () => config })
 }
 
-test('what others know is right while this group has not adopted it, and not for longer', () => {
+test('addresses from other nodes apply until this group has adopted that configuration', () => {
   const places = addresses()
   assert.equal([places.of(1), places.of(0)], [['http://a1', 'http://b'], ['http://m']])
   assert.is(places.of(2), null, 'the replica itself knows')
@@ -36,14 +36,14 @@ test('what others know is right while this group has not adopted it, and not for
   assert.equal(level.of(1), ['http://a1', 'http://b'])
 })
 
-test('a node that lags does not take back what another has told', () => {
+test('a lagging node does not override newer addresses from another', () => {
   const places = addresses()
   places.onReport({ config: 7, groups: {}, moved: { 1: ['http://a7', 'http://b7'] } })
   places.onReport({ config: 5, groups: {}, moved: {} })
   assert.equal(places.of(1), ['http://a7', 'http://b7'])
 })
 
-test('the newest counts, and another cluster does not', async () => {
+test('the newest addresses count, and those of another cluster do not', async () => {
   const nodes = await Promise.all(
     [
       { cluster: 'test', config: 3, groups: { 0: ['http://old'] } },
@@ -62,7 +62,7 @@ test('the newest counts, and another cluster does not', async () => {
   assert.is(await fetchMembers(urls, caller), null)
 })
 
-test('a shardmaster that is to go is looked for where it was, and nobody else is', () => {
+test('only a shardmaster pending removal is looked for at its former address', () => {
   const places = addresses()
   places.onReport({ config: 7, groups: {}, moved: { 0: ['', 'http://never-came'] } })
   assert.equal(

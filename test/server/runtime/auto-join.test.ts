@@ -28,15 +28,15 @@ async function askedUntil(leader: number, shardmasters: string[], moved = shardm
   return asked
 }
 
-test('it asks the ids that there are, and no others', async () => {
+test('a joining node asks only the replica ids that exist', async () => {
   assert.equal(await askedUntil(4, ['', 'b', 'c', '', 'e']), [1, 2, 4])
 })
 
-test('it goes on with those of which it hears meanwhile', async () => {
+test('a joining node also asks the replicas that it learns of meanwhile', async () => {
   assert.equal(await askedUntil(3, ['a', 'b', 'c'], ['', 'b', 'c', 'd']), [0, 1, 2, 3])
 })
 
-test('after the last one it begins again with the first', async () => {
+test('a joining node starts over with the first replica after the last', async () => {
   assert.equal(await askedUntil(0, ['', 'b'], ['a', 'b']), [1, 0])
 })
 

@@ -40,7 +40,7 @@ function nodeThat({ isReady = true, hasMoves = false, isNew = false }) {
 
 const questions = () => nodes.map(({ got }) => got.length)
 
-test('while shards move, each look asks one shardmaster, and all have their turn', async () => {
+test('while shards move, each poll asks one shardmaster, and all have their turn', async () => {
   const { poller, addresses } = nodeThat({ hasMoves: true })
   nodes[2]!.answer = knowing(2, { 2: MOVED })
   for (const ms of [2_000, 4_000, 6_000, 8_000]) await poller.poll(ms)
@@ -48,7 +48,7 @@ test('while shards move, each look asks one shardmaster, and all have their turn
   assert.equal(addresses.of(2), MOVED)
 })
 
-test('where that one is gone, the others are asked in the same look', async () => {
+test('if the polled shardmaster is gone, the others are asked in the same poll', async () => {
   const { poller, addresses } = nodeThat({ hasMoves: true })
   nodes[0]!.answer = () => 'reset'
   nodes[3]!.answer = knowing(2, { 2: MOVED })

@@ -146,7 +146,7 @@ test('a witness in a working group keeps its data, also in a later election', ()
   assert.equal(witness.lost, [])
 })
 
-test('of two peers that saw different starts of a directory, only the one left behind gives way', () => {
+test('of two peers that saw different starts of a directory, only the one left behind is rejected', () => {
   const { all, admits, vote, start } = group()
   const [witness, absent, restored] = all
   const snapshot = { ...restored.disk }

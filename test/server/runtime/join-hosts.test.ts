@@ -30,7 +30,7 @@ function following(...given: readonly string[]) {
   }
 }
 
-test('they are where the flag says, and where replicas are already', () => {
+test('allowed hosts are those of the flag and those that already have replicas', () => {
   const { hosts } = following('10.0.0.1', '.example.org')
   for (const host of ['10.0.0.1', 'a.example.org', 'm', 'k', 'localhost']) {
     assert.ok(isAllowedHost(host, hosts()), host)
@@ -38,7 +38,7 @@ test('they are where the flag says, and where replicas are already', () => {
   assert.not.ok(isAllowedHost('10.0.0.2', hosts()))
 })
 
-test('a file of them is read again, however people wrote it', () => {
+test('a file of allowed hosts is reloaded, however it is formatted', () => {
   const file = join(folder, 'hosts')
   writeFileSync(file, '\uFEFF10.0.0.1\r\n\r\nKV9.example.org, 10.0.0.2\r\n')
   const { hosts, reread, logged } = following(`@${file}`)

@@ -155,7 +155,7 @@ test('a size takes the usual spellings', () => {
   }
 })
 
-test('every mistake has its sentence', () => {
+test('every mistake has its own message', () => {
   const bad: readonly (readonly [string, string, RegExp])[] = [
     ['--gid', '0', /--gid/],
     ['--gid', '1.5', /--gid/],
@@ -180,7 +180,7 @@ test('every mistake has its sentence', () => {
   assert.is(shardkvOptions([...without('--data'), '--storage', 'memory']).data, undefined)
 })
 
-test('origins whose pages may ask are named as browsers name them', () => {
+test('allowed CORS origins are written as browsers send them', () => {
   const of = (list: string) => shardkvOptions([...KV, '--cors-origin', list]).corsOrigin
   assert.is(shardkvOptions(KV).corsOrigin, undefined)
   assert.equal(of('https://a.example.org,http://localhost:3000'), [

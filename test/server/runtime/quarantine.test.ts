@@ -34,7 +34,7 @@ async function staleValue(node: ClusterNode, key: string): Promise<string> {
   return await answer.text()
 }
 
-test('a changed value is found, named, kept for inspection and put right', async () => {
+test('a changed value is found, named, kept for inspection and repaired', async () => {
   const started = await TestCluster.start({ groups: [3] })
   cluster = started
   const clerk = started.clerk()
@@ -54,7 +54,7 @@ test('a changed value is found, named, kept for inspection and put right', async
   assert.is((await clerk.get('key7'))?.value.toString(), 'value 7')
 })
 
-test('whoever differs twice within an hour stays out, until somebody has looked', () => {
+test('a replica that diverges twice within an hour stays out until an operator intervenes', () => {
   const store = join(folder, 'store')
   const differ = (at: number): void => {
     mkdirSync(store)

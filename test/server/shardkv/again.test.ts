@@ -32,7 +32,7 @@ function configs(...groups: readonly Readonly<Record<number, number>>[]): readon
   return all
 }
 
-test('it begins with the last configuration without it, and others with the first', () => {
+test('a rejoining group begins with the last configuration without it, other groups with the first', () => {
   const history = new ConfigHistory()
   const store = new TinyStore()
   const first = (gid: number) => history.firstFor(store, gid)
@@ -53,7 +53,7 @@ test('it begins with the last configuration without it, and others with the firs
   assert.is(history.formerServers(store, 9), null)
 })
 
-test('by the first rules a group that knows nothing adopts the first configuration alone', () => {
+test('at cluster version 0 a group that knows nothing adopts the first configuration alone', () => {
   const state = new GroupState(3)
   const all = configs({ 1: 1 }, { 1: 1, 3: 1 })
   const mayBy = (rules: Rules) => all.map(config => canAdopt(state, config, rules))
@@ -66,7 +66,7 @@ test('by the first rules a group that knows nothing adopts the first configurati
   )
 })
 
-test('others find it where it is now', () => {
+test('other groups find a rejoined group at its new address', () => {
   const state = new GroupState(1)
   const store = new TinyStore()
   for (const config of configs({ 1: 1 }, { 1: 1, 3: 1 }, { 1: 1 }, { 1: 1, 3: 2 })) {

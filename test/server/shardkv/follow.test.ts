@@ -96,7 +96,7 @@ class Leader {
   }
 }
 
-test('a question without an answer soon goes to the next shardmaster', () => {
+test('an unanswered poll soon goes to the next shardmaster', () => {
   const leader = new Leader(EMPTY)
   leader.pass(2 * CONFIG_POLL_REPEAT_MS + 10)
   assert.equal(
@@ -105,7 +105,7 @@ test('a question without an answer soon goes to the next shardmaster', () => {
   )
 })
 
-test('whoever answers with something new is heard, once', () => {
+test('a new configuration from any shardmaster is adopted once', () => {
   const leader = new Leader(EMPTY)
   leader.pass(CONFIG_POLL_REPEAT_MS + 10)
   const next = { ...EMPTY, num: 1 }
@@ -115,7 +115,7 @@ test('whoever answers with something new is heard, once', () => {
   assert.equal(leader.polls.at(-1), { replica: 1, after: 1 })
 })
 
-test('questions stay few, however many are answered late with nothing new', () => {
+test('polls stay few, however many are answered late with nothing new', () => {
   const leader = new Leader(EMPTY)
   for (let step = 0; step < 100; step++) {
     leader.pass(100)
@@ -125,7 +125,7 @@ test('questions stay few, however many are answered late with nothing new', () =
   assert.ok(leader.polls.length <= most, `${leader.polls.length} in 10 s`)
 })
 
-test('of thousands of groups each asks only as often as it is answered', () => {
+test('each of thousands of groups polls only as often as it is answered', () => {
   const groups = Object.fromEntries(
     Array.from({ length: 5_000 }, (_, index) => [String(index + 1), ['http://a:1']]),
   )
@@ -136,7 +136,7 @@ test('of thousands of groups each asks only as often as it is answered', () => {
   assert.is(leader.polls.length, 2)
 })
 
-test('where the shardmasters that it knows are silent, it asks those that were, and may have come', () => {
+test('when the known shardmasters are silent, a group polls former and possible new ones', () => {
   const leader = new Leader({ ...EMPTY, addresses: { 0: ['', 'http://b:1'] } })
   const wasAsked = (id: number) => leader.polls.some(({ replica }) => replica === id)
   leader.pass(CONFIG_POLL_TIMEOUT_MS)
@@ -147,7 +147,7 @@ test('where the shardmasters that it knows are silent, it asks those that were, 
   assert.is(leader.proposals, 1)
 })
 
-test('a poll tells a longer pause where followers answer more slowly', () => {
+test('a poll reports a longer pause where followers answer more slowly', () => {
   const told = (answerMicros: number) =>
     new Leader(EMPTY, { answerMicros, rules: fixedRules(RULES[1]) }).pauseMicros
   assert.is(told(3_000) / told(1_000), 3)

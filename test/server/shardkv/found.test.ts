@@ -51,7 +51,7 @@ test('a long round of expiry has few commands in the log at once', () => {
   assert.is(leader.ran.length % shards.length, 0, 'every shard was looked at')
 })
 
-test('a shard whose sessions expire later is not looked through before', () => {
+test('a shard whose sessions expire later is not scanned early', () => {
   const leader = new LoneLeader(EVERY_SECOND, { sessionIdleMs: 10_000 })
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 1]))
@@ -67,7 +67,7 @@ test('a shard whose sessions expire later is not looked through before', () => {
   assert.equal(rounds, ['0', '10', '13', '20', '23'])
 })
 
-test("another leader's commands of expiry are not taken for its own", () => {
+test("another leader's expiry commands are not mistaken for the current leader's", () => {
   const shards = new Array(SESSION_EXPIRIES_OPEN_MAX + 5).fill(1)
   const leader = new LoneLeader(EVERY_SECOND, AT_ONCE)
   leader.follow(config(0, new Array(shards.length).fill(0)))
@@ -82,7 +82,7 @@ test("another leader's commands of expiry are not taken for its own", () => {
   assert.is(leader.waiting, SESSION_EXPIRIES_OPEN_MAX)
 })
 
-test('a slow receiver is believed though another replica was asked meanwhile', () => {
+test("a slow destination's response counts though another replica was asked meanwhile", () => {
   const leader = new LoneLeader({ handoffsParallel: 1, handoffChunkBytes: 1 })
   leader.follow(config(0, [0]))
   leader.follow(config(1, [1]))
@@ -129,7 +129,7 @@ test('shards that an older configuration moves go first, also after a restart', 
   assert.equal(leader.offered(), [1])
 })
 
-test('a group that takes nothing does not hold up what goes to others', () => {
+test('a group that accepts no shard does not delay moves to other groups', () => {
   const leader = new LoneLeader({ handoffsParallel: 1 })
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 1]))

@@ -24,7 +24,7 @@ test('a stored value is its version as ByteWriter has it, and then its bytes', (
   }
 })
 
-test('what has no whole version is refused', () => {
+test('a stored value with a truncated version is refused', () => {
   for (const bytes of [[], [128], [255, 255], new Array(9).fill(200)]) {
     assert.throws(
       () => decodeVersioned(Buffer.from(bytes)),

@@ -19,7 +19,7 @@ function settle(leader: LoneLeader): void {
   while (leader.turn());
 }
 
-test('a group that is known by other data serves nothing, says so once, and asks again in peace', () => {
+test('a group that is registered with other data serves nothing, reports it once, and polls slowly', () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   const asked = () => leader.sent.filter(({ message }) => message.type === 'configPoll').length
   for (let second = 0; second < 10; second++) {
@@ -31,7 +31,7 @@ test('a group that is known by other data serves nothing, says so once, and asks
   assert.is(leader.machine.status().config, null)
 })
 
-test('what its first configuration gives it is served empty, if its data is known to be lost', () => {
+test("a group whose data is declared lost serves its first configuration's shards empty", () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   const answer = { type: 'configs', after: -1, configs: [owned()], latest: 4 } as const
   leader.hear(0, 0, answer)

@@ -44,7 +44,7 @@ test('writes run where their shards are, and those of other groups are refused s
   assert.equal(said(shards, gets), ['ok', 'noSuchKey', 'wrongGroup'])
 })
 
-test('a number runs once, whether it comes alone or with others', () => {
+test('a request number runs once, whether it comes alone or in a batch', () => {
   const shards = twoGroups()
   const [d, e] = KEYS
   shards.request(1, writes([1, d, 'one'], [2, e, 'two']))
@@ -70,7 +70,7 @@ test('reads are counted by their keys', () => {
   assert.equal(counts, [3])
 })
 
-test('values that have no room in one reply are left for their own', () => {
+test('values that do not fit in one reply are left for separate requests', () => {
   const shards = twoGroups()
   const large = Buffer.alloc(GETS_BYTES_MAX / 2, 'v').toString()
   const keys = ['d1', 'd2', 'd3']

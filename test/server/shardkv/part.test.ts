@@ -41,7 +41,7 @@ function write(
   while (to.turn());
 }
 
-test('the counters of shards are in it, where all data is the same', () => {
+test('the compared state includes shard counters, even when all data is equal', () => {
   const [one, other] = [leader(), leader()]
   one.write('a', 'key')
   other.write('a', 'key')
@@ -51,7 +51,7 @@ test('the counters of shards are in it, where all data is the same', () => {
   assert.is.not(partOf(one).sum, partOf(other).sum)
 })
 
-test('what came of a write is in it, where it changed nothing', () => {
+test('the compared state includes the outcome of a write that changed nothing', () => {
   const leaders = [leader(), leader()]
   for (const one of leaders) one.write('a', 'key')
   const [one, other] = leaders as [LoneLeader, LoneLeader]
@@ -62,7 +62,7 @@ test('what came of a write is in it, where it changed nothing', () => {
   assert.is(partOf(one).sum, partOf(other).sum, 'it is stored')
 })
 
-test('records of many shards take turns, and each has its own', () => {
+test('the records of many shards are compared in turns, and each shard has its turn', () => {
   const shards = Array.from({ length: 1_100 }, () => 1)
   const many = new LoneLeader({})
   const none = shards.map(() => 0)
@@ -76,14 +76,14 @@ test('records of many shards take turns, and each has its own', () => {
   assert.is(changed.length, 1)
 })
 
-test('sessions are not in it: replicas hold some of them open', () => {
+test('the compared state excludes sessions, since replicas hold some of them open', () => {
   const [one, other] = [leader(), leader()]
   one.write('a', 'key')
   other.write('b', 'key')
   assert.equal(partOf(one), partOf(other))
 })
 
-test('the store is asked for all shards that are here, and for none that was given away', () => {
+test('the comparison reads all local shards from the store, and no released one', () => {
   const world = new DirectedShards(2, {}, () => RULES.length - 1)
   world.configure(1, 1, 1, 1)
   world.settle()

@@ -16,7 +16,7 @@ const versions = (of: RecentChanges, shard: number, after: number) => {
   return known === null ? null : Array.from(known, ({ version }) => version)
 }
 
-test('all that came after a version, or nothing where one of them is missing', () => {
+test('all changes after a version are returned, or none if one is missing', () => {
   const recent = new RecentChanges()
   for (const version of [5, 6, 7]) recent.add(change(1, version, value(version)))
   recent.add(change(2, 1, null))
@@ -28,7 +28,7 @@ test('all that came after a version, or nothing where one of them is missing', (
   assert.equal(versions(recent, 2, 0), [1])
 })
 
-test('each comes as it was, and stays so while others take its place', () => {
+test('each change is returned as recorded, and stays intact when its buffer is reused', () => {
   const recent = new RecentChanges()
   const bytes = Buffer.from('-caf\xe9-', 'latin1')
   const next = new Versioned(1, bytes, 1, 5)
@@ -64,7 +64,7 @@ test('a shard that comes back keeps the changes of its earlier stay', () => {
   )
 })
 
-test('the oldest are forgotten, of whatever shard, and memory is bounded', () => {
+test('the oldest changes of any shard are evicted, and memory is bounded', () => {
   const recent = new RecentChanges()
   const size = RECENT_BYTES / 64
   recent.add(change(2, 1, value(1, size)))
@@ -78,7 +78,7 @@ test('the oldest are forgotten, of whatever shard, and memory is bounded', () =>
   assert.is(versions(recent, 1, 19_900), null)
 })
 
-test('nothing is told from a piece that is forgotten, while most of its shard is still known', () => {
+test('no change is returned from an evicted buffer, though most of its shard is still known', () => {
   const recent = new RecentChanges()
   for (let version = 1; version <= 66; version++)
     recent.add(change(1, version, value(version, RECENT_BYTES / 64)))

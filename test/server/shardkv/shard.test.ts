@@ -29,7 +29,7 @@ function stateIn(phase: ShardState['phase'], gid = 0): ShardState {
   return { ...ABSENT, phase, gid, config: 3, installed: 2, keys: 5, bytes: 50, version: 9 }
 }
 
-test('what a configuration means to group 1: the whole table', () => {
+test('every configuration change gives group 1 the expected shard state', () => {
   const table: [owner: number, holder: number, next: number, means: Change][] = [
     [0, 0, 0, 'none'],
     [0, 0, 1, 'begin'],
@@ -103,7 +103,7 @@ test('a record that does not say how large its sample is has one key in sixteen'
   assert.equal([decoded.counting, decoded.sampledKeys, decoded.sample], ['sample', 5, 16])
 })
 
-test('a record comes back as it was written', () => {
+test('a record is decoded as it was written', () => {
   const uint = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
   const shard = rec({
     cancelled: fc.constantFrom('no', 'automatic', 'requested'),

@@ -30,7 +30,7 @@ const joined = afterAll(
   { op: 'join', gid: 2, servers: urls('d') },
 )
 
-test('a replica is found elsewhere, and no shard moves', () => {
+test('a replica changes its address, and no shard moves', () => {
   const moved = afterAll(joined, address(1, 'a', 'new', 'c'))
   assert.equal([moved.num, moved.shards], [joined.num + 1, joined.shards])
   assert.equal(moved.groups, { 1: urls('a', 'new', 'c'), 2: urls('d') })
@@ -66,7 +66,7 @@ test('a group that comes back has the ids with which it left', () => {
   assert.equal([idsOf(other, 1), other.groups[1]], [null, urls('x', 'z')])
 })
 
-test('nobody removes a replica by leaving it out', () => {
+test('omitting a replica does not remove it', () => {
   assert.match(refusal(joined, address(1, 'a', 'b')), /conflict: group 1 has 3 replicas/)
   assert.match(
     refusal(joined, { op: 'address', gid: 1, servers: ['', '', ''] }),

@@ -4,7 +4,7 @@ import { parseBaseUrl } from '../../../server/shardmaster/base-url.ts'
 
 const test = suite('base URL')
 
-test('is kept as given, but for case, default port and trailing slashes', () => {
+test('a base URL is kept as given, except for case, default port and trailing slashes', () => {
   const table: readonly (readonly [string, string])[] = [
     ['http://127.0.0.1:4211', 'http://127.0.0.1:4211'],
     ['http://127.0.0.1:4211/', 'http://127.0.0.1:4211'],
@@ -20,7 +20,7 @@ test('is kept as given, but for case, default port and trailing slashes', () => 
   for (const [given, url] of table) assert.is(parseBaseUrl(given)?.url, url, given)
 })
 
-test('is refused where it is no place of a replica', () => {
+test("a URL that cannot be a replica's address is refused", () => {
   const table = [
     ...[
       '',
@@ -47,7 +47,7 @@ test('is refused where it is no place of a replica', () => {
   for (const given of table) assert.is(parseBaseUrl(given), null, given)
 })
 
-test('is refused for addresses that are link-local, multicast or of no host, however spelt', () => {
+test('link-local, multicast and unspecified addresses are refused in any spelling', () => {
   const table = [
     ...['169.254.169.254', '169.254.0.1', '0.0.0.0', '0.1.2.3', '224.0.0.1', '255.255.255.255'],
     ...['2852039166', '0xa9fea9fe', '0xa9.0xfe.0xa9.0xfe', '0251.0376.0251.0376', '169.254.43518'],
@@ -67,7 +67,7 @@ test('is refused for addresses that are link-local, multicast or of no host, how
   for (const host of table) assert.is(parseBaseUrl(`http://${host}:4211`), null, host)
 })
 
-test('has one identity for all spellings of one place', () => {
+test('all spellings of one address have one identity', () => {
   const same: readonly (readonly [string, string])[] = [
     ['http://HOST:80/', 'http://host'],
     ['http://[::1]:1', 'http://[0:0:0:0:0:0:0:1]:1'],

@@ -163,7 +163,7 @@ test('the last group cannot leave while it holds keys; without keys, or unknown,
   assert.is(refusal(chain.leave(1)), 'config', 'another group is left')
 })
 
-test('who held a shard last is remembered while no group is there', () => {
+test('the last holder of a shard is remembered while there is no group', () => {
   const chain = new Chain(4)
   assert.equal(chain.latest.holders, [0, 0, 0, 0])
   chain.join(1)
@@ -205,7 +205,7 @@ function withServers(change: { op: string; gid: number; shard?: number }): Chang
   return op === 'leave' ? { op, gid } : { op: 'move', gid, shard }
 }
 
-test('whatever is asked in any order, every configuration is sound', () => {
+test('every configuration is valid after any sequence of changes', () => {
   fc.assert(
     fc.property(runs, list => {
       const chain = new Chain(8)

@@ -15,13 +15,13 @@ function secondsOf(takers: readonly number[], paces: Readonly<Record<number, Pac
   return forecastOf(moves, { paceOf: gid => paces[gid] ?? null })?.seconds
 }
 
-test('shards for one taker follow one another, and the last one is still to be deleted', () => {
+test('shards for one destination move in sequence, and the last deletion is counted', () => {
   assert.is(secondsOf([2], { 1: IDLE }), 15)
   assert.is(secondsOf([2, 2, 2], { 1: IDLE }), 35)
   assert.is(secondsOf([2, 3, 4], { 1: IDLE }), 15)
 })
 
-test('a move is as slow for the clients of its taker as for those of its giver', () => {
+test('a move is as slow for the clients of its destination as for those of its source', () => {
   assert.is(secondsOf([2], { 1: IDLE, 2: IDLE }), 15)
   assert.is(secondsOf([2], { 1: IDLE, 2: BUSY }), 150)
   assert.is(secondsOf([2], { 1: BUSY, 2: IDLE }), 150)

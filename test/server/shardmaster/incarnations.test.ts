@@ -47,7 +47,7 @@ test('a group that comes back without its data is told of no configuration', () 
   assert.is(masters.poll({ life: 'one', after: 1 }), '2')
 })
 
-test('it begins with the latest configuration if its operator says that the data is lost', () => {
+test('a group begins with the latest configuration if its operator says that the data is lost', () => {
   const masters = known()
   masters.rules = fixedRules(RULES[2])
   assert.is(masters.poll({ life: 'two', isNew: true }), 'other')
@@ -57,7 +57,7 @@ test('it begins with the latest configuration if its operator says that the data
   assert.is(masters.poll({ life: 'one', after: 2 }), 'other', 'its old data is not wanted any more')
 })
 
-test('a replica that went on without the others is known once these are silent', () => {
+test('a replica recovered by force is recognised once the others are silent', () => {
   const masters = known()
   masters.poll({ life: 'one', after: 2, sizes: SIZES })
   assert.is(masters.poll({ life: 'one+1.aa', after: 1 }), 'other', 'the others were heard just now')
@@ -67,7 +67,7 @@ test('a replica that went on without the others is known once these are silent',
   assert.is(masters.poll({ life: 'one+1.bb', after: 1 }), 'other', 'another one did the same')
 })
 
-test('where two come at once, the first one is known', () => {
+test('of two incarnations that report at once, the first is recognised', () => {
   const masters = new Masters()
   masters.begin()
   masters.join(1)
@@ -88,7 +88,7 @@ test('a group that has left may join again with other disks', () => {
   assert.is(masters.poll({ life: 'one' }), 'other')
 })
 
-test('by the first rules a group is known by its gid alone', () => {
+test('at cluster version 0 a group is known by its gid alone', () => {
   const masters = known()
   masters.rules = fixedRules()
   assert.is(masters.poll({}), '0 1 2')

@@ -18,7 +18,7 @@ function checkGroups(config: Config, gids: readonly number[]): void {
   if (gids.length > 0) assert.ok(Math.max(...counts) - Math.min(...counts) <= 1)
 }
 
-test('begins with configuration 0, made by the log, whatever a second leader would have made', () => {
+test('a shardmaster begins with configuration 0, made by the log, whatever a second leader would have made', () => {
   const group = new Group({ shardCount: 4, partitioner: 'first-byte', replicas: 2 }).begin()
   const { num, shards, groups, partitioner, cause } = group.query()
   assert.equal(
@@ -32,7 +32,7 @@ test('begins with configuration 0, made by the log, whatever a second leader wou
   assert.is(group.query(-1).num, 0)
 })
 
-test('refuses all requests, definitely, until there is a configuration 0', () => {
+test('a shardmaster refuses all requests, definitely, until there is a configuration 0', () => {
   const group = new Group()
   const session = { client: 'c', number: 1, acked: 0 }
   const change: Change = { op: 'join', gid: 1, servers: ['http://a'] }
@@ -80,7 +80,7 @@ test('join and leave: exact groups, balance, server lists in order', () => {
   assert.equal(group.query().shards, new Array(10).fill(0))
 })
 
-test('answers every old configuration exactly, for ever, also after a restart', () => {
+test('a shardmaster answers every old configuration exactly, forever, also after a restart', () => {
   const group = new Group().begin()
   const seen: string[] = [JSON.stringify(group.query())]
   for (let gid = 1; gid <= 60; gid++) {
@@ -185,7 +185,7 @@ test('minimal transfers, also with more groups than shards', () => {
   }
 })
 
-test('the latest is read with a confirmation only: a replica that does not lead refuses', () => {
+test('the latest configuration is read only with a confirmation, so a follower refuses', () => {
   const group = new Group({ replicas: 3 }).begin()
   group.join(1)
   const change: Change = { op: 'leave', gid: 1 }
@@ -309,7 +309,7 @@ test('the actor and the reason stay in the configuration, and time never runs ba
   assert.is(group.query().at, at)
 })
 
-test('tells what it decided and refused', () => {
+test('a shardmaster emits events for decided and refused changes', () => {
   const group = new Group().begin()
   group.join(1)
   group.join(2)

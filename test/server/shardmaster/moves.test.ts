@@ -52,7 +52,7 @@ test('several shards go to their groups at once, and nothing else moves', () => 
   assert.match(refusal(before, { op: 'moves', moves, pin: null }, { rules: RULES[0] }), /upgrade/)
 })
 
-test('what is pinned stays, with its group for itself, until it is unpinned or its group leaves', () => {
+test('a pinned shard stays, alone in its group, until it is unpinned or the group leaves', () => {
   const before = withGroups(1, 2, 3)
   const others = before.shards.flatMap((gid, shard) => (gid === 1 && shard > 0 ? [shard] : []))
   const away = after(before, {
@@ -79,7 +79,7 @@ test('what is pinned stays, with its group for itself, until it is unpinned or i
   assert.equal([left.pinned, countOf(left, 1)], [undefined, 0])
 })
 
-test('however shards are pinned, all have a group, the pinned stay, and groups without are even', () => {
+test('with any pins, all shards have a group, pinned ones stay, and groups without pins are even', () => {
   const drawn = fc.record({
     shards: fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 1, maxLength: 40 }),
     gids: fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1 }),
@@ -177,7 +177,7 @@ test('a group that one shard makes the heaviest does not keep others from being 
   assert.match(again.warnings.join(), /the groups differ in load, by shards that are pinned or too/)
 })
 
-test('groups that bear about the same are left alone, and nothing is evened out that nobody knows', () => {
+test('groups with similar or unknown load are not rebalanced', () => {
   const config = withGroups(1, 2)
   const even = balance(config, 'bytes', Object.fromEntries(config.shards.map((_, at) => [at, 7])))
   assert.equal('type' in even ? even.detail : even.moves, [])

@@ -26,7 +26,7 @@ function plan(latest: Config, change: Change, known = true, lastLeaveKeys: numbe
   return planChange(latest, change, facts)
 }
 
-test('of a leave names every move, its size and who must run on', () => {
+test('the plan of a leave names every move, its size and the groups that must keep running', () => {
   assert.equal(plan(even(), { op: 'leave', gid: 1 }), {
     base: 7,
     change: { op: 'leave', gid: 1 },
@@ -59,7 +59,7 @@ function warnings(...given: Parameters<typeof plan>): readonly string[] {
   return 'type' in result ? [`${result.kind}: ${result.detail}`] : result.warnings
 }
 
-test('warns in words of what an operator should know', () => {
+test('a plan warns in words of what an operator should know', () => {
   const alone = even({ shards: [1, 1, 1, 1], holders: [1, 1, 1, 1], groups: { 1: servers } })
   const none = even({ shards: [0, 0, 0, 0], holders: [1, 3, 3, 0], groups: {} })
   assert.equal(
@@ -105,7 +105,7 @@ test('warns in words of what an operator should know', () => {
   )
 })
 
-test('of a move tells how many moves would even out what is uneven', () => {
+test('the plan of a move says how many moves would restore the balance', () => {
   const uneven = even({ shards: [1, 2, 2, 2], holders: [1, 2, 2, 2] })
   const worse = plan(uneven, { op: 'move', shard: 0, gid: 2 })
   const heap = even({ shards: [2, 2, 2, 2], holders: [2, 2, 2, 2] })

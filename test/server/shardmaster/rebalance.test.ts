@@ -42,7 +42,7 @@ function fewestMoves(shards: readonly number[], gids: readonly number[]): number
   return best
 }
 
-test('is even within one and gives every shard to a group that is there', () => {
+test('a rebalance is even within one and gives every shard to an existing group', () => {
   fc.assert(
     fc.property(situations, ({ shards, gids }) => {
       const next = rebalance(shards, gids)
@@ -54,7 +54,7 @@ test('is even within one and gives every shard to a group that is there', () => 
   )
 })
 
-test('leaves an even assignment as it is', () => {
+test('a rebalance leaves an even assignment as it is', () => {
   fc.assert(
     fc.property(situations, ({ shards, gids }) => {
       const even = rebalance(shards, gids)
@@ -63,7 +63,7 @@ test('leaves an even assignment as it is', () => {
   )
 })
 
-test('moves no more shards than the best of all even assignments, from any starting point', () => {
+test('a rebalance moves no more shards than the best of all even assignments, from any starting point', () => {
   let cases = 0
   for (let shardCount = 1; shardCount <= 5; shardCount++) {
     for (let code = 0; code < 4 ** shardCount; code++) {
@@ -78,7 +78,7 @@ test('moves no more shards than the best of all even assignments, from any start
   assert.is(cases, 5 * (4 + 16 + 64 + 256 + 1024))
 })
 
-test('moves no more than the best also with six shards and larger heaps', () => {
+test('a rebalance is also minimal with six shards and more uneven starts', () => {
   const small = fc.record({
     shards: fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 6, maxLength: 7 }),
     gids: fc.constantFrom([1, 2], [1, 3, 4], [2, 3, 5]),
@@ -124,17 +124,17 @@ test('with more groups than shards a newcomer gets nothing and nothing moves', (
   assert.equal(rebalance(shards, [1, 2, 3, 4, 5, 6, 7]), shards)
 })
 
-test('gives everything to gid 0 when there are no groups', () => {
+test('a rebalance gives everything to gid 0 when there are no groups', () => {
   assert.equal(rebalance([1, 2, 1], []), [0, 0, 0])
 })
 
-test('refuses gids that are not ascending, or no gids of groups', () => {
+test('a rebalance refuses gids that are unordered or invalid', () => {
   for (const gids of [[2, 1], [1, 1], [0, 1], [-1]]) {
     assert.throws(() => rebalance([1, 2], gids), /positive and ascending/)
   }
 })
 
-test('gives the shards that must move, in order, to the groups in order of their gids', () => {
+test('a rebalance gives the shards that must move, in order, to the groups in order of their gids', () => {
   assert.equal(rebalance([0, 0, 0, 0, 0, 0, 0], [5, 7, 9]), [5, 5, 5, 7, 7, 9, 9])
   assert.equal(rebalance([5, 5, 5, 7, 7, 9, 9], [5, 7, 8, 9]), [5, 5, 8, 7, 7, 9, 9])
   assert.equal(rebalance([5, 5, 5, 7, 7, 9, 9], [7, 9]), [7, 7, 9, 7, 7, 9, 9])

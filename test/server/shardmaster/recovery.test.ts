@@ -38,7 +38,7 @@ function request(masters, { formation = 'one', replica = 1, ...more } = {}) {
   )
 }
 
-test('it is refused while the group is heard, below cluster version 3 too', async () => {
+test('a recovery is refused while the group is in contact, below cluster version 3 too', async () => {
   for (const masters of [heard(3), heard(2)]) {
     for (const isDryRun of [true, false]) {
       assert.match(

@@ -57,7 +57,7 @@ test('a join, a move, a leave and a plan are done in about a second each', () =>
   assert.is(group.query().num, 3)
 })
 
-test('is loaded from the store as it was', () => {
+test('the largest state is loaded from the store unchanged', () => {
   const before = group.query()
   timed('restart', () => group.first.restart())
   assert.ok(JSON.stringify(group.query()) === JSON.stringify(before))

@@ -54,7 +54,7 @@ test('a repeated change that changed nothing still says so', () => {
   assert.equal(group.change(join(1), by('d', 1)), again)
 })
 
-test('a refusal that was told is the answer for ever: a late duplicate cannot succeed', () => {
+test('a refusal is final: a late duplicate cannot succeed', () => {
   const group = new Group().begin()
   const leave: Change = { op: 'leave', gid: 1 }
   const refused = group.change(leave, by('c', 1))
@@ -147,7 +147,7 @@ test('a follower expires nothing, and a backward clock neither', () => {
   assert.is(group.log.length, 2)
 })
 
-test('expires any number of sessions in bounded steps, each once', () => {
+test('any number of sessions expire in bounded steps, each once', () => {
   const group = new Group().begin()
   const clients = 2 * SESSION_EXPIRY_STEP + 1
   for (let index = 0; index < clients; index++) {
@@ -212,7 +212,7 @@ test('the same commands give byte-equal stores, whatever the options and restart
   }
 })
 
-test('a replica that gets a snapshot is as the one that gave it, and tells those who wait', () => {
+test('a replica that installs a snapshot equals its source, and notifies waiting requests', () => {
   const group = new Group({ replicas: 2 }).begin()
   const [giver, taker] = group.replicas
   taker!.isCutOff = true
@@ -300,7 +300,7 @@ test('a command is read from the log as it was written, and no part of it passes
   )
 })
 
-test('a command of a kind or shape that there is not stops the replica', () => {
+test('a command of an unknown kind or shape stops the replica', () => {
   const head = () => new ByteWriter().u8(1).byteString('c').uint(1).uint(0).uint(0).uint(0)
   const bad: readonly Uint8Array[] = [
     Buffer.from([3]),

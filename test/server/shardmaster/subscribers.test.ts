@@ -208,7 +208,7 @@ test('two leaves at once cannot leave the data without a group', () => {
   )
 })
 
-test('wakes for nothing on a follower that nobody waits at', () => {
+test('a follower without waiting requests schedules no wake-up', () => {
   const group = new Group({ replicas: 2 }).begin()
   assert.is(group.replicas[1]!.machine.wakeAt(), Number.POSITIVE_INFINITY)
   assert.ok(Number.isFinite(group.first.machine.wakeAt()))

@@ -33,12 +33,12 @@ for (const [name, before, after, spares] of CASES) {
   })
 }
 
-test('who is named, and does not vote yet, counts only afterwards', () => {
+test('a listed replica that does not vote yet counts only after the change', () => {
   const { now, after } = survival('abcs', 'abcse', [0, 1, 2])
   assert.equal([now, after], [1, 2])
 })
 
-test('who does not answer is named, and a change that would stop the group is said to wait', () => {
+test('unresponsive replicas are named, and a change that would stop the group is shown as waiting', () => {
   const text = survivalText(7, survival('abx', '-bx'))
   assert.match(text, 'afterwards no majority; 7/2 does not respond; the group defers')
 })

@@ -56,7 +56,7 @@ function knowing(replica: number, knows: number | null): MemberRules {
   return { replica, knows, marked: 0 }
 }
 
-test('names who does not know the newest rules', () => {
+test('the upgrade status names replicas that lack the newest cluster version', () => {
   const cluster = new Cluster()
   const silent = [0, 1].map(replica => ({ gid: 1, replica }))
   assert.equal(cluster.view().waitsFor, silent, 'a group that has not told anything')
@@ -68,7 +68,7 @@ test('names who does not know the newest rules', () => {
   assert.equal(cluster.view().waitsFor, [])
 })
 
-test('begins by itself an hour after the last replica was upgraded', () => {
+test('an upgrade begins by itself an hour after the last replica was upgraded', () => {
   const cluster = new Cluster()
   cluster.report([NEWEST, null])
   cluster.group.pass(2 * HOUR_MS)
@@ -92,7 +92,7 @@ test('the wait begins anew when a replica goes back', () => {
   assert.equal(cluster.wanted, [])
 })
 
-test('does not begin by itself where the operator holds it back', () => {
+test('an upgrade does not begin by itself while the operator holds it back', () => {
   const cluster = new Cluster()
   const held = createShardmasterMachine({ shardCount: 1, partitioner: 'hash', isUpgradeHeld: true })
   const { first } = cluster.group
@@ -106,7 +106,7 @@ test('does not begin by itself where the operator holds it back', () => {
   assert.is(cluster.wanted.length, 1)
 })
 
-test('at a word, it waits for nobody who was given up, and for all others', () => {
+test('a requested upgrade waits for all replicas except those that were given up', () => {
   const cluster = new Cluster()
   cluster.report([NEWEST, null])
   assert.match(cluster.finish(), /silent, or run a release .* 1\/1$/)
@@ -116,7 +116,7 @@ test('at a word, it waits for nobody who was given up, and for all others', () =
   assert.equal(cluster.wanted, [{ rules: NEWEST, without: [lost] }])
 })
 
-test('a replica of a group that has not joined can be given up, and one that there is not cannot', () => {
+test('a replica of a group that has not joined can be given up, and an unknown one cannot', () => {
   const cluster = new Cluster()
   cluster.report([NEWEST, NEWEST])
   const members = [knowing(0, null)]
@@ -126,7 +126,7 @@ test('a replica of a group that has not joined can be given up, and one that the
   assert.is(cluster.finish({ gid: 7, replica: 0 }), 'upgrade')
 })
 
-test('a group may tell any shardmaster, and hears what the cluster goes by', () => {
+test('a group may report to any shardmaster, and learns the cluster version', () => {
   const cluster = new Cluster()
   cluster.report([NEWEST, NEWEST], 2)
   const told = (cluster.group.replicas[2]?.sends ?? []).map(({ to, message }) => ({

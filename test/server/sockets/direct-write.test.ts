@@ -54,7 +54,7 @@ for (const isDirect of [true, false]) {
     socket.destroy()
   })
 
-  test(`what a client does not read waits, and what is written behind it keeps its place${how}`, async () => {
+  test(`data that a client does not read is queued, and later writes stay behind it${how}`, async () => {
     const { client, socket, stream, writer } = await connected(isDirect)
     assert.not(writer.write('a'.repeat(MUCH)))
     assert.ok(writer.isBehind)
@@ -71,7 +71,7 @@ for (const isDirect of [true, false]) {
     assert.not(writer.isOpen)
   })
 
-  test(`a client that leaves ends it, with or without something on its way${how}`, async () => {
+  test(`a client that leaves ends the connection, with or without data in flight${how}`, async () => {
     for (const waiting of [MUCH, 0]) {
       const { client, socket, writer } = await connected(isDirect)
       socket.on('error', () => undefined)
@@ -86,7 +86,7 @@ for (const isDirect of [true, false]) {
     }
   })
 
-  test(`what is on its way is sent before the end${how}`, async () => {
+  test(`pending data is sent before the connection ends${how}`, async () => {
     const { client, socket, writer } = await connected(isDirect)
     assert.not(writer.write('a'.repeat(MUCH)))
     socket.end('z')

@@ -20,7 +20,7 @@ async function connected(count: number) {
   return { accepted, clients }
 }
 
-test('what comes is given at once, in the same memory, and not as events', async () => {
+test('incoming data is delivered at once, in the shared buffer, and not as events', async () => {
   const { accepted, clients } = await connected(2)
   const read: Buffer[] = []
   const texts: string[] = []
@@ -49,7 +49,7 @@ test('what comes is given at once, in the same memory, and not as events', async
   for (const client of clients) client.destroy()
 })
 
-test('where it is not trusted, everything comes as events', async () => {
+test('if shared reads are not trusted, all data comes as events', async () => {
   const { accepted, clients } = await connected(1)
   const [[socket], [client]] = [accepted, clients]
   assert.ok(socket && client)
@@ -61,7 +61,7 @@ test('where it is not trusted, everything comes as events', async () => {
   client.destroy()
 })
 
-test('an end is an event', async () => {
+test('the end of a stream is an event', async () => {
   const { accepted, clients } = await connected(1)
   const [socket] = accepted
   assert.ok(socket)
@@ -74,7 +74,7 @@ test('an end is an event', async () => {
   socket.destroy()
 })
 
-test('what comes can be made events again, and be read so once more', async () => {
+test('a socket can switch back to events, and to shared reads again', async () => {
   const { accepted, clients } = await connected(1)
   const [[socket], [client]] = [accepted, clients]
   assert.ok(socket && client)

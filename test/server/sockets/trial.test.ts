@@ -87,7 +87,7 @@ const KINDS: readonly (readonly [string, string, PropertyDescriptor])[] = [
 ]
 
 for (const [kind, name, descriptor] of KINDS) {
-  test(`where ${kind}, all is done as documented`, async () => {
+  test(`where ${kind}, only documented interfaces are used`, async () => {
     Object.defineProperty(prototype, name, { ...descriptor, configurable: true })
     try {
       const verdict = await testFastPath(500)
@@ -100,7 +100,7 @@ for (const [kind, name, descriptor] of KINDS) {
   })
 }
 
-test('a switch turns all of it off', async () => {
+test('a switch turns off all undocumented interfaces', async () => {
   process.env[SWITCH] = 'off'
   try {
     assert.equal(await testFastPath(), { type: 'off' })
@@ -110,7 +110,7 @@ test('a switch turns all of it off', async () => {
   }
 })
 
-test('what throws later ends its connection alone, and the next one is served', async () => {
+test('a later exception ends only its connection, and the next one is served', async () => {
   assert.equal(await trySockets(), { type: 'trusted' })
   const node = new KvNode()
   const warned = once(process, 'warning')

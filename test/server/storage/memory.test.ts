@@ -6,7 +6,7 @@ import { MemoryStore } from '../../../server/storage/memory.ts'
 
 const test = suite('store in memory')
 
-test('a crash leaves what the last flush covered, and nothing of a replacement under way', () => {
+test('a crash leaves what the last flush covered, and nothing of a replacement in progress', () => {
   const store = new MemoryStore()
   const put = (key: string) => store.transact(each => each.put(key, Buffer.from(key)))
   put('flushed')
@@ -28,7 +28,7 @@ test('a crash leaves what the last flush covered, and nothing of a replacement u
   assert.is(store.get('own'), undefined)
 })
 
-test('its size is that of its keys and values', () => {
+test('the size of a MemoryStore is that of its keys and values', () => {
   const store = new MemoryStore()
   store.transact(each => each.put('key', Buffer.alloc(10)))
   store.transact(each => each.put('key', Buffer.alloc(7)))

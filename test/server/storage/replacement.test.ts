@@ -17,7 +17,7 @@ const test = suite('store replacement')
 const on = onBothStores(test)
 
 on(
-  'a replacement is hidden until it is committed, and then all there is',
+  'a replacement is hidden until it is committed, and then is the whole state',
   async (store, reopen) => {
     put(store, numbered(300, 'old'))
     await store.flush()
@@ -90,7 +90,7 @@ on(
   },
 )
 
-on('what was written is there after closing and opening', async (store, reopen) => {
+on('written data survives closing and reopening', async (store, reopen) => {
   put(store, numbered(20, 'x'))
   await store.flush()
   // Nothing else is on its way to the disk now: closing alone must bring the rest there.
@@ -117,7 +117,7 @@ const step = fc.oneof(
 )
 type Step = { readonly type: string; readonly keys: readonly string[] }
 
-on('any mixture of transactions, flushes, snapshots and replacements is a map', store =>
+on('any mixture of transactions, flushes, snapshots and replacements behaves like a map', store =>
   fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), async steps => {
       store.beginReplacement().commit()

@@ -80,37 +80,40 @@ on('a value within other bytes is the same as one by itself', async (store, reop
   assert.equal(list(reopened), [['a', 'value!']])
 })
 
-on('what its owner holds back is in all that leaves the store', async (store, reopen) => {
-  let held = 0
-  let asked = 0
-  store.completeBy(transaction => {
-    asked += 1
-    transaction.put('held', bytes(String(held)))
-  })
-  const change = () => {
-    held += 1
-    put(store, [['data', String(held)]])
-  }
-  const whole = () => [
-    ['data', String(held)],
-    ['held', String(held)],
-  ]
-  change()
-  assert.is(asked, 0, 'a transaction alone does not ask')
-  assert.equal(list(store), whole())
-  change()
-  const snapshot = store.snapshot()
-  assert.equal(list(snapshot), whole())
-  snapshot.close()
-  list(store)
-  assert.is(asked, 2, 'once for each change')
-  change()
-  await store.flush()
-  const reopened = await reopen()
-  assert.equal(list(reopened), whole())
-})
+on(
+  'writes that the owner has deferred are in everything that leaves the store',
+  async (store, reopen) => {
+    let held = 0
+    let asked = 0
+    store.completeBy(transaction => {
+      asked += 1
+      transaction.put('held', bytes(String(held)))
+    })
+    const change = () => {
+      held += 1
+      put(store, [['data', String(held)]])
+    }
+    const whole = () => [
+      ['data', String(held)],
+      ['held', String(held)],
+    ]
+    change()
+    assert.is(asked, 0, 'a transaction alone does not ask')
+    assert.equal(list(store), whole())
+    change()
+    const snapshot = store.snapshot()
+    assert.equal(list(snapshot), whole())
+    snapshot.close()
+    list(store)
+    assert.is(asked, 2, 'once for each change')
+    change()
+    await store.flush()
+    const reopened = await reopen()
+    assert.equal(list(reopened), whole())
+  },
+)
 
-on('what its owner held back of a replaced state does not get into the next one', async store => {
+on('deferred writes of a replaced state do not reach the next one', async store => {
   store.completeBy(transaction => transaction.put('held', bytes('1')))
   put(store, [['data', '1']])
   const replacement = store.beginReplacement()
@@ -191,7 +194,7 @@ on('a key has at least one byte and at most 1,900', store => {
   assert.is(text(store.get('k'.repeat(1900))), 'x')
 })
 
-on('values of all sizes stay what they are', async store => {
+on('values of all sizes are returned unchanged', async store => {
   const sizes = [0, 1, 100, 2000, 4096, 32767, 32768, 32769, 200_000, 1024 * 1024]
   const value = (size: number, salt: number) => Buffer.alloc(size, `${size} ${salt} `)
   store.transact(each => {
@@ -289,7 +292,7 @@ on('a snapshot does not see later transactions, however many are flushed', async
   later.close()
 })
 
-on('a snapshot in use does not see the transaction under way', async store => {
+on('a snapshot in use does not see the transaction in progress', async store => {
   put(store, [['a', 'old']])
   await store.flush()
   const snapshot = store.snapshot()

@@ -43,7 +43,7 @@ const outcomes = (spans: readonly (Span | undefined)[]) =>
     span => `${span?.attributes['shardglass.side']} ${span?.attributes['shardglass.outcome']}`,
   )
 
-test('each shard that holds keys tells of it in the trace of the change', () => {
+test("each shard that locks keys adds a span to the transaction's trace", () => {
   const [own = [], foreign = []] = changed(['d', 'f', 'g'])
   const [home, first, second] = [...own, ...foreign]
   const { traceId, spanId } = atomicIds('test', { client: 'c', number: 7 })
@@ -56,7 +56,7 @@ test('each shard that holds keys tells of it in the trace of the change', () => 
   assert.ok((home?.start ?? 0) <= (first?.start ?? 0), 'home begins with the request')
 })
 
-test('what came to nothing says so, and one group alone has nothing to tell', () => {
+test('an aborted transaction is traced as such, and a single-group one adds no spans', () => {
   const [own = [], foreign = []] = changed(['d', 'g'], 'no number')
   assert.equal(outcomes([...own, ...foreign]), ['home failed', 'other undone'])
   assert.equal(changed(['d', 'e']), [[], []])

@@ -87,7 +87,7 @@ async function ended(out: SpanExport, count: number): Promise<void> {
 }
 
 for (const status of [301, 307, 400, 401, 403, 404, 408, 413, 500, 501]) {
-  test(`what is answered with ${status} is not sent again, and the next batch goes on`, async () => {
+  test(`a batch answered with ${status} is not resent, and the next batch goes on`, async () => {
     const out = await node()
     collector.replies.push(answers(status, JSON_TYPE, '{"message":"no such tenant"}'))
     end(out, 2)
@@ -175,7 +175,7 @@ test('certificates are read again; one that cannot be used leaves the former', a
   }
 })
 
-test('Retry-After is waited for, in seconds and as a date', async () => {
+test('Retry-After is honoured, in seconds and as a date', async () => {
   const out = await node()
   const inTwoSeconds = new Date(Date.now() + 2_900).toUTCString()
   collector.replies.push(answers(429, { 'Retry-After': '2' }))
@@ -210,7 +210,7 @@ test('a batch of which a part is refused is not sent again, and counted in parts
   assert.match(lines[0] ?? '', 'too old 2')
 })
 
-test('who answers 200 with a page is taken at its word, and named', async () => {
+test('a collector that answers 200 with a web page is believed, and named', async () => {
   const out = await node()
   collector.replies.push(answers(200, { 'Content-Type': 'text/html' }, '<h1>Log in</h1>'))
   end(out)

@@ -76,7 +76,7 @@ async function until(isTrue: () => boolean): Promise<void> {
   }
 }
 
-test('what comes together goes together, in order, and many at once in batches', async () => {
+test('spans that come together are sent together, in order, and many at once in batches', async () => {
   const receiver = new Receiver()
   const out = new SpanExport({ send: receiver.send, delayMs: 5 })
   for (let count = 0; count < 3; count++) out.add(source())
@@ -111,7 +111,7 @@ test('while the receiver is away, spans wait; when it is back, each arrives once
   await out.stop(10)
 })
 
-test('a receiver that starts a little later than the node is no news', async () => {
+test('a receiver that starts a little later than the node causes no warning', async () => {
   const receiver = new Receiver()
   const heard: (string | null)[] = []
   const onAway = (reason: string | null) => heard.push(reason)
@@ -125,7 +125,7 @@ test('a receiver that starts a little later than the node is no news', async () 
   await out.stop(10)
 })
 
-test('what a receiver refuses for good is counted, and does not hold up the rest', async () => {
+test('a batch that the receiver refuses for good is counted, and does not block the rest', async () => {
   const receiver = new Receiver()
   const out = new SpanExport({ send: receiver.send, delayMs: 1 })
   receiver.answer = REFUSED
@@ -137,7 +137,7 @@ test('what a receiver refuses for good is counted, and does not hold up the rest
   await out.stop(10)
 })
 
-test('a full queue thins ordinary instances first, drops many next, and keeps room for the rare', () => {
+test('a full queue thins ordinary instances first, drops many next, and keeps space for rare spans', () => {
   const queue = new SpanQueue({ thinFrom: 2, many: 4, max: 6 })
   for (let count = 0; count < 3; count++) queue.add(source())
   queue.add(source(SPAN.instance, false))
@@ -167,7 +167,7 @@ test('a full queue thins ordinary instances first, drops many next, and keeps ro
   assert.is(queue.size, 0)
 })
 
-test('at the end what waits is sent within the grace, and what cannot be is counted', async () => {
+test('at shutdown queued spans are sent within the grace period, and the rest are counted', async () => {
   const receiver = new Receiver()
   const out = new SpanExport({ send: receiver.send, delayMs: 60_000 })
   for (let count = 0; count < 300; count++) out.add(source())

@@ -33,7 +33,7 @@ function moved(rules = 0): readonly SpanCollector[] {
   return collectors
 }
 
-test('giver and taker tell every step of a move into one trace that anyone can compute', () => {
+test('source and destination record every step of a move into one trace that anyone can compute', () => {
   const [giver, taker] = moved()
   const [given] = giver?.named('shardkv.handoff') ?? []
   const [taken] = taker?.named('shardkv.handoff') ?? []
@@ -63,7 +63,7 @@ test('giver and taker tell every step of a move into one trace that anyone can c
   }
 })
 
-test('the giver tells of the copy that it made while it served', () => {
+test('the source traces the copy that it made while it served', () => {
   const [giver] = moved(RULES.length - 1)
   const [given, other] = giver?.named('shardkv.handoff') ?? []
   assert.is(steps(given).join(' '), 'planned chunk frozen chunk acknowledged released swept')
@@ -71,7 +71,7 @@ test('the giver tells of the copy that it made while it served', () => {
   assert.is(other, undefined)
 })
 
-test('what nobody had before is no move', () => {
+test('a shard without a previous owner is not traced as a move', () => {
   for (const collector of moved()) assert.is(collector.named('shardkv.handoff').length, 1)
 })
 
@@ -100,7 +100,7 @@ const INSTALLED: Event = {
 const BALLOT = { round: 2, replica: 0, incarnation: 'a' }
 const LEADS: Event = { type: 'leaderChanged', leader: 0, ballot: BALLOT }
 
-test('a follower keeps silent, and tells if it leads soon after: its leader may have died', () => {
+test('a follower exports no span, unless it leads soon after: its leader may have died', () => {
   const follower = new SpanCollector(2)
   follower.tell([AWAITED, INSTALLED], 1_000_000)
   assert.is(follower.named('shardkv.handoff').length, 0)
@@ -112,7 +112,7 @@ test('a follower keeps silent, and tells if it leads soon after: its leader may 
   assert.is(later.named('shardkv.handoff').length, 0, 'by then it was told')
 })
 
-test('what a replica applies again after a restart is old news', () => {
+test('commands replayed after a restart are not traced again', () => {
   const formation = { id: 'f', members: [] }
   const held = { promised: BALLOT, applied: 0, decided: 9, entries: 9 }
   const restarted = new SpanCollector(2)

@@ -26,7 +26,7 @@ function holding(count: number): { context: SpanContext; held: HeldSpans; writte
   return { context, held, written }
 }
 
-test('where there are too many, the newest are kept', () => {
+test('beyond the limit of held spans, the newest are kept', () => {
   const { held, written } = holding(HELD_MAX + 3)
   assert.equal(written, [])
   held.release()
@@ -34,7 +34,7 @@ test('where there are too many, the newest are kept', () => {
   assert.equal([written[0], written.at(-1)], [4, HELD_MAX + 3])
 })
 
-test('old ones are forgotten: whoever led then has written them', () => {
+test('old held spans are dropped, since the leader of that time has exported them', () => {
   const { context, held, written } = holding(3)
   context.now = HELD_MICROS + 2
   held.release()

@@ -48,7 +48,7 @@ function leader(): SpanCollector {
   return collector
 }
 
-test('one span tells every step, each acceptor with its times, when all have answered', () => {
+test('one span has every step, each acceptor with its times, when all have answered', () => {
   const collector = leader()
   collector.tell([decided(7)], 1_001_000)
   collector.tell([{ type: 'applied', from: 7, to: 7 }], 1_001_200)
@@ -120,7 +120,7 @@ test('a repeated or foreign answer changes nothing, and one after the end is ign
   assert.is(steps(collector.spans[0]).filter(name => name === 'accepted').length, 3)
 })
 
-test('who was asked later is told so, and does not make the instance longer', () => {
+test('an acceptor that was asked later is marked so, and does not lengthen the instance', () => {
   const collector = leader()
   collector.tell([decided(7)], 1_001_000)
   collector.tell([{ type: 'applied', from: 7, to: 7 }], 1_001_200)
@@ -134,7 +134,7 @@ test('who was asked later is told so, and does not make the instance longer', ()
   )
 })
 
-test('an acceptor that was away and answers much later is told beside the span that has left', () => {
+test('an acceptor that answers much later is recorded beside the span that was already exported', () => {
   const collector = leader()
   collector.tell([decided(7), { type: 'applied', from: 7, to: 7 }], 1_001_000)
   collector.events.stop()
@@ -150,7 +150,7 @@ test('an acceptor that was away and answers much later is told beside the span t
   assert.is(answer?.end, wall(9_000_000))
 })
 
-test('in a thin span the gist of the events stands in attributes', () => {
+test('a thinned span summarises its events in attributes', () => {
   const collector = leader()
   collector.tell([decided(7), { type: 'applied', from: 7, to: 7 }], 1_001_500)
   const record = collector.events.instances.of(7)
@@ -163,7 +163,7 @@ test('in a thin span the gist of the events stands in attributes', () => {
   assert.is(thin.end, record.span(false).end)
 })
 
-test('nothing that stands out is ordinary', () => {
+test('no unusual instance is classed as ordinary', () => {
   const collector = leader()
   const odd: Partial<Decided>[] = [
     { resends: [{ to: 1, at: 1_000_500 }] },
@@ -189,7 +189,7 @@ test('the last instances are kept by slot, whatever became of them', () => {
   )
 })
 
-test('an election, its inherited value and its noop are told as they came about', () => {
+test('an election, its inherited value and its noop are traced as they happened', () => {
   const group = new DirectedGroup(3)
   elect(group, 0, [1, 2])
   group.settle()
@@ -223,7 +223,7 @@ test('an election, its inherited value and its noop are told as they came about'
   assert.is(steps(instances[0]).slice(0, 4).join(' '), 'prepare promise promise proposed')
 })
 
-test('a deposed leader tells what it left open, and who refused it', () => {
+test('a deposed leader traces its open slots, and the acceptor that refused it', () => {
   const collector = leader()
   const { decidedAt: _, isLearned: __, type: ___, ...facts } = decided(9)
   const about = { phase: 'accept', slot: 9, by: 2, ballot: BALLOT, promised: BALLOT } as const
@@ -242,7 +242,7 @@ test('a deposed leader tells what it left open, and who refused it', () => {
   assert.is(collector.named('paxos.leadership')[0]?.attributes['shardglass.outcome'], 'ballot')
 })
 
-test('an acceptor tells of itself only when it refused, was slow, or is looked at deeply', () => {
+test('an acceptor writes its own span only when it refused, was slow, or is under deep tracing', () => {
   const collector = new SpanCollector(1, 2)
   const held = { promised: BALLOT, applied: 0, decided: 0, entries: 0 }
   collector.tell([{ type: 'recovered', formation: FORMATION, ...held }])

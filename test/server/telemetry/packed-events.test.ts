@@ -57,7 +57,7 @@ function sent(source: InstanceRecord) {
   return { span: archivedSpan(span!), events: span!.events.length }
 }
 
-test('the archive says of an instance what its leader does, event by event', () => {
+test('the archive shows the same events for an instance as its leader does', () => {
   const late = record({})
   late.addLate(timing(1, 20_950, 20_200))
   const sources = [
@@ -77,7 +77,7 @@ test('the archive says of an instance what its leader does, event by event', () 
   }
 })
 
-test('events that have no place among the numbers go as they are', () => {
+test('events without a packed form are sent unchanged', () => {
   const source = record({ resends: [{ to: 1, at: 700 }] })
   const { span, events } = sent(source)
   assert.equal(span, archivedForm(source.span(false), RESOURCE))

@@ -24,7 +24,7 @@ function tell(tracing: Tracing, slot: number): void {
   tracing.onEvents([event], { micros: monotonicMicros(), wallMs: Date.now() })
 }
 
-test('what a pause leaves out is counted as dropped; then all goes on', async () => {
+test('spans skipped during a pause are counted as dropped; then tracing resumes', async () => {
   const tracing = await startTracing({
     ...{ resource: RESOURCE, peerTokens: () => ['p'], archive: null, ratio: 1, slowMs: 250 },
     ...{ reads: 'quorum', isDeep: false, log: () => undefined, env: {} },

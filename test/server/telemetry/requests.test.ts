@@ -48,7 +48,7 @@ function answered(more: Partial<CompletedRequest> = {}): CompletedRequest {
   }
 }
 
-test('kept are those drawn, slow, failed, and asked for by their caller; no others', () => {
+test('only requests that are sampled, slow, failed, or flagged by their caller are traced', () => {
   const { requests } = tracer(() => 0.01)
   const now = performance.now()
   assert.not(requests.isKept(now, now, false, null))
@@ -64,7 +64,7 @@ test('kept are those drawn, slow, failed, and asked for by their caller; no othe
   assert.ok(drawn.requests.isKept(now, now, false, null))
 })
 
-test('where all are slow, a hundred a second are told, and the drawn ones besides', () => {
+test('when all requests are slow, a hundred a second are traced, besides the sampled ones', () => {
   let now = 1_000
   const { requests } = tracer()
   const kept = () => Array.from({ length: 500 }, () => requests.isKept(now - 300, now, false, null))
@@ -75,7 +75,7 @@ test('where all are slow, a hundred a second are told, and the drawn ones beside
   assert.is(kept().filter(Boolean).length, 100)
 })
 
-test('a busy node draws no more than twenty a second, unless all are wanted', () => {
+test('a busy node samples no more than twenty a second, unless all are wanted', () => {
   const keptOf = ({ requests }: ReturnType<typeof tracer>): number => {
     let now = 1_000
     let kept = 0
@@ -86,7 +86,7 @@ test('a busy node draws no more than twenty a second, unless all are wanted', ()
   assert.is(keptOf(tracer(() => 0, 'p', 1)), 2_000)
 })
 
-test('traces drawn one after the other are neighbours in an index, and no two are the same', () => {
+test('traces sampled one after the other are neighbours in an index, and no two are the same', () => {
   const { collector, requests } = tracer()
   const before = Date.now() * 1000
   for (let count = 0; count < 100; count++) requests.keep(answered())
@@ -104,7 +104,7 @@ test('traces drawn one after the other are neighbours in an index, and no two ar
   assert.ok(Math.abs((times[0] ?? 0) - (before % 2 ** 48)) < 60e6, 'they begin with the time')
 })
 
-test('what it decided is linked, and named for those who cannot compute the link', () => {
+test('a request links to the slot that decided it, and names it for tools that cannot compute the link', () => {
   const { collector, requests } = tracer()
   const traceParent = requests.keep(answered())
   const [span] = collector.spans
@@ -159,7 +159,7 @@ test('a key is there as a hash that only those with the peer credential can make
   )
 })
 
-test('the way of a failed one is told attempt by attempt', () => {
+test('a failed request is traced attempt by attempt', () => {
   const { collector, requests } = tracer()
   const attempts = [
     { afterMs: 1, tookMs: 2, gid: 1, replica: 0, outcome: 'notLeader' },

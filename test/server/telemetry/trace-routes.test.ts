@@ -83,7 +83,7 @@ test("the last instances are shown in the archive's own shapes", async () => {
   assert.is(span?.node, 'kv1a')
 })
 
-test('what is not there, or no number, is said so; and a deeper look takes an admin', async () => {
+test('a missing or malformed slot is reported, and deep tracing needs an admin', async () => {
   const { deep, kv } = node()
   const status = async (method: string, path: string, token: string = TOKENS.reader) =>
     (await kv.request(method, path, { token })).status
@@ -128,7 +128,7 @@ test('a request that is kept carries the traceparent of its span, any other what
   assert.is(span?.attributes['shardglass.outcome'], 'ok')
 })
 
-test('of all requests, reads and batches too, as many are kept as were drawn', async () => {
+test('of all requests, reads and batches too, as many are kept as were sampled', async () => {
   const { collector, kv } = node(1)
   await kv.request('PUT', '/v1/kv/a', { body: 'v' })
   await kv.request('GET', '/v1/kv/a')

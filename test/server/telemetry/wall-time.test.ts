@@ -9,7 +9,7 @@ function note(time: WallTime, micros: number, set = 0): void {
   time.note({ micros, wallMs: Math.floor((micros + 1_700 + set) / 1000) })
 }
 
-test('of many pairs the one that lost least is believed', () => {
+test('of many pairs of clock readings, the one with the least delay is used', () => {
   const time = new WallTime()
   for (let micros = 0; micros < 50_000; micros += 137) note(time, micros)
   const error = time.of(1_000_000) - 1_001_700

@@ -169,7 +169,7 @@ test('the addresses do not change before every replica serves TLS', async () => 
   assert.match(err, 'every replica must respond over https first')
 })
 
-test('two rolling restarts change it from http to https', async () => {
+test('two rolling restarts change the cluster from http to https', async () => {
   for (const one of processes())
     await restart(one, [...files.get(one.name).flags, '--tls-mode', 'allow'])
   await until(
@@ -184,7 +184,7 @@ test('two rolling restarts change it from http to https', async () => {
   assert.match(await rawExchange(metricsPort, 'GET /metrics HTTP/1.0\r\n\r\n'), 'tls-required')
 })
 
-test('with TLS a capture shows none of them', async () => {
+test('with TLS a capture shows neither the tokens nor the value', async () => {
   if (canCapture) assert.equal(await secretsInCapture(), [])
 })
 

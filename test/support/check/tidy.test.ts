@@ -56,7 +56,7 @@ test('every form of import is seen, and nothing else is taken for one', () => {
   assert.equal(found('server/client/a.ts', text), [])
 })
 
-test('arrows between folders hold', () => {
+test('the import rules between folders are enforced', () => {
   const cases: readonly (readonly [string, string, number])[] = [
     ['server/paxos/a.ts', '../shardkv/b.ts', 1],
     ['server/shardkv/a.ts', '../paxos/b.ts', 0],
@@ -116,7 +116,7 @@ test('ARCHITECTURE.md shows the order that is checked', () => {
   assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/\w+/g), SERVER_ORDER)
 })
 
-test('a ring of imports is found, and one of types is none', () => {
+test('an import cycle is found, but a cycle of type imports is allowed', () => {
   const sources = (form: string): readonly Source[] => [
     { path: 'ops/a.ts', text: "// A.\nimport { b } from './b.ts'\n" },
     { path: 'ops/b.ts', text: "// B.\nimport {\n  type D,\n  c,\n} from './c.ts'\n" },
@@ -128,7 +128,7 @@ test('a ring of imports is found, and one of types is none', () => {
   assert.equal(findings(sources('import { type A, type B }'), RUN), [])
 })
 
-test('a library is entered by its doors', () => {
+test('a library is imported only through its entry points', () => {
   const text = (file: string): string => `import { a } from '../server/storage/log/${file}.ts'\n`
   assert.equal(found('ops/a.ts', text('log-writer')), [])
   assert.is(found('ops/a.ts', text('segment')).length, 1)
@@ -136,7 +136,7 @@ test('a library is entered by its doors', () => {
   assert.equal(found('server/storage/log/a.ts', "import { b } from './segment.ts'\n"), [])
 })
 
-test('a catch that does nothing and does not say why is found (G10)', () => {
+test('a catch that does nothing and does not say why is found', () => {
   const silent = '{\n}'
   assert.is(found('ops/a.ts', `try {\n  go()\n} catch ${silent}\n`).length, 1)
   assert.is(found('ops/a.ts', `try {\n  go()\n} catch (error) ${silent}\n`).length, 1)

@@ -23,7 +23,7 @@ function statuses(received: string): readonly string[] {
   return received.match(/(?<=HTTP\/1.1 )\d+/g) ?? []
 }
 
-test('what comes before an answer waits for it, and its own is in order', async () => {
+test('a pipelined request waits for the earlier response, and is answered in order', async () => {
   const { node, waiting } = lateNode()
   await withServer(node.app, async ({ port }) => {
     const { socket, closed, received } = await open(port)
@@ -43,7 +43,7 @@ test('what comes before an answer waits for it, and its own is in order', async 
   })
 })
 
-test('what several connections send is read into one buffer, and stays apart', async () => {
+test('requests of several connections share one read buffer without mixing', async () => {
   const { node, waiting } = lateNode()
   await withServer(node.app, async ({ port }) => {
     const [one, other] = await Promise.all([open(port), open(port)])

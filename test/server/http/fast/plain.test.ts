@@ -213,7 +213,7 @@ test('every kind of request is answered as by the parser, alone and after a plai
   })
 })
 
-test('a whole path is that path alone, with a query or without', () => {
+test('an exact route matches only its path, with or without a query', () => {
   const { router } = new KvNode({ moreRoutes: [LATER] }).app
   const found = ['/later', '/later?a=b', '/later/', '/laters'].map(path =>
     router?.find(new WebExchange(new Request(`http://localhost${path}`))),
@@ -221,7 +221,7 @@ test('a whole path is that path alone, with a query or without', () => {
   assert.equal(found, [LATER, LATER, null, null])
 })
 
-test('requests may be cut anywhere', async () => {
+test('requests may be split at any byte', async () => {
   await withBoth(async compare => {
     const bytes = `${PUT}${GET}`
     for (let cut = 0; cut < bytes.length; cut++) {
@@ -274,7 +274,7 @@ const DAMAGED = fc
     return characters.join('')
   })
 
-test('whatever is sent is answered as by the parser', async () => {
+test("any input gets the same response as from Node's parser", async () => {
   const parts = fc.array(fc.oneof(REQUEST, DAMAGED, fc.constantFrom(PUT, GET)), { maxLength: 3 })
   await withBoth(async compare => {
     const same = fc.asyncProperty(parts, async sent => {

@@ -39,7 +39,7 @@ function connections() {
 const tick = () => new Promise<void>(resolve => process.nextTick(resolve))
 const ANSWER = 'HTTP/1.1 204'
 
-test('who has not got the last answer yet is left to Node, which waits for it', () => {
+test('a client that has not read its last response is handed to Node, which waits for it', () => {
   const { told, ask } = connections()
   ask({ writableLength: 1 })
   assert.equal(told, ['left to Node'])
@@ -53,7 +53,7 @@ test('a TLS connection stays on the fast path until its write buffer is full', a
   assert.equal(told, [ANSWER, 'left to Node'])
 })
 
-test('they leave together: eight at once, and the rest when the turn ends', async () => {
+test('small responses are sent together: eight at once, and the rest when the turn ends', async () => {
   const { told, ask } = connections()
   for (let count = 0; count < 7; count++) ask()
   assert.equal(told, [])

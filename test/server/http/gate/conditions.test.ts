@@ -32,7 +32,7 @@ test('a condition is read as it is written: one version, several, any, or none',
   assert.equal(absent, { first: ABSENT, others: [] })
 })
 
-test('what is no version is refused', () => {
+test('a condition that is not a version is refused', () => {
   const nonsense: Record<string, string>[] = [
     ...['7', '"x"', 'w/"7"', '"7" "8"', '"7",', '""', '"-1"', '"1.5"', '"7"x', '*, "7"'].map(
       value => ({ 'if-match': value }),
@@ -53,7 +53,7 @@ test('of several conditions the one that a version fulfils is found', () => {
   assert.is(fulfilledBy(4, conditions), undefined)
 })
 
-test('configurations are named likewise', () => {
+test('conditions on configuration numbers are parsed the same way', () => {
   const of = (header: string) => configConditionsOf(exchange({ 'if-match': header }))
   assert.is(configConditionsOf(exchange({})), null)
   assert.equal(of('"config-12"'), { first: 12, others: [] })

@@ -17,7 +17,7 @@ function of(key: string | null, acked?: string) {
   return sessionOf(new WebExchange(new Request('http://localhost/', { headers })))
 }
 
-test('a client number acknowledges what lies behind its window, or what it says', () => {
+test("a client's request number acknowledges those behind its window, or those that it names", () => {
   assert.is(of(null), null)
   assert.equal(of('c/1'), { client: 'c', number: 1, acked: 0 })
   assert.equal(of('c/64'), { client: 'c', number: 64, acked: 0 })
@@ -35,7 +35,7 @@ test('a client number acknowledges what lies behind its window, or what it says'
 
 const UUID = '8e03978e-40d5-43e8-bc93-6894a57f9324'
 
-test('a drawn key is a request of its own, the same with quotes and without', () => {
+test('a random key is a request of its own, the same with quotes and without', () => {
   const bare = of(UUID)
   assert.ok(bare !== null && 'client' in bare)
   assert.equal(of(`"${UUID}"`), bare)
@@ -68,7 +68,7 @@ test('a drawn key is a request of its own, the same with quotes and without', ()
   assert.is(codeOf(of(`"${UUID}"`, '1')), 'bad-request', 'it has no numbers before it')
 })
 
-test('a write without a number gets one of the node, until too many are under way', () => {
+test('a write without a number gets one from the node, until too many are in flight', () => {
   const numbering = new Numbering(LANE_OUTSTANDING_MAX)
   const given = { client: 'c', number: 5, acked: 0 }
   assert.is(assignId(numbering, given)?.session, given)
@@ -84,7 +84,7 @@ test('a write without a number gets one of the node, until too many are under wa
   assert.ok(assignId(numbering, null) !== null)
 })
 
-test('a session remembers all that a lane has under way', () => {
+test('a session remembers every request that a lane has in flight', () => {
   // What it forgets is refused when it comes again, though its outcome is wanted yet.
   assert.ok(LANE_OUTSTANDING_MAX <= RULES[0].session.replies)
 })

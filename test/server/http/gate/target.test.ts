@@ -38,7 +38,7 @@ test('a key is the rest of the path, decoded exactly once', () => {
   for (const [target, key] of table) assert.is(keyOf(target), key, target)
 })
 
-test('what is no key of 1 to 1,024 bytes of valid UTF-8 is refused', () => {
+test('a key that is not 1 to 1,024 bytes of valid UTF-8 is refused', () => {
   const refused = ['', '%zz', 'a%', 'a%f', '%ff', 'a%ffb', '%c3', '%ed%a0%80', '%c0%af', '\u00e9']
   for (const rest of refused) assert.type(keyOf(`/v1/kv/${rest}`), 'object', rest)
   assert.type(keyOf(`/v1/kv/${'k'.repeat(1024)}`), 'string')
@@ -58,7 +58,7 @@ test('every byte survives escaping', () => {
   }
 })
 
-test('targets that others would rewrite are refused', () => {
+test('targets that proxies would rewrite are refused', () => {
   const refused = [
     '/v1/kv/../admin',
     '/v1/kv/%2e%2e/admin',

@@ -77,7 +77,7 @@ const OVERLOADED: ShardkvReply = { type: 'overloaded' }
 const UNKNOWN: ShardkvReply = { type: 'unknown' }
 const NO_LEADER: ShardkvReply = { type: 'notLeader', leader: null }
 
-test('what the local replica answers goes out in the same turn', () => {
+test("the local replica's response is sent in the same turn", () => {
   const { local, gateway } = new Fixture()
   let found: ShardkvReply | null = null
   gateway.execute(PUT, { deadlineMs: 1_000, isDirect: false }, reply => {
@@ -98,7 +98,7 @@ test('a named leader is called, once', async () => {
   assert.is(leader.runs, 1)
 })
 
-test('a redirected request goes to the leader or group at once, past the own replica', async () => {
+test('a redirected request goes to the leader or group at once, past the local replica', async () => {
   for (const [redirect, name] of [
     [{ type: 'notLeader', leader: 2 }, '1/2'],
     [WRONG, 'http://b0'],
@@ -113,7 +113,7 @@ test('a redirected request goes to the leader or group at once, past the own rep
   }
 })
 
-test('a redirect that leads nowhere ends at the own replica, as a direct request does', async () => {
+test('a redirect that leads nowhere ends at the local replica, as a direct request does', async () => {
   for (const isDirect of [false, true]) {
     const fixture = new Fixture()
     Object.assign(fixture.local, { redirect: () => WRONG })
@@ -122,7 +122,7 @@ test('a redirect that leads nowhere ends at the own replica, as a direct request
   }
 })
 
-test('while a leader is silent, the own replica is heard: it has the outcome', async () => {
+test("while a leader is silent, the local replica's outcome is accepted", async () => {
   const fixture = new Fixture()
   fixture.peers.timeoutMsMax = 10_000
   inTurn(fixture.local, { type: 'notLeader', leader: 2 }, { type: 'notLeader', leader: 2 }, 'run')
@@ -133,7 +133,7 @@ test('while a leader is silent, the own replica is heard: it has the outcome', a
   assert.equal(fixture.peers.calls, ['1/2'])
 })
 
-test('while a leader is silent, another one that the own replica knows is called', async () => {
+test('while a leader is silent, another one that the local replica knows is called', async () => {
   const fixture = new Fixture()
   fixture.peers.timeoutMsMax = 10_000
   inTurn(fixture.local, { type: 'notLeader', leader: 2 }, { type: 'notLeader', leader: 1 })
@@ -145,7 +145,7 @@ test('while a leader is silent, another one that the own replica knows is called
   assert.equal(fixture.peers.calls, ['1/2', '1/1'])
 })
 
-test('without a name the fellows are asked, and the hints of one are followed', async () => {
+test("without a leader hint the group's other replicas are asked, and their hints followed", async () => {
   const fixture = new Fixture()
   fixture.local.script = () => NO_LEADER
   fixture.node('1/1', { type: 'notLeader', leader: 2 })
@@ -188,7 +188,7 @@ test('a group is asked where it has moved to since the configuration that names 
   assert.equal([await calledBy(6), await calledBy(5)], [['http://new1'], ['http://b0']])
 })
 
-test('a dead server is passed over, and is no news about the effect', async () => {
+test('a dead server is skipped, and does not make the outcome unknown', async () => {
   const fixture = new Fixture()
   fixture.local.script = () => WRONG
   fixture.node('http://b2')
@@ -198,7 +198,7 @@ test('a dead server is passed over, and is no news about the effect', async () =
   assert.equal(fixture.peers.calls, URLS)
 })
 
-test('what a called replica says about another group is followed, then asked again here', async () => {
+test("a remote replica's redirect to another group is followed, then the local one is asked again", async () => {
   const fixture = new Fixture()
   const third = { type: 'wrongGroup', config: 6, gid: 3, servers: ['http://c0'] } as const
   inTurn(fixture.local, WRONG, 'run')
@@ -209,7 +209,7 @@ test('what a called replica says about another group is followed, then asked aga
   assert.is(fixture.local.runs, 1, 'it belongs to this group by now')
 })
 
-test('two groups that name each other do not keep a request running for ever', async () => {
+test('two groups that name each other do not keep a request running forever', async () => {
   const fixture = new Fixture()
   fixture.local.script = () => WRONG
   fixture.node('http://b0', { type: 'wrongGroup', config: 5, gid: 3, servers: ['http://c0'] })
@@ -265,7 +265,7 @@ test('a call that may have arrived makes the failure uncertain', async () => {
   assert.not(isDefinite)
 })
 
-test('a run answer after a lost attempt is definite: the number makes sure', async () => {
+test('a success after a lost attempt is definite, thanks to the request number', async () => {
   const fixture = new Fixture()
   inTurn(fixture.local, UNKNOWN, { type: 'conditionFailed', version: 3, slot: 9 })
   const { reply, isDefinite } = await fixture.execute(PUT)
@@ -273,14 +273,14 @@ test('a run answer after a lost attempt is definite: the number makes sure', asy
   assert.ok(isDefinite)
 })
 
-test('silence until the deadline is uncertain for a write, and nothing to a read', async () => {
+test("silence until the deadline leaves a write's outcome unknown, but not a read's", async () => {
   const fixture = new Fixture()
   fixture.local.script = () => 'silence'
   assert.equal(await fixture.execute(PUT, 50), { reply: null, isDefinite: false })
   assert.equal(await fixture.execute(GET, 50), { reply: null, isDefinite: true })
 })
 
-test('what comes after the deadline is ignored', async () => {
+test('a response after the deadline is ignored', async () => {
   const fixture = new Fixture()
   const late: ((reply: ShardkvReply) => void)[] = []
   fixture.local.submit = (_, done) => {
@@ -340,7 +340,7 @@ test('a direct request is asked of this replica alone, once', async () => {
   assert.is(fixture.local.seen.length, 4)
 })
 
-test('a direct request for a shard on its way here goes to who still serves it', async () => {
+test('a direct request for a shard on its way here goes to the group that still serves it', async () => {
   const fixture = new Fixture()
   fixture.local.script = () => ({ ...WRONG, isComing: true })
   const serving = URLS.map(url => fixture.node(url))
@@ -348,7 +348,7 @@ test('a direct request for a shard on its way here goes to who still serves it',
   assert.is(serving.filter(({ runs }) => runs > 0).length, 1)
 })
 
-test('no group is an answer once the same configuration has said so twice', async () => {
+test('"no group" is the response once the same configuration has said so twice', async () => {
   const fixture = new Fixture()
   const nowhere = (config: number): KeyReply => ({ type: 'noGroup', config })
   inTurn(fixture.local, nowhere(3), nowhere(4), 'run')
@@ -367,7 +367,7 @@ test('an error of the transport is reported, and leaves a write uncertain', asyn
   assert.is(fixture.faults.length, 1)
 })
 
-test('a group that lags is believed where the newer word has led nowhere', async () => {
+test("a lagging group's hint is followed when the newer hint has led nowhere", async () => {
   const fixture = new Fixture()
   fixture.local.script = () => WRONG
   fixture.node('http://b0', { type: 'wrongGroup', config: 4, gid: 3, servers: ['http://c0'] })
@@ -375,7 +375,7 @@ test('a group that lags is believed where the newer word has led nowhere', async
   assert.is((await fixture.execute(PUT, 500)).reply?.type, 'ok')
 })
 
-test('that no group has joined is no answer from one that knows only an older configuration', async () => {
+test('"no group has joined" is not accepted from a replica with an older configuration', async () => {
   const fixture = new Fixture()
   inTurn(fixture.local, WRONG, 'run')
   fixture.node('http://b0', { type: 'noGroup', config: 0 })
@@ -383,7 +383,7 @@ test('that no group has joined is no answer from one that knows only an older co
 })
 
 for (const own of ['silence', { type: 'unknown' }] as const) {
-  test(`a write that the own replica took while another was asked may run: ${JSON.stringify(own)}`, async () => {
+  test(`a write that the local replica took while another was asked may run: ${JSON.stringify(own)}`, async () => {
     const fixture = new Fixture()
     const elsewhere = { type: 'notLeader', leader: 1 } as const
     const nowhere = { type: 'noGroup', config: 1 } as const

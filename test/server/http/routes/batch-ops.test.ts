@@ -121,7 +121,7 @@ test('the compact form says the same as JSON', () => {
   }
 })
 
-test('what lives for a time, and sums, are the same in both forms', () => {
+test('TTLs and adds are the same in both encodings', () => {
   const ops = [
     { op: 'put', key: 'a', value: 'x', ttl: 1.5 },
     { op: 'touch', key: 'b', version: 7, ttl: 60 },
@@ -148,7 +148,7 @@ test('what lives for a time, and sums, are the same in both forms', () => {
   }
 })
 
-test('bytes that are no batch are refused, whatever they are', () => {
+test('any bytes that are not a batch are refused', () => {
   const random = new Random(3, 'hostile')
   const writer = new ByteWriter().uint(3)
   writeBatchOp(writer, { op: 'put', key: 'key', value: 'value', version: 300 })
@@ -177,7 +177,7 @@ test('bytes that are no batch are refused, whatever they are', () => {
   assert.ok(refused(Buffer.from(many.done())), 'more than a thousand')
 })
 
-test('a name that stands twice is seen wherever it stands', () => {
+test('a duplicate member name is detected at any position', () => {
   for (const text of [
     '{"ops":[{"op":"get","key":"a"}],"ops":[{"op":"get","key":"a"}]}',
     '{"ops":[{"op":"get","key":"a","key":"a"}]}',

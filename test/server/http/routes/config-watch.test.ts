@@ -58,7 +58,7 @@ function change(node: ShardmasterNode, gid: number): void {
   node.pass(0)
 }
 
-test('it begins with the latest, and goes on with each that follows', async () => {
+test('a watch begins with the latest configuration, and continues with each new one', async () => {
   const node = new ShardmasterNode()
   change(node, 1)
   const events = await watch(node)
@@ -118,7 +118,7 @@ test('a refusal in between is survived', async () => {
   await events.close()
 })
 
-test('ending the streams ends them', async () => {
+test('closing the streams ends open watches', async () => {
   const node = new ShardmasterNode()
   const events = await watch(node, '?after=0')
   const ended = events.next()

@@ -24,7 +24,7 @@ async function send(
 const textAt = async (node: KvNode, key: string) =>
   (await node.request('GET', `/v1/kv?key=${key}`)).text()
 
-test('all of it happens, or a check says why nothing did', async () => {
+test('a transaction applies all its writes, or names the check that failed', async () => {
   const node = new KvNode()
   const ops = [
     { op: 'put', key: 'a', value: 'x', ttl: 60 },
@@ -50,7 +50,7 @@ test('a check and a change of one key are one condition', async () => {
   assert.is((await send(node, create)).status, 412)
 })
 
-test('what cannot be meant is refused, with the reason', async () => {
+test('an invalid transaction is refused with the reason', async () => {
   const node = new KvNode()
   const put = { op: 'put', key: 'a', value: '1' }
   const rows: readonly [object, RegExp][] = [
@@ -79,7 +79,7 @@ test('a token of a prefix changes and checks nothing beyond it', async () => {
   assert.is((await send(node, body('other/x'), headers)).status, 403)
 })
 
-test('what took too long is asked for anew, if the node has numbered it', async () => {
+test('a transaction that timed out is retried if the node assigned its number', async () => {
   const node = new KvNode()
   const numbers = new Set<string>()
   const { submit } = node.backend

@@ -181,7 +181,7 @@ const TWO_PUTS = [
   { op: 'put', key: 'b', value: '1' },
 ]
 
-test('what one group has to do goes there at once, and to its leader too', async () => {
+test('the operations for one group are sent together, also to its leader', async () => {
   const node = new KvNode()
   const leader = new KvBackend()
   node.peers.nodes.set('1/1', leader)
@@ -195,7 +195,7 @@ test('what one group has to do goes there at once, and to its leader too', async
   )
 })
 
-test('what is refused of many goes on alone, under its own number', async () => {
+test('an operation refused within a batch is retried alone, under its own number', async () => {
   const node = new KvNode()
   let refusals = 1
   node.backend.script = ({ key }) => {
@@ -214,7 +214,7 @@ test('what is refused of many goes on alone, under its own number', async () => 
   assert.is(last?.type === 'write' && last.session.acked, 2, 'both numbers are given back')
 })
 
-test('what is over for good is not asked for again alone', async () => {
+test('an operation with a final outcome is not retried alone', async () => {
   const node = new KvNode()
   const acked = { 'idempotency-key': 'c/10', 'shardglass-acked': '9' }
   await results(node, TWO_PUTS, { headers: acked })
@@ -226,7 +226,7 @@ test('what is over for good is not asked for again alone', async () => {
   assert.equal(node.backend.asked, ['writes', 'writes'])
 })
 
-test('what may have run with others stays uncertain when it goes on alone', async () => {
+test('an operation that may have run in a batch stays uncertain when it is retried alone', async () => {
   const node = new KvNode()
   const leader = new KvBackend()
   leader.script = () => 'silence'
@@ -276,7 +276,7 @@ test('after an unknown outcome nothing more is done to the key', async () => {
   assert.is(node.backend.seen.length, 2)
 })
 
-test('a batch has failed for its trace when the system owes one of its operations', async () => {
+test("a batch's trace is marked failed when one of its operations fails through the system's fault", async () => {
   const kept: [string, boolean][] = []
   const node = new KvNode({
     trace: {
@@ -303,7 +303,7 @@ test('a batch has failed for its trace when the system owes one of its operation
   ])
 })
 
-test('what is not a batch is refused as a whole', async () => {
+test('a malformed batch is refused as a whole', async () => {
   const node = new KvNode()
   const get = { op: 'get', key: 'a' }
   const bad: readonly unknown[] = [
@@ -365,7 +365,7 @@ test('a batch needs the right for each of its operations', async () => {
   assert.is(node.backend.seen.length, 3)
 })
 
-test('values beyond one answer are left out, and said to be', async () => {
+test('values that exceed one response are omitted, and marked so', async () => {
   const node = new KvNode()
   const value = 'v'.repeat(1024 * 1024)
   node.backend.script = () => ({ type: 'ok', version: 1, value: Buffer.from(value), slot: 1 })
@@ -379,7 +379,7 @@ test('values beyond one answer are left out, and said to be', async () => {
   )
 })
 
-test('a thousand operations of a node without a number of the client all run', async () => {
+test("all 1,000 operations of a batch without a client's request number run", async () => {
   const node = new KvNode()
   const ops = Array.from({ length: 1000 }, (_, index) => ({
     op: 'put',

@@ -49,7 +49,7 @@ test('a range begins with its first key and ends before its last, within prefix 
   assert.is(named(await page(node, '?from=a&to=z', TOKENS.prefixed)), 'tenant/a | null')
 })
 
-test('values come as text, or as base64 where they are none', async () => {
+test('values come as text, or as base64 if they are not text', async () => {
   const node = await nodeWith('a')
   await node.request('PUT', '/v1/kv/b', { body: new Uint8Array([255]) })
   const { keys } = await page(node, '?values=true')
@@ -91,7 +91,7 @@ test('a + is a space in every parameter that names a key', async () => {
   }
 })
 
-test('what cannot be asked for is said', async () => {
+test('invalid list parameters are named', async () => {
   const node = await nodeWith()
   for (const query of [
     '?limit=0',
@@ -233,12 +233,12 @@ test('a group that has left is asked for what it still gives away', async () => 
   assert.equal(asked, [1, 1, 7])
 })
 
-test('a page ends where one of the groups has told no more', async () => {
+test('a page ends where one of the groups has ended its own page', async () => {
   const node = twoGroups(['0:ace:more', '1:bdf'])
   assert.is(named(await page(node)), 'a b c d e | e')
 })
 
-test('what is not counted in half of the time is left to the next request', async () => {
+test('keys that are not counted within half of the timeout are left to the next request', async () => {
   const node = twoGroups(['0:ac:more', '1:bd'], ['0:e', '1:f'])
   const { submit } = node.backend
   // The first round takes longer than that.
@@ -253,7 +253,7 @@ test('what is not counted in half of the time is left to the next request', asyn
 
 const LINES = { accept: 'application/x-ndjson' }
 
-test('as lines all pages come in one answer, and a last line says that it is whole', async () => {
+test('a list as lines has all pages in one response, and a last line marks it complete', async () => {
   const node = twoGroups(['0:ac:more', '1:bd'], ['0:e', '1:df'])
   const answer = await node.request('GET', '/v1/keys', { headers: LINES })
   assert.is(answer.headers.get('content-type'), 'application/x-ndjson')

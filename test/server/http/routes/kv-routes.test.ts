@@ -20,7 +20,7 @@ async function codeOf(node: KvNode, method: string, path: string, init?: Request
   return [found.status, found.code, found.outcome]
 }
 
-test('a value comes back byte by byte, with its version and place', async () => {
+test('a value comes back byte by byte, with its version and location', async () => {
   const node = new KvNode()
   const value = Buffer.from([0, 255, 128, 10, 13])
   const put = await node.request('PUT', '/v1/kv/a/b', { body: value })
@@ -55,7 +55,7 @@ test('an absent key is 404 for get and delete, and a deleted one is absent', asy
   assert.is((await node.request('GET', '/v1/kv/x')).status, 404)
 })
 
-test('a key lives for a time, in whatever unit, and a read says how long', async () => {
+test('a TTL may have any unit, and a read returns the remaining time', async () => {
   const node = new KvNode()
   const lives: Readonly<Record<string, string>> = {
     '90': '90',
@@ -80,7 +80,7 @@ test('a key lives for a time, in whatever unit, and a read says how long', async
   assert.is((await node.request('GET', '/v1/kv/k')).headers.get('shardglass-ttl'), null)
 })
 
-test('a touch needs a life and a key, and leaves the value', async () => {
+test('a touch needs a TTL and a key, and leaves the value', async () => {
   const node = new KvNode()
   assert.equal(await codeOf(node, 'POST', '/v1/touch/k?ttl=9'), [404, 'no-such-key', 'not_applied'])
   await node.request('PUT', '/v1/kv/k', { body: 'v' })
@@ -90,7 +90,7 @@ test('a touch needs a life and a key, and leaves the value', async () => {
   assert.is(await (await node.request('GET', '/v1/kv/k')).text(), 'v')
 })
 
-test('numbers are added to, as people send them', async () => {
+test('an add accepts numbers as people send them', async () => {
   const node = new KvNode()
   const sums: string[] = []
   for (const body of ['', '5', '-7\n', ' +1 ']) {
@@ -147,7 +147,7 @@ test('a repeated number answers as before and changes nothing', async () => {
   assert.is((await send('c/66')).status, 410)
 })
 
-test('writes without a number get distinct ones of the node', async () => {
+test('writes without a number get distinct ones from the node', async () => {
   const node = new KvNode()
   for (let count = 0; count < 3; count++) {
     assert.is((await node.request('PUT', '/v1/kv/a', { body: 'v' })).status, 204)
@@ -325,7 +325,7 @@ test('a token with a prefix opens its keys, no others, and nothing else', async 
   assert.is((await node.request('GET', '/v1/status', { token })).status, 403)
 })
 
-test('an unexpected error is a 500 without a word of it, and the fault is reported', async () => {
+test('an unexpected error is a 500 without details, and the fault is reported', async () => {
   const node = new KvNode()
   node.backend.submit = () => {
     throw new Error('SECRET')
@@ -337,7 +337,7 @@ test('an unexpected error is a 500 without a word of it, and the fault is report
   assert.is((await node.request('GET', '/v1/kv/a')).status, 500)
 })
 
-test('a life may be given in the header in which reads tell it', async () => {
+test('a TTL may be given in the header in which reads return it', async () => {
   const node = new KvNode()
   const init = { body: '1', headers: { 'shardglass-ttl': '30' } }
   assert.is((await node.request('PUT', '/v1/kv/k', init)).status, 204)

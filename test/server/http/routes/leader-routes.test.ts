@@ -32,7 +32,7 @@ test('an admin takes the leadership from the replica that has it', async () => {
   assert.is(handedOver(), 1)
 })
 
-test('nobody else may, and nothing happens', async () => {
+test('other roles cannot transfer leadership, and nothing changes', async () => {
   const { stepDown, handedOver } = nodeOf('leader', 3)
   for (const token of [null, TOKENS.peer]) assert.is((await stepDown(token)).status, 401)
   for (const token of [TOKENS.reader, TOKENS.writer, TOKENS.prefixed]) {
@@ -41,7 +41,7 @@ test('nobody else may, and nothing happens', async () => {
   assert.is(handedOver(), 0)
 })
 
-test('who does not lead, or is alone, says so', async () => {
+test('a follower, or a sole replica, refuses the transfer with the reason', async () => {
   for (const { stepDown, handedOver } of [nodeOf('follower', 3), nodeOf('leader', 1)]) {
     const response = await stepDown(TOKENS.admin)
     assert.is(response.status, 409)

@@ -127,7 +127,7 @@ test('a response that breaks the description fails the test that gets it', async
   assert.match(await node.request('GET', '/v1/status').catch(String), 'breaks openapi.json')
 })
 
-test('what generated clients were made from stays: names of operations and of schemas', async () => {
+test('the names of operations and schemas, which generated clients use, stay the same', async () => {
   const names = async (app: HttpApp) => {
     const { paths, components } = await documentOf(app)
     const operations = Object.values(paths).flatMap(path => Object.values(path))

@@ -109,7 +109,7 @@ test('the history is newest first', async () => {
   }
 })
 
-test('what cannot be is refused, and the configuration stays', async () => {
+test('an invalid change is refused, and the configuration stays', async () => {
   const node = new ShardmasterNode()
   await post(node, 'join', JOIN)
   const servers = (...urls: string[]) => ({ gid: 5, servers: urls })
@@ -216,7 +216,7 @@ test('a follower passes changes and queries to the leader', async () => {
   assert.is(direct.body.outcome, 'not_applied')
 })
 
-test('a repeated number makes a change once, and mismatches are told', async () => {
+test('a repeated number makes a change once, and mismatches are reported', async () => {
   const node = new ShardmasterNode()
   const key = { 'idempotency-key': 'ops/1' }
   await post(node, 'join', JOIN, key)
@@ -231,7 +231,7 @@ test('a repeated number makes a change once, and mismatches are told', async () 
   assert.equal([expired.response.status, expired.body.outcome], [410, 'unknown'])
 })
 
-test('a drawn key, and one of several configurations, make a change once', async () => {
+test('a change with a random key, or conditional on one of several configurations, runs once', async () => {
   const node = new ShardmasterNode()
   const key = { 'idempotency-key': '"8e03978e-40d5-43e8-bc93-6894a57f9324"' }
   await post(node, 'join', JOIN)

@@ -64,7 +64,7 @@ test('only an admin finishes an upgrade', async () => {
   assert.equal(wanted, [])
 })
 
-test('finishing waits for nobody who was given up, and names all others', async () => {
+test('finishing skips replicas that were given up, and names all others', async () => {
   const { node, wanted } = upgrading()
   const refused = await finish(node, { without: ['1/1'] })
   assert.equal([refused.status, refused.body.outcome], [409, 'not_applied'])

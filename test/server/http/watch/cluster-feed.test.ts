@@ -40,7 +40,7 @@ async function assertHeard(
   assert.ok(hasHeard, `${heard} changes`)
 }
 
-test('a watch finds it, and hears it for as long as it serves', () => {
+test('a watch finds a group that has left, and follows it for as long as it serves', () => {
   // It is named only once: from then on its own replies must keep it polled.
   let lists = 0
   return assertHeard(CHANGES, request =>
@@ -48,7 +48,7 @@ test('a watch finds it, and hears it for as long as it serves', () => {
   )
 })
 
-test('it is heard again after a long silence, since its shard is still awaited', async () => {
+test('a group that has left is followed again after a long silence, since its shard is awaited', async () => {
   let silentUntil: number | null = null
   await assertHeard(1, request => {
     if (request.type !== 'changes' || request.gid === 1 || !request.isPatient)

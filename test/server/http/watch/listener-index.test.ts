@@ -6,7 +6,7 @@ import { ListenerIndex } from '../../../../server/http/watch/listener-index.ts'
 
 const test = suite('audience')
 
-test('each hears of the keys that begin with its prefix, until it leaves', () => {
+test('each listener gets the keys with its prefix, until it is removed', () => {
   const audience = new ListenerIndex()
   const heard = new Map<string, string[]>()
   const listen = (name: string, prefix: string) => {

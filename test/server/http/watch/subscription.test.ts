@@ -9,7 +9,7 @@ import { Subscription } from '../../../../server/http/watch/subscription.ts'
 
 const test = suite('follower')
 
-test('what a group tells at once is no loss for who reads, however long it is as text', () => {
+test('a burst from a group is not lost for a client that reads, however long its text', () => {
   const subscription = new Subscription(
     { vector: new VersionVector([2]) } as unknown as ClusterFeed,
     '',

@@ -19,7 +19,7 @@ async function rests(throttle: EventThrottle, streams: number): Promise<readonly
   return asked
 }
 
-test('streams rest the longer the more of them do, but for a second at most', async () => {
+test('streams pause longer the more of them are throttled, but for a second at most', async () => {
   const throttle = new EventThrottle()
   const asked = await rests(throttle, 10_000)
   assert.equal([asked[0], asked[50]], [0, 50])
@@ -30,7 +30,7 @@ test('streams rest the longer the more of them do, but for a second at most', as
   assert.equal(await rests(throttle, 1), [0], 'when the crowd is quiet again')
 })
 
-test('groups are asked less often while a crowd rests, unless they have much to tell', async () => {
+test('groups are polled less often while many streams pause, unless they have many changes', async () => {
   const throttle = new EventThrottle()
   const ending = rests(throttle, 1_000)
   const large = { shard: 0, version: 1, key: 'a', value: Buffer.alloc(1024 * 1024) }
@@ -39,7 +39,7 @@ test('groups are asked less often while a crowd rests, unless they have much to 
   assert.equal([...meanwhile, throttle.pollPauseMs([])], [20, 1, 1])
 })
 
-test('long rests end together', async () => {
+test('long pauses end together', async () => {
   const asked: number[] = []
   const throttle = new EventThrottle(() => 7.5)
   await Promise.all(
@@ -49,7 +49,7 @@ test('long rests end together', async () => {
   assert.ok(asked.slice(100).every(ms => (7 + ms) % 32 === 0))
 })
 
-test('a stream that rests lets few changes gather, but not so many that it could lose them', async () => {
+test('a paused stream lets a few changes accumulate, but not so many that it could lose them', async () => {
   const throttle = { pause: (sleep: (ms: number) => Promise<void>) => sleep(5_000) }
   const subscription = new Subscription({ throttle } as unknown as ClusterFeed, '')
   let isAwake = false

@@ -21,7 +21,7 @@ function waiting(exchanges: PeerExchanges, ...types: readonly Message['type'][])
 
 const turn = () => new Promise(resolve => setImmediate(resolve))
 
-test('the newest POST gets the answer: of older ones the sender may have given up', async () => {
+test('the newest POST gets the response, since the sender may have abandoned older ones', async () => {
   const exchanges = new PeerExchanges()
   const ended = waiting(exchanges, 'configPoll', 'hello', 'configPoll')
   assert.is(exchanges.answer(FROM, configs(7)), true)
@@ -36,7 +36,7 @@ test('the newest POST gets the answer: of older ones the sender may have given u
   assert.equal(ended.slice(2), [[1, null]])
 })
 
-test('an answer is for its sender and its question alone', async () => {
+test('a response goes only to its sender and its request', async () => {
   const exchanges = new PeerExchanges()
   const ended = waiting(exchanges, 'hello')
   assert.is(exchanges.answer({ gid: 1, replica: 1 }, hello), false)

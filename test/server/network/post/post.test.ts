@@ -83,7 +83,7 @@ test('the answer to a message comes in the response of its POST', async () => {
   assert.is(a.transport.counters.dials + b.transport.counters.dials, 0, 'no channels')
 })
 
-test('an answer may come later, as long as it is one', async () => {
+test('a response may come later, as long as it matches the request', async () => {
   const [a, b] = await startPair()
   b.urls.clear()
   a.transport.send([b.self], accept(1))
@@ -168,7 +168,7 @@ test('an answer in the name of another replica is not believed, nor is nonsense'
   assert.equal([failures.stranger, failures.invalid, a.received.length], [1, 2, 0])
 })
 
-test('both modes go together', async () => {
+test('the two transport modes work together', async () => {
   const a = await start({ replica: 0 })
   const b = await start({ replica: 1, mode: 'channel' })
   introduce(a, b)
@@ -284,7 +284,7 @@ test('a request without a reply in time may have taken effect', async () => {
   assert.is(JSON.parse(answer.text).outcome, 'unknown')
 })
 
-test('closing answers the POSTs that wait, and takes no more', async () => {
+test('closing answers the POSTs that wait, and accepts no more', async () => {
   const b = await start({ replica: 1 })
   const waiting = curl(b, 'prepare', PREPARE)
   await until(() => b.received.length === 1, 'the message')

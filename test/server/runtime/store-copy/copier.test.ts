@@ -81,7 +81,7 @@ async function begin(leader: LendingLeader): Promise<{ loan: string; bytes: numb
   return JSON.parse(String((await ask(leader, BEGIN)).body))
 }
 
-test('it gets the store of the one that leads, and a log with the members and the mark alone', async () => {
+test("a learner gets the leader's store, and a log with only the members and the version marker", async () => {
   const [follower, leader] = [await leaderWith(), await leaderWith()]
   follower.role = 'follower'
   const shown: number[] = []
@@ -120,7 +120,7 @@ test('all of the file is synced before it gets the name of a store', async () =>
   }
 })
 
-test('the next piece is asked for before the last one is told as written', async () => {
+test('the next chunk is requested before the last one is reported as written', async () => {
   const leader = await leaderWith()
   const { lender } = leader
   const answer = lender.respond.bind(lender)
@@ -134,7 +134,7 @@ test('the next piece is asked for before the last one is told as written', async
   assert.equal(askedAtProgress.slice(0, 3), [0, 2, 3])
 })
 
-test('while its leader has clients, it rests for a share of the time that a piece took', async () => {
+test("while the leader has clients, the copy pauses for a share of each chunk's time", async () => {
   const slowMs = 3_000
   const { lender, counters } = await leaderWith()
   const answer = lender.respond.bind(lender)
@@ -161,14 +161,14 @@ test('a leader that is just being elected is waited for', async () => {
   assert.is((await newcomer().copy())?.from, 0)
 })
 
-test('where the leader is not among those it knows, a follower that is ready gives its store', async () => {
+test('if no known replica leads, a ready follower is the donor', async () => {
   const [behind, follower] = [await leaderWith(), await leaderWith()]
   for (const one of [behind, follower]) one.role = 'follower'
   behind.isReady = false
   assert.is((await newcomer().copy())?.from, 1)
 })
 
-test('a piece that is damaged, lost, or of another place is asked for again', async () => {
+test('a chunk that is damaged, lost, or from another offset is requested again', async () => {
   const leader = await leaderWith()
   let last: PeerResponse | null = null
   const faults = new Map<number, (answer: PeerResponse) => PeerResponse | null>([
@@ -194,7 +194,7 @@ test('a piece that is damaged, lost, or of another place is asked for again', as
   await assertWhole(node)
 })
 
-test('where its leader dies, it begins anew with the next one', async () => {
+test('if the donor dies, the copy starts over with the next leader', async () => {
   const [first, second] = [await leaderWith(), await leaderWith()]
   second.role = 'follower'
   first.tamper = (answer, { at = 0 }) => {
@@ -207,7 +207,7 @@ test('where its leader dies, it begins anew with the next one', async () => {
   await assertWhole(node)
 })
 
-test('where it never gets all, nothing is left, and it says why', async () => {
+test('a copy that never completes leaves no file, and reports why', async () => {
   const leader = await leaderWith()
   leader.tamper = (answer, { at = 0 }) => (at > 0 ? { ...answer, body: 'odd' } : answer)
   const node = newcomer()
@@ -215,7 +215,7 @@ test('where it never gets all, nothing is left, and it says why', async () => {
   assert.equal([node.files(), node.warnings], [[], Array(3).fill('a chunk arrived damaged')])
 })
 
-test('a store is not copied that is small, mostly free, of newer rules, or too large for the disk', async () => {
+test('a store is not copied that is small, mostly free, of a newer cluster version, or too large for the disk', async () => {
   const { fileBytes, usedBytes } = store.usage()
   const cases: readonly [Partial<ReturnType<LmdbStore['usage']>>, number, RegExp][] = [
     [{ usedBytes: 1e6 }, 1, /^$/],
@@ -252,7 +252,7 @@ test('a directory that has a log or a store is left as it is', async () => {
   }
 })
 
-test('nothing is lent to another group or kind of machine, or by rules that began meanwhile', async () => {
+test('a donor refuses another group or kind of machine, or a cluster version that began meanwhile', async () => {
   const image = () => {
     leader.marked = 3
     return store.image()
@@ -267,7 +267,7 @@ test('nothing is lent to another group or kind of machine, or by rules that bega
   assert.match(String((await ask(leader, BEGIN)).body), 'it is at cluster version 3')
 })
 
-test('pieces are of the last loan alone, one at a time, and say whether there are clients', async () => {
+test('chunks are served for the latest copy only, one at a time, and say whether there are clients', async () => {
   const leader = await leaderWith()
   const [former, { loan, bytes }] = [await begin(leader), await begin(leader)]
   const piece = (more: object) => ask(leader, CHUNK, { loan, at: 0, ...more })
@@ -284,14 +284,14 @@ test('pieces are of the last loan alone, one at a time, and say whether there ar
   assert.equal(leader.calls.filter(call => call === 'close').length, 1)
 })
 
-test('a file that nobody asks for any more is let go', async () => {
+test('a file that nobody asks for any more is closed', async () => {
   const leader = await leaderWith(store, 200)
   const { loan } = await begin(leader)
   await until('it is let go', () => leader.calls.includes('close'), 10_000)
   assert.is((await ask(leader, CHUNK, { loan, at: 0 })).status, 410)
 })
 
-test('the log is kept however long a piece takes', async () => {
+test('the log is kept however long a chunk takes', async () => {
   const leader = await leaderWith()
   await begin(leader)
   const isKeptAgain = () => leader.calls.filter(call => call === 'lend').length > 1

@@ -72,7 +72,7 @@ test.after(async () => {
   fs.rmSync(folder, { recursive: true })
 })
 
-test('it lives, is not ready, and tells shardctl, the dashboard and Prometheus of itself', async () => {
+test('a copying node is live but not ready, and visible to shardctl, the dashboard and Prometheus', async () => {
   const statusOf = async (path: string) => (await fetch(url + path, { headers })).status
   assert.equal([await statusOf('/healthz'), await statusOf('/readyz')], [200, 503])
   const views = await nodeViews([url], TOKEN)
@@ -90,7 +90,7 @@ test('no key is said to be missing, and no write is left in doubt', async () => 
   }
 })
 
-test('it ends when it is told to, and its next start drops what it had got', async () => {
+test('a copying node stops on request, and its next start drops the partial copy', async () => {
   node.child.kill('SIGTERM')
   await until('it has ended', () => node.child.exitCode !== null)
   assert.equal([node.child.exitCode, fs.readdirSync(storeDir)], [0, ['copy.part']])

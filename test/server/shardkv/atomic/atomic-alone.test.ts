@@ -14,7 +14,7 @@ const add = (key: string, amount: number): Item => {
   return { key, condition: { type: 'none' }, write }
 }
 
-test('who does not lead wants no turn for what is held', () => {
+test('a follower schedules no wake-up for locked keys', () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 1]))
@@ -29,7 +29,7 @@ test('who does not lead wants no turn for what is held', () => {
   assert.is(leader.machine.wakeAt(), idleWake)
 })
 
-test('keys get the same versions where a replica has begun since they were held', () => {
+test('keys get the same versions on a replica that restarted after they were locked', () => {
   const versions = [false, true].map(isRestarted => {
     const leader = new LoneLeader({}, RULES.at(-1))
     leader.follow(config(0, [0, 0]))
@@ -56,7 +56,7 @@ test('keys get the same versions where a replica has begun since they were held'
   ])
 })
 
-test('who says nothing is not asked for ever', () => {
+test('an unresponsive participant is not asked forever', () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 2]))

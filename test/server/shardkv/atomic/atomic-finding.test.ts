@@ -32,7 +32,7 @@ function outcome(world: DirectedShards, arrives: (item: Passing) => boolean): st
   return world.said(id)
 }
 
-test('a shard is found though the group that had it names home as its owner', () => {
+test('a shard is found though the group that had it names the coordinator as its owner', () => {
   const world = settled()
   for (const owner of [3, 1]) {
     world.configure(1, 2, 3, owner)
@@ -44,7 +44,7 @@ test('a shard is found though the group that had it names home as its owner', ()
   )
 })
 
-test('a group is found though all replicas that home knows of are gone', () => {
+test('a group is found though all replicas that the coordinator knows of are gone', () => {
   assert.is(
     outcome(settled(), ({ to }) => to.gid !== 2 || to.replica === 4),
     'ok()',

@@ -85,7 +85,7 @@ test('keys of two groups change together, and nothing stays behind', () => {
   )
 })
 
-test('where one check fails, nothing happens, and a repetition hears the same', () => {
+test('a failed check aborts everything, and a retry gets the same response', () => {
   for (const [wrong, right] of [
     ['d', 'g'],
     ['g', 'd'],
@@ -107,7 +107,7 @@ test('where one check fails, nothing happens, and a repetition hears the same', 
   }
 })
 
-test('while keys are held, who wants to change them waits, and who reads what will change', () => {
+test('writes to locked keys wait, and so do reads of keys that will change', () => {
   const world = settled()
   const id = change(world, 1, [add('g', 1), check('f', { type: 'ifPresent' }), add('d', 1)])
   reserve(world)
@@ -137,7 +137,7 @@ test('a key that is only checked stays as it is until all is decided', () => {
   assert.is(values(world), '11 10 10 x')
 })
 
-test('what home has decided happens, though its leader dies before it can say so', () => {
+test("a decided transaction completes though the coordinator's leader dies before announcing it", () => {
   const world = settled()
   const id = change(world, 1, [add('g', 5), add('d', -5)])
   for (let turn = 0; turn < 9 && world.said(id) === 'nothing'; turn++) {
@@ -153,7 +153,7 @@ test('what home has decided happens, though its leader dies before it can say so
   assert.is(world.held(1, 0), 3, 'the value and two sessions')
 })
 
-test('what nobody has decided is given up, and a late repetition does not bring it back', () => {
+test('an undecided transaction is aborted, and a late retry does not revive it', () => {
   const world = settled()
   const session = { client: 'c', number: 1 }
   const items = [add('g', 5), add('d', -5)]
@@ -171,7 +171,7 @@ test('what nobody has decided is given up, and a late repetition does not bring 
   assert.is(values(world), '10 10 10 10')
 })
 
-test('messages that come again, and late, change nothing', () => {
+test('duplicate and late messages change nothing', () => {
   const world = settled()
   const seen: Passing[] = []
   const id = change(world, 1, [add('f', 1), add('g', 1), add('d', 1)])
@@ -186,7 +186,7 @@ test('messages that come again, and late, change nothing', () => {
   assert.is(values(world), '11 10 11 11')
 })
 
-test('the same number for other changes is refused', () => {
+test('a request number reused for other changes is refused', () => {
   const world = settled()
   const session = { client: 'c', number: 1 }
   change(world, 1, [add('g', 1), add('d', 1)], session)
@@ -198,7 +198,7 @@ test('the same number for other changes is refused', () => {
   assert.is(values(world), '11 10 10 11')
 })
 
-test('many that want the same keys all have their turn', () => {
+test('all transactions that contend for the same keys get their turn', () => {
   const world = settled()
   const ids = Array.from({ length: 12 }, (_, index) => {
     const keys = index % 2 === 0 ? ['d', 'f', 'g'] : ['g', 'e', 'd']
@@ -213,7 +213,7 @@ test('many that want the same keys all have their turn', () => {
   assert.is(values(world), '22 16 16 22')
 })
 
-test('a shard that moves while its keys are held takes them along', () => {
+test('a shard that moves while its keys are locked takes the locks along', () => {
   const world = settled()
   const id = change(world, 1, [add('g', 5), add('d', -5)])
   world.deliver(taskOf('hold'))
@@ -237,7 +237,7 @@ test('a shard that moves while its keys are held takes them along', () => {
   assert.is(values(world), world.said(id) === 'givenUp' ? '10 10 10 10' : '5 10 10 15')
 })
 
-test('home moves when it has decided, and the next owner tells the others', () => {
+test('a coordinator shard moves after deciding, and its next owner informs the participants', () => {
   const world = settled()
   const id = change(world, 1, [add('f', 5), add('d', -5)])
   const isFinish = taskOf('finish')
@@ -253,7 +253,7 @@ test('home moves when it has decided, and the next owner tells the others', () =
   assert.is(values(world), '5 10 15 10')
 })
 
-test('keys of one group that come apart before it has decided still change together', () => {
+test('keys of one group that move apart before the decision still change together', () => {
   const world = settled()
   world.configure(1, 2, 2, 2)
   const ids: string[] = []
@@ -272,7 +272,7 @@ test('keys of one group that come apart before it has decided still change toget
   assert.is(values(world), '-30 50 10 10')
 })
 
-test('home does not decide over a key that another one holds', () => {
+test('a coordinator does not commit over a key that another transaction has locked', () => {
   const world = settled()
   const first = change(world, 1, [add('g', 1), add('f', 1), add('d', 1)])
   // Keys of group 2 are all that the second one needs: it would have them in one step.
@@ -291,7 +291,7 @@ test('home does not decide over a key that another one holds', () => {
   assert.is(values(world), '11 10 11 11')
 })
 
-test('a key that is held while its shard is copied is held where it arrives', () => {
+test('a key locked while its shard is copied is locked at the destination', () => {
   const world = settled()
   world.configure(1, 1, 2, 1)
   for (const gid of [1, 2]) {
@@ -315,7 +315,7 @@ test('a key that is held while its shard is copied is held where it arrives', ()
   assert.is(world.read(1, 'g'), 'nothing')
 })
 
-test('only who has held a key says that it is finished', () => {
+test('only a participant that held a lock reports that it has finished', () => {
   const world = settled()
   const txn = { client: 'c', number: 1, acked: 0, fingerprint: 7, home: 0 }
   const task = { type: 'finish', txn, shard: 3, isDone: true } as const
@@ -327,7 +327,7 @@ test('only who has held a key says that it is finished', () => {
   assert.is(answer.message.result.type, 'elsewhere')
 })
 
-test('a key whose time is over while it is held ends once it is free', () => {
+test('a key whose TTL ends while it is locked expires once it is unlocked', () => {
   const world = settled()
   const life = { op: 'put', value: Buffer.from('10'), ttlMs: 200 } as const
   world.write(2, 'g', life)
@@ -345,7 +345,7 @@ test('a key whose time is over while it is held ends once it is free', () => {
   assert.is(world.read(2, 'g'), 'noSuchKey')
 })
 
-test('by older rules it is refused', () => {
+test('older cluster versions refuse transactions', () => {
   const world = new DirectedShards(1, {}, () => 1)
   world.configure(1, 1, 1, 1)
   world.settle()

@@ -7,7 +7,7 @@ import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts
 
 const test = suite('a taker that clears what it has')
 
-test('a frozen shard arrives though its taker told of progress that was that of the copy', () => {
+test('a frozen shard arrives though its destination reported the progress of an abandoned copy', () => {
   const world = new DirectedShards(2, {}, () => RULES.length - 1)
   world.configure(1, 1, 2, 2)
   world.settle()

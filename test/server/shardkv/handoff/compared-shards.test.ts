@@ -47,7 +47,7 @@ function released(world: DirectedShards): void {
   }
 }
 
-test('what arrived is what was given, and then it is deleted', () => {
+test('the source deletes a shard once the checksums match', () => {
   const world = leaving()
   released(world)
   assert.is(compared(world).length, 0)
@@ -60,7 +60,7 @@ test('what arrived is what was given, and then it is deleted', () => {
   assert.is(world.held(1, 0), 0)
 })
 
-test('what is written after it arrived is in neither sum', () => {
+test("a write after the shard's arrival is in neither checksum", () => {
   const world = leaving()
   released(world)
   world.put(2, 'd', 'new')
@@ -71,7 +71,7 @@ test('what is written after it arrived is in neither sum', () => {
   )
 })
 
-test('a write in the very step in which it arrives is in neither sum', () => {
+test("a write in the step of the shard's arrival is in neither checksum", () => {
   const world = leaving()
   let last: CopyPart | null = null
   for (let turn = 0; last === null; turn++) {
@@ -97,7 +97,7 @@ test('a write in the very step in which it arrives is in neither sum', () => {
   assert.is(world.read(2, 'd'), 'ok(new)')
 })
 
-test('a key that came twice, and one that was deleted meanwhile, are summed as they are', () => {
+test('the checksum is right for a key that was sent twice and one that was deleted meanwhile', () => {
   const world = leaving()
   for (let turn = 0; (world.phases(2)[0] ?? '') !== 'serving'; turn++) {
     assert.ok(turn < 1_000, 'it arrives')
@@ -118,7 +118,7 @@ test('a key that came twice, and one that was deleted meanwhile, are summed as t
   )
 })
 
-test('a shard that differs stays with its giver until it comes back', () => {
+test('a shard that differs stays with its source until it comes back', () => {
   const world = leaving()
   released(world)
   // A page of the giver's disk changes.
@@ -142,7 +142,7 @@ test('a shard that differs stays with its giver until it comes back', () => {
   assert.is(world.read(1, 'p'), `ok(${'p'.repeat(200_000)})`)
 })
 
-test('a taker that cannot tell, or is silent, holds up nothing', () => {
+test('a destination that has no checksum, or is silent, blocks nothing', () => {
   const world = leaving()
   released(world)
   world.flush(2)
@@ -156,7 +156,7 @@ test('a taker that cannot tell, or is silent, holds up nothing', () => {
   assert.equal([compared(silent).length, silent.held(1, 0)], [0, 0])
 })
 
-test('a request that was held up goes on when the taker is heard, not a round of the log later', () => {
+test('a held request proceeds as soon as the destination responds, without waiting for a slot', () => {
   const world = leaving()
   for (let turn = 0; world.phases(1)[0] !== 'leaving'; turn++) {
     assert.ok(turn < 1_000, 'it is given')

@@ -42,7 +42,7 @@ function assertArrived(world: DirectedShards): void {
   assert.is(world.events.filter(({ event }) => event.type === 'copyDiffers').length, 0)
 }
 
-test('whoever gives a shard away serves it until nearly nothing is missing in the copy', () => {
+test('the source serves a shard until its copy is nearly complete', () => {
   const world = settled()
   copied(world)
   assert.is(world.phases(1)[0], 'serving')
@@ -85,7 +85,7 @@ test('a write that changed nothing is answered the same by the next owner', () =
   assert.is(world.said(again), 'conditionFailed')
 })
 
-test('after a slow part a copy rests, but not once its shard is frozen', () => {
+test('a copy pauses after a slow chunk, but not once its shard is frozen', () => {
   const world = settled()
   copied(world)
   world.skip(200)
@@ -96,7 +96,7 @@ test('after a slow part a copy rests, but not once its shard is frozen', () => {
   assert.is(parts.filter(part => part.type === 'copyPart' && part.total !== null).length, 1)
 })
 
-test('a request that comes while the rest goes over is sent on, not refused', () => {
+test('a request that arrives while the last changes are sent is forwarded, not refused', () => {
   const world = settled()
   copied(world)
   // The giver hears that the copy is whole, and freezes the shard.
@@ -110,7 +110,7 @@ test('a request that comes while the rest goes over is sent on, not refused', ()
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('a request does not wait for ever for a taker that is gone', () => {
+test('a request does not wait forever for a destination that is gone', () => {
   const world = settled()
   copied(world)
   world.deliver(ofKind('receiveShardReply'))
@@ -120,7 +120,7 @@ test('a request does not wait for ever for a taker that is gone', () => {
   assert.is(world.said(read), 'shardMoving')
 })
 
-test('a giver that has restarted makes the copy anew, without what was deleted meanwhile', () => {
+test('a source that has restarted starts the copy over, without what was deleted meanwhile', () => {
   const world = settled()
   for (const letter of ['h', 'l', 'p']) world.put(1, letter, letter.repeat(200_000))
   world.settle()
@@ -137,7 +137,7 @@ test('a giver that has restarted makes the copy anew, without what was deleted m
   assert.is(world.read(2, 'p'), `ok(${'p'.repeat(200_000)})`)
 })
 
-test('a copy that is begun anew while the shard is to be given is made', () => {
+test('a copy that restarts just as the shard is to be frozen completes', () => {
   const world = settled()
   copied(world)
   const { num: config } = world.configs.at(-1) ?? { num: 0 }
@@ -148,7 +148,7 @@ test('a copy that is begun anew while the shard is to be given is made', () => {
   assertArrived(world)
 })
 
-test('a part that comes again later changes nothing', () => {
+test('a late duplicate chunk changes nothing', () => {
   const world = settled()
   copied(world)
   // More than may be missing when the shard is given away.
@@ -172,7 +172,7 @@ test('a part that comes again later changes nothing', () => {
   assert.is(world.read(2, 'd'), 'ok(two 79)')
 })
 
-test('a copy that comes to other counts than its giver has is made anew', () => {
+test("a copy whose counts differ from the source's starts over", () => {
   const world = settled()
   copied(world)
   world.deliver(ofKind('receiveShardReply'))
@@ -189,7 +189,7 @@ test('a copy that comes to other counts than its giver has is made anew', () => 
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('changes that have no room in one part come in their order, and all of them', () => {
+test('changes that do not fit in one chunk all arrive, in order', () => {
   const world = settled()
   copied(world)
   const letters = ['h', 'l', 'p', 't', 'x']
@@ -218,7 +218,7 @@ test('a shard arrives though some of its keys change faster than they are sent',
   assert.is(world.read(2, 'x'), `ok(${'x'.repeat(300_000)})`)
 })
 
-test('parts grow while they are taken at once, and shrink where they wait', () => {
+test('chunks grow while they are accepted at once, and shrink when they wait', () => {
   const transfer = new Transfer({ config: 1, to: 2, replica: 0 }, 0)
   const sizesAfter = (isIdle: boolean, ...times: readonly number[]): readonly number[] =>
     times.map(ms => {
@@ -233,7 +233,7 @@ test('parts grow while they are taken at once, and shrink where they wait', () =
   assert.equal(sizesAfter(false, 1), [256], 'a client has come')
 })
 
-test('a small shard goes over as a whole', () => {
+test('a small shard is sent whole', () => {
   const world = settled()
   world.wholeShardBytes = 1_000
   for (const gid of [1, 2]) world.restart(gid)
@@ -268,7 +268,7 @@ test('a large shard is not held up by small ones that a later configuration move
   assert.is(world.read(3, 'd'), `ok(${'d'.repeat(5_000)})`)
 })
 
-test('a small shard is not frozen for a taker that is not there', () => {
+test('a small shard is not frozen for a destination that is not there', () => {
   const world = settled()
   world.wholeShardBytes = 1_000
   for (const gid of [1, 2]) world.restart(gid)
@@ -292,7 +292,7 @@ test('a shard that is frozen after all is sent from its beginning', () => {
   assert.is(world.read(2, 'd'), 'ok(d new)')
 })
 
-test('a group that goes by older rules gets the shard frozen', () => {
+test('a group at an older cluster version gets the shard frozen', () => {
   const world = settled(gid => (gid === 1 ? 2 : 0))
   world.configure(2, 1, 2, 2)
   world.pass(3_000)
@@ -300,7 +300,7 @@ test('a group that goes by older rules gets the shard frozen', () => {
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('a batch for a shard whose rest goes over waits for it, as a single request does', () => {
+test("a batch waits for a shard's last changes to be sent, as a single request does", () => {
   const world = settled()
   copied(world)
   world.deliver(ofKind('receiveShardReply'))
@@ -312,7 +312,7 @@ test('a batch for a shard whose rest goes over waits for it, as a single request
   assert.is(world.said(reads), 'wrongGroup')
 })
 
-test('a copy rests only in a group that has clients', () => {
+test('a copy is throttled only in a group that has clients', () => {
   const partsAtOnce = (hasClients: boolean): number => {
     const world = settled()
     for (let key = 0; key < 4; key++) world.put(1, `d${key}`, 'v'.repeat(100_000))
@@ -326,7 +326,7 @@ test('a copy rests only in a group that has clients', () => {
   assert.equal([partsAtOnce(true), partsAtOnce(false)], [0, 1])
 })
 
-test('a copy does not rest while more has changed than its parts hold', () => {
+test('a copy is not throttled while more has changed than its chunks hold', () => {
   const partsAtOnce = (changedBytes: number): number => {
     const world = settled()
     const keys = Array.from({ length: 40 }, (_, index) => `d${index}`).sort()
@@ -345,7 +345,7 @@ test('a copy does not rest while more has changed than its parts hold', () => {
   assert.equal([partsAtOnce(10), partsAtOnce(200_000)], [0, 1])
 })
 
-test('a question from when the shard was small, which comes late, does not end its copy', () => {
+test('a late query from when the shard was small does not end its copy', () => {
   const world = settled()
   copied(world)
   const from = { gid: 1, replica: 0, incarnation: 'giver' }

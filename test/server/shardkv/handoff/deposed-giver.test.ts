@@ -32,7 +32,7 @@ function syncAll(world: DirectedShards): void {
   for (const gid of [1, 1, 2, 2]) world.sync(gid)
 }
 
-test('its part is refused: an acknowledged write would be lost', () => {
+test("a deposed source's chunk is refused, since it would lose an acknowledged write", () => {
   const world = copying()
   const stored = world.life(1).store.range({ from: '', to: '\uffff' })
   const [, old] = [...stored].find(([key]) => key.endsWith('dp')) ?? []
@@ -57,7 +57,7 @@ test('its part is refused: an acknowledged write would be lost', () => {
   assert.is(world.read(2, 'p'), 'ok(new)')
 })
 
-test('it sends nothing from there, and a leader that can decide makes the copy anew', () => {
+test('a deposed source sends nothing more, and a leader with a quorum starts the copy over', () => {
   const world = copying()
   const { from, to, message } = takePart(world)
   const { config, shard, copy } = message

@@ -37,7 +37,7 @@ const decide = (leader: LoneLeader): void => {
   while (leader.turn());
 }
 
-test('a part that comes again while it waits for a slot is in the log once', () => {
+test('a chunk that is resent while it waits for a slot is logged once', () => {
   const leader = taker()
   for (let count = 0; count < 3; count++) leader.hear(2, 0, part('', [DATA], false))
   assert.is(leader.waiting, 1)
@@ -45,7 +45,7 @@ test('a part that comes again while it waits for a slot is in the log once', () 
   assert.equal(told(leader), ["0: up to 'da'"], 'one answer, after it was decided')
 })
 
-test('whoever asked last is told: the giver may have another leader by then', () => {
+test('the response goes to the latest sender, since the source may have a new leader', () => {
   const leader = taker()
   leader.hear(2, 0, part('', [DATA], false))
   leader.hear(2, 1, part('', [DATA], false))
@@ -53,7 +53,7 @@ test('whoever asked last is told: the giver may have another leader by then', ()
   assert.equal(told(leader), ["1: up to 'da'"])
 })
 
-test('a part that was taken is answered at once, without the log', () => {
+test('a chunk that was already applied is answered at once, without the log', () => {
   const leader = taker()
   leader.hear(2, 0, part('', [DATA], false))
   decide(leader)
@@ -62,7 +62,7 @@ test('a part that was taken is answered at once, without the log', () => {
   assert.equal(told(leader), ["0: up to 'da'", "0: up to 'da'"])
 })
 
-test('the last part that comes again finds the shard installed', () => {
+test('a duplicate of the last chunk finds the shard installed', () => {
   const leader = taker()
   leader.hear(2, 0, part('', [DATA], false))
   decide(leader)
@@ -74,7 +74,7 @@ test('the last part that comes again finds the shard installed', () => {
   assert.is(leader.get('a')?.type, undefined, 'it is served: the read waits for its confirmation')
 })
 
-test('a part that skips some is not taken', () => {
+test('a chunk that follows a gap is rejected', () => {
   const leader = taker()
   const skipping: Message = part('da', [['db', Buffer.from('\x01x')]], false)
   leader.hear(2, 0, skipping)

@@ -51,13 +51,13 @@ function assertMovedAndCompared(world: DirectedShards): void {
   assert.is(world.read(2, 'd'), 'ok(value)')
 }
 
-test('a shard arrives though all replicas that its giver knows of are gone', () => {
+test('a shard arrives though all replicas that its source knows of are gone', () => {
   const world = leaving()
   pass(world, 5, () => 0)
   assertMovedAndCompared(world)
 })
 
-test('a shard is compared with who took it, though another was asked meanwhile', () => {
+test('a shard is compared with the replica that installed it, though another was asked meanwhile', () => {
   const world = leaving()
   pass(world, 0, ({ message }) => {
     return message.type === 'receiveShardReply' && message.result.type === 'installed' ? 600 : 0
@@ -65,7 +65,7 @@ test('a shard is compared with who took it, though another was asked meanwhile',
   assertMovedAndCompared(world)
 })
 
-test('a shard arrives though the replicas that its giver knows of run on, and know no leader', () => {
+test('a shard arrives though the replicas that its source knows of run on, and know no leader', () => {
   const world = leaving()
   const result = { type: 'notLeader', leader: null } as const
   const refuse = ({ from, to }: Passing) => {

@@ -162,11 +162,11 @@ function playAll(rules: number): void {
   }
 }
 
-test('whatever happens to moves, each write runs once and each shard ends where it belongs', () => {
+test('under random faults in moves, each write runs once and each shard reaches its owner', () => {
   playAll(RULES.length - 1)
 })
 
-test('whatever happens to moves of frozen shards, by the rules of the first release', () => {
+test('moves of frozen shards survive random faults at cluster version 0', () => {
   playAll(0)
 })
 

@@ -37,7 +37,7 @@ function received({ message }: Passing): Extract<Command, { type: 'storeChunk' }
   return { type: 'storeChunk', config, shard, after, entries, total }
 }
 
-test('H1: a retry after the shard has moved gets the first answer, and runs once', () => {
+test('a retry after the shard has moved gets the first answer, and runs once', () => {
   const world = settled()
   const session = { client: 'c', number: 1 }
   const first = world.puthash(1, 'd', 'a', session)
@@ -56,7 +56,7 @@ test('H1: a retry after the shard has moved gets the first answer, and runs once
   assert.ok(reply?.type === 'ok' && reply.version === 3, 'versions go on where they were')
 })
 
-test('H2: a write that is in the log behind the freeze has no effect', () => {
+test('a write that is in the log behind the freeze has no effect', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.tell(1)
@@ -84,7 +84,7 @@ function* stepsOf(world: DirectedShards): Generator<void> {
   }
 }
 
-test('H3: whoever crashes at whatever step of a move, one group serves at most, and one in the end', () => {
+test('after a crash at any step of a move, at most one group serves, and one does in the end', () => {
   for (const crashing of [1, 2]) {
     for (let at = 0; ; at++) {
       const world = settled()
@@ -108,7 +108,7 @@ test('H3: whoever crashes at whatever step of a move, one group serves at most, 
   }
 })
 
-test('H4: nothing is deleted before the log of the new owner holds the shard', () => {
+test('nothing is deleted before the log of the new owner holds the shard', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.settle([1])
@@ -130,7 +130,7 @@ test('H4: nothing is deleted before the log of the new owner holds the shard', (
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('H5: configurations are adopted one by one, each when the shards it moves are there', () => {
+test('configurations are adopted one by one, each when the shards it moves are there', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.configure(1, 1, 2, 2)
@@ -148,7 +148,7 @@ test('H5: configurations are adopted one by one, each when the shards it moves a
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('H5: a configuration that leaves one out is not adopted', () => {
+test('a configuration that leaves one out is not adopted', () => {
   const world = settled()
   world.configure(1, 1, 2, 2)
   const skipping = world.configure(1, 1, 1, 1)
@@ -156,7 +156,7 @@ test('H5: a configuration that leaves one out is not adopted', () => {
   assert.is(world.adopted(1), 1)
 })
 
-test('H6: parts and releases of an earlier move change nothing when they come late', () => {
+test('chunks and releases of an earlier move change nothing when they come late', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.settle([1])
@@ -188,7 +188,7 @@ test('H6: parts and releases of an earlier move change nothing when they come la
   assert.is(world.read(2, 'd'), 'ok(d new)')
 })
 
-test('H6: a part that comes twice is taken once', () => {
+test('a duplicate chunk is applied once', () => {
   const world = settled()
   world.put(1, 'h', 'x'.repeat(HANDOFF_CHUNK_BYTES))
   world.settle()
@@ -205,7 +205,7 @@ test('H6: a part that comes twice is taken once', () => {
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('H6: a shard that has arrived is acknowledged again, and released', () => {
+test('a shard that has arrived is acknowledged again, and released', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.settle([1])
@@ -218,7 +218,7 @@ test('H6: a shard that has arrived is acknowledged again, and released', () => {
   isMoved(world)
 })
 
-test('H6: the late answer to an earlier move releases nothing', () => {
+test('the late answer to an earlier move releases nothing', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.settle([1])
@@ -242,7 +242,7 @@ test('H6: the late answer to an earlier move releases nothing', () => {
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-test('H7: a group that decides nothing holds up no other shard, and the move ends once it does', () => {
+test('a group that decides nothing holds up no other shard, and the move ends once it does', () => {
   for (const stuck of [1, 2]) {
     const world = settled()
     const other = 3 - stuck
@@ -259,7 +259,7 @@ test('H7: a group that decides nothing holds up no other shard, and the move end
   }
 })
 
-test('H8: two groups that swap shards do not wait for each other', () => {
+test('two groups that swap shards do not wait for each other', () => {
   const world = settled()
   world.configure(2, 1, 1, 2)
   world.pass(1_000)
@@ -269,7 +269,7 @@ test('H8: two groups that swap shards do not wait for each other', () => {
   assert.is(world.read(1, 'f'), 'ok(f old)')
 })
 
-test('H9: without shardmasters keys are served, and news arrives within two polls of their return', () => {
+test('without shardmasters keys are served, and news arrives within two polls of their return', () => {
   const world = settled()
   world.areMastersSilent = true
   world.configure(2, 1, 2, 2)
@@ -284,7 +284,7 @@ test('H9: without shardmasters keys are served, and news arrives within two poll
   assert.is(world.read(2, 'd'), 'ok(d new)')
 })
 
-test('H10: an older configuration, and the same one again, change nothing', () => {
+test('an older configuration, and the same one again, change nothing', () => {
   const world = settled()
   const [, first] = world.configs
   assert.ok(first)
@@ -296,7 +296,7 @@ test('H10: an older configuration, and the same one again, change nothing', () =
   isMoved(world)
 })
 
-test('H13: while no group is there data stays where it was, and goes to the next that comes', () => {
+test('while no group is there data stays where it was, and goes to the next that comes', () => {
   for (const next of [1, 2]) {
     const world = settled()
     world.configure(0, 0, 0, 0)
@@ -314,7 +314,7 @@ test('H13: while no group is there data stays where it was, and goes to the next
   }
 })
 
-test('H14: shards that a configuration does not move are served at every step of it', () => {
+test('shards that a configuration does not move are served at every step of it', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   for (const _ of stepsOf(world)) {
@@ -324,7 +324,7 @@ test('H14: shards that a configuration does not move are served at every step of
   isMoved(world)
 })
 
-test('H15: a large shard comes in bounded parts, and goes on where it was when its giver crashed', () => {
+test('a large shard comes in bounded chunks, and resumes where it was when its source crashed', () => {
   const world = settled()
   const value = 'x'.repeat(HANDOFF_CHUNK_BYTES / 2)
   for (let count = 0; count < 12; count++) {
@@ -359,7 +359,7 @@ test('H15: a large shard comes in bounded parts, and goes on where it was when i
   assert.is(world.read(2, 'd11'), `ok(${value})`)
 })
 
-test('H16: a group that owned the shard once says who does, and as of which configuration', () => {
+test('a former owner names the current owner and its configuration', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
   world.settle()
@@ -367,7 +367,7 @@ test('H16: a group that owned the shard once says who does, and as of which conf
   assert.equal(reply, { type: 'wrongGroup', config: 2, gid: 2, servers: ['http://group-2:1'] })
 })
 
-test('T5: a read that was taken on before the shard left is not answered after it', () => {
+test('a read that was admitted before the shard left is not answered after it', () => {
   const world = new DirectedShards(2, { readPath: 'lease' })
   world.configure(1, 1, 2, 2)
   world.settle()

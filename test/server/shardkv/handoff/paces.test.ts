@@ -9,7 +9,7 @@ import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 const test = suite('paces of moves')
 const SECOND = 1e6
 
-test('moves beside clients and moves without are forecast each by their own kind', () => {
+test('moves with and without client load are forecast separately', () => {
   const rest = new Throttle()
   const paces = new RateEstimator(rest)
   assert.equal(paces.at(0), USUAL_PACES.idle)
@@ -31,14 +31,14 @@ function busyAfter(answers: readonly number[]): RateEstimator {
   return paces
 }
 
-test('a first move beside clients is forecast by how quickly followers answer', () => {
+test('a first move under client load is forecast by how quickly followers answer', () => {
   const [quick, slow] = [busyAfter([0, 1_000, 0]).at(0), busyAfter([3_000]).at(0)]
   assert.is(Math.round(quick.bytesPerSecond / slow.bytesPerSecond), 3)
   assert.is(slow.pauseMicros, 3 * quick.pauseMicros)
   assert.equal(busyAfter([1_000]).at(5 * SECOND), USUAL_PACES.idle)
 })
 
-test('one stall changes a forecast little, and a move that was measured counts before all answers', () => {
+test('one stall changes a forecast little, and a measured move outweighs follower latencies', () => {
   const paces = busyAfter([1_000, 200_000])
   assert.ok(paces.at(0).pauseMicros < 2 * busyAfter([1_000]).at(0).pauseMicros)
   paces.note(0, { bytesPerSecond: 3_000, pauseMicros: 9_000 })

@@ -53,26 +53,26 @@ function copyBeside(
   return { ms, largest }
 }
 
-test('a copy rests for the clients of its taker as it does for those of its giver', () => {
+test('a copy is throttled for the clients of its destination as for those of its source', () => {
   const [alone, giver, taker] = [copyBeside(0), copyBeside(1), copyBeside(2)]
   assert.ok(giver.ms > 5 * alone.ms, `${giver.ms} ms, and ${alone.ms} alone`)
   assert.is(taker.ms, giver.ms)
 })
 
-test('parts are larger than clients bear only where there are none', () => {
+test('chunks exceed the size that clients tolerate only when there are no clients', () => {
   const most = HANDOFF_CHUNK_BYTES + VALUE_BYTES
   assert.ok(copyBeside(0).largest > (IDLE_STRIDE - 1) * HANDOFF_CHUNK_BYTES)
   assert.ok(copyBeside(1).largest <= most)
   assert.ok(copyBeside(2).largest <= most)
 })
 
-test('a copy goes on beside a straggler of its taker, as slowly as beside clients', () => {
+test('a straggler at the destination slows a copy as clients do, but does not stop it', () => {
   const world = toMove(300, VALUE_BYTES)
   world.life(2).machine.hasStraggler = true
   assert.equal(copyBeside(0, world), copyBeside(2))
 })
 
-test('what was given away is deleted in larger steps only without clients and stragglers', () => {
+test('a released shard is deleted in larger steps only without clients and stragglers', () => {
   const mostAtOnce = (asked: number, hasStraggler = false): number => {
     const world = toMove(2_000, 1)
     world.life(1).machine.hasStraggler = hasStraggler
@@ -89,7 +89,7 @@ test('what was given away is deleted in larger steps only without clients and st
   assert.equal([mostAtOnce(1), mostAtOnce(0, true), mostAtOnce(0)], [1, 1, IDLE_STRIDE])
 })
 
-test('beside clients, what was given away is summed up in small steps', () => {
+test('under client load, a departed shard is checksummed in small steps', () => {
   const world = toMove(300, VALUE_BYTES)
   let ms = 0
   for (let all = 0; !world.events.some(({ event }) => event.type === 'shardCompared'); all++) {
@@ -100,7 +100,7 @@ test('beside clients, what was given away is summed up in small steps', () => {
   assert.ok(ms > 800, `6 MB in ${ms} ms`)
 })
 
-test('that a taker has clients is not passed on, and forgotten when it stops saying so', () => {
+test("a destination's report of clients is not passed on, and lapses unless it is repeated", () => {
   const rest = new Throttle()
   rest.onDestinationBusy(0)
   assert.equal([rest.isIdle(1), rest.hasClients(1)], [false, false])

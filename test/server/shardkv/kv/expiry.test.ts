@@ -32,7 +32,7 @@ function pass(leader: LoneLeader, ms: number): void {
 
 const isThere = (leader: LoneLeader, key: string) => leader.read(key).type === 'ok'
 
-test('a key is there for its time, and gone within half a second after it', () => {
+test('a key lives for its TTL, and is gone within half a second after it', () => {
   const leader = leading()
   leader.write('a', 'other', put(3_600_000))
   pass(leader, 7_777)
@@ -44,7 +44,7 @@ test('a key is there for its time, and gone within half a second after it', () =
   assert.ok(isThere(leader, 'other'))
 })
 
-test('its deletion takes the next version, and nothing is left of it', () => {
+test('an expiry takes the next version, and leaves nothing of the key', () => {
   const leader = leading()
   leader.write('a', 'k', put(100))
   pass(leader, 1_000)
@@ -56,7 +56,7 @@ test('its deletion takes the next version, and nothing is left of it', () => {
   assert.equal([leader.entries('d'), leader.entries('e')], [[], []])
 })
 
-test('a later write decides: for good, for longer or for shorter', () => {
+test('a later write removes, extends or shortens the TTL', () => {
   const leader = leading()
   for (const key of ['good', 'longer', 'shorter', 'touched', 'added'])
     leader.write(`1${key}`, key, put(1_000))
@@ -76,7 +76,7 @@ test('a later write decides: for good, for longer or for shorter', () => {
   assert.is(leader.entries('e').length, 0)
 })
 
-test('a put that asks for nothing of the past leaves no end behind', () => {
+test('a blind put leaves no old TTL behind', () => {
   const leader = leading({ exactKeys: 1 })
   const keys = Array.from({ length: 500 }, (_, index) => `k${index}`)
   for (const key of keys) leader.write(`a${key}`, key, put(1_000))
@@ -85,7 +85,7 @@ test('a put that asks for nothing of the past leaves no end behind', () => {
   for (const key of keys) assert.ok(isThere(leader, key), key)
 })
 
-test('a touch leaves value and version, and is for keys that are there', () => {
+test('a touch keeps value and version, and needs an existing key', () => {
   const leader = leading()
   assert.is(leader.write('a', 'k', { op: 'touch', ttlMs: 10 })?.type, 'noSuchKey')
   leader.write('b', 'k', put())
@@ -96,7 +96,7 @@ test('a touch leaves value and version, and is for keys that are there', () => {
   assert.equal([found.version, Buffer.from(found.value).toString()], [1, 'v'])
 })
 
-test('thousands that end together end in bounded steps', () => {
+test('thousands of keys that fall due together expire in bounded steps', () => {
   const leader = leading({ expiredKeys: 100 })
   for (let index = 0; index < 1_000; index++) leader.write(`${index}`, `k${index}`, put(100))
   leader.ran.length = 0
@@ -105,7 +105,7 @@ test('thousands that end together end in bounded steps', () => {
   assert.ok(leader.ran.filter(type => type === 'lapse').length >= 10)
 })
 
-test('while nothing can end, no time is written; else seldom', () => {
+test('group time is not logged while no key can expire, and seldom otherwise', () => {
   const leader = leading()
   leader.write('a', 'k', put())
   leader.ran.length = 0
@@ -117,7 +117,7 @@ test('while nothing can end, no time is written; else seldom', () => {
   assert.ok(lapses >= 5 && lapses <= 7, `${lapses}`)
 })
 
-test('a leader that begins knows what is to end, and counts no time that nobody measured', () => {
+test('a new leader knows which keys will expire, and counts no unmeasured time', () => {
   const leader = leading()
   leader.write('a', 'k', put(5_000))
   pass(leader, 2_000)
@@ -128,7 +128,7 @@ test('a leader that begins knows what is to end, and counts no time that nobody 
   assert.not.ok(isThere(leader, 'k'))
 })
 
-test('by older rules none of it is taken', () => {
+test('older cluster versions refuse TTL operations', () => {
   const leader = new LoneLeader({}, RULES[1])
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 1]))
@@ -141,7 +141,7 @@ test('by older rules none of it is taken', () => {
   assert.is(leader.write('a', 'k', put())?.type, 'ok')
 })
 
-test('only whole numbers are added to, as far as they are exact', () => {
+test('add works only on integers in the exact range', () => {
   const leader = leading()
   let client = 0
   const add = (text: string) => {
@@ -167,7 +167,7 @@ function apart(): DirectedShards {
 }
 
 for (const isWhole of [true, false]) {
-  test(`a shard takes the time of its keys along (${isWhole ? 'at once' : 'in parts'})`, () => {
+  test(`a shard takes the TTLs of its keys along (${isWhole ? 'at once' : 'in parts'})`, () => {
     const world = apart()
     if (isWhole) world.wholeShardBytes = 1_000_000
     for (const gid of [1, 2]) if (isWhole) world.restart(gid)
@@ -186,7 +186,7 @@ for (const isWhole of [true, false]) {
   })
 }
 
-test('a key that ends behind the cursor of a copy does not come back', () => {
+test('a key that expires behind the cursor of a copy does not come back', () => {
   const world = apart()
   world.write(1, 'd', put(1_000))
   world.settle()

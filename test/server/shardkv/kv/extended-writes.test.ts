@@ -86,7 +86,7 @@ for (const [way, write] of Object.entries(WAYS)) {
     assert.is(world.read(2, 'g'), 'noSuchKey')
   })
 
-  test(`cluster version 2 refuses both, ${way}`, () => {
+  test(`cluster version 2 refuses a counter's TTL and keepTtl, ${way}`, () => {
     const world = cluster(() => 2)
     for (const one of [KEEP, add(1, { ttlMs: 1 })])
       assert.is(world.said(write(world, one)), 'olderRules')

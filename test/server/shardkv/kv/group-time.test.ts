@@ -15,7 +15,7 @@ test('a follower measures anew when a leader that has just started writes the ol
   assert.is(time.at(3_601 * SECOND), 6_000, 'or a key of that write would end an hour early')
 })
 
-test('a time that is older than the latest sets nothing back', () => {
+test('a time older than the latest does not set the group time back', () => {
   const time = new GroupTime()
   time.advance(5_000, following(0))
   time.advance(4_000, following(SECOND))

@@ -40,7 +40,7 @@ const keysOf = (...found: Parameters<typeof listed>): string => {
     .join(' ')
 }
 
-test('the keys of all its shards come in the order of their bytes', () => {
+test('the keys of all shards of a group are listed in byte order', () => {
   const made = leader('d1', 'a', 'c2', 'c', 'd', 'a\xc3\xa9', 'g')
   assert.is(keysOf(made), 'a a\xc3\xa9 c c2 d d1 g')
   assert.equal(listed(made).shards, [0, 1])
@@ -48,7 +48,7 @@ test('the keys of all its shards come in the order of their bytes', () => {
   assert.is(keysOf(made, { end: 1 }), 'c c2')
 })
 
-test('what it awaits is still with its giver', () => {
+test('an awaited shard is listed by its source', () => {
   const made = leader('a')
   made.follow(config(2, [1, 1, 1]))
   assert.equal([listed(made).shards, listed(made).givers], [[0, 1], [2]])
@@ -63,7 +63,7 @@ test('a page ends at its limit, and says whether there is more', () => {
   assert.equal([first?.version, Buffer.from(first?.value ?? []).toString()], [1, 'x'])
 })
 
-test('whoever means another group is told where it is', () => {
+test('a list meant for another group is redirected', () => {
   const made = leader()
   const replies: unknown[] = []
   const context = { ...made.context(), reply: (_: number, reply: unknown) => replies.push(reply) }

@@ -90,7 +90,7 @@ function keysOf(count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `key-${index}`)
 }
 
-test('a small one is counted key by key, a large one by its sample, and back', () => {
+test('a small shard is counted exactly, a large one by its sample, and it can switch back', () => {
   const shard = new Shard()
   const keys = keysOf(2_500)
   for (const key of keys) {
@@ -106,7 +106,7 @@ test('a small one is counted key by key, a large one by its sample, and back', (
   assert.equal([shard.state.counting, shard.state.keys], ['both', 3])
 })
 
-test('whatever is written, what is counted is there', () => {
+test('the counts match the stored keys after any writes', () => {
   const key = fc.nat(300).map(number => `k${number}`)
   const write = fc.record({
     key,
@@ -132,7 +132,7 @@ test('whatever is written, what is counted is there', () => {
   assert.equal([...countings].sort(), ['both', 'sample'])
 })
 
-test('a put into a large one reads nothing, and whoever asks is told the truth', () => {
+test('a put into a large shard reads nothing, unless the caller needs the old state', () => {
   const shard = new Shard()
   for (const key of keysOf(1_000)) shard.put(key, 10)
   const key = keysOf(1_000).find(each => !shard.isInSample(each)) ?? ''
@@ -149,7 +149,7 @@ test('a put into a large one reads nothing, and whoever asks is told the truth',
   assert.is(shard.run(key, { op: 'delete' }).type, 'noSuchKey')
 })
 
-test('keys that the sample misses are counted one by one for as long as it does', () => {
+test('keys are counted exactly for as long as the sample misses them', () => {
   const shard = new Shard()
   const missed = keysOf(4_000).filter(key => !shard.isInSample(key))
   for (const key of missed) shard.put(key, 1)
@@ -157,7 +157,7 @@ test('keys that the sample misses are counted one by one for as long as it does'
   assert.equal([shard.state.counting, shard.state.keys], ['both', missed.length])
 })
 
-test('a giver that knows its sample alone is believed as far as that goes', () => {
+test('the counts of a source that has only a sample are checked as far as the sample goes', () => {
   const shard = new Shard()
   for (const key of keysOf(50)) shard.put(key, 10)
   const { keys, bytes, sampledKeys, sampledBytes } = shard.state

@@ -74,7 +74,7 @@ test('puthash answers the previous value and stores the hash of both, as in the 
   assert.is(Buffer.from(third.reply.value).toString(), '427180061')
 })
 
-test('the answer of a write that has run is known without the log, of no other', () => {
+test('only a write that has run can be answered without the log', () => {
   const shard = new Shard()
   const session = { client: 'c', number: 1, acked: 0 }
   const request: WriteRequest = {
@@ -120,7 +120,7 @@ function plain({ source, start, end, ...write }: LoggedWrite) {
   return { ...write, value: Buffer.from(source.subarray(start, end)).toString() }
 }
 
-test('a repeated request gets the first answer and changes nothing (R1)', () => {
+test('a repeated request gets the first answer and changes nothing', () => {
   const shard = new Shard()
   const first = shard.run(1, puthash('a'))
   const after = shard.store.dump()
@@ -132,7 +132,7 @@ test('a repeated request gets the first answer and changes nothing (R1)', () => 
   assert.equal(shard.store.dump(), after)
 })
 
-test('the same number with other content is refused, without effect (R2)', () => {
+test('the same number with other content is refused, without effect', () => {
   const shard = new Shard()
   shard.run(1, put('a'))
   const after = shard.store.dump()
@@ -141,7 +141,7 @@ test('the same number with other content is refused, without effect (R2)', () =>
   assert.equal(shard.store.dump(), after)
 })
 
-test('requests of one client may arrive in another order (R4)', () => {
+test('requests of one client may arrive in another order', () => {
   const shard = new Shard()
   for (const number of [5, 3, 4]) assert.is(shard.run(number, put(`${number}`)).reply.type, 'ok')
   for (const number of [3, 4, 5]) assert.ok(shard.run(number, put(`${number}`)).isRepeated)
@@ -206,7 +206,7 @@ test('an acknowledged reply is forgotten, and its request refused from then on',
   assert.is(lookUp(after, { client: 'c', number: 5, acked: 0 }, 7).type, 'new')
 })
 
-test('replies are bounded in number and bytes; the newest stays (R3, R7)', () => {
+test('replies are bounded in number and bytes; the newest stays', () => {
   const many = session(Array.from({ length: BOUNDS.replies + 10 }, (_, index) => index + 1))
   assert.is(many.kept.length, BOUNDS.replies)
   assert.is(many.acked, 10)

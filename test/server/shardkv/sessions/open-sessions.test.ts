@@ -96,7 +96,7 @@ function randomRuns(random: Random, count: number): readonly Run[] {
   return runs
 }
 
-test('one transaction for all commands leaves what one for each does', () => {
+test('applying all commands in one store transaction equals applying each in its own', () => {
   const seen = new Set<string | undefined>()
   for (let seed = 1; seed <= 60; seed++) {
     const runs = randomRuns(new Random(seed, 'sessions'), 80)
@@ -148,7 +148,7 @@ test('a thousand requests of one client in one transaction write its session onc
   assert.equal(sessionsPut(writes), { before: 0, atEnd: 1 })
 })
 
-test('sessions are held back in bounds: of how many, and of their bytes', () => {
+test('open sessions are bounded in number and in bytes', () => {
   const small = { op: 'put', value: Buffer.from('v') } as const
   const many = Array.from({ length: OPEN_SESSIONS_CHANGED_MAX + 10 }, (_, index) => {
     return { write: small, session: first(`c${index}`) }

@@ -29,7 +29,7 @@ function put(world: DirectedShards, gid: number, value: string, session: Session
   return world.said(id)
 }
 
-test('R1: each request of a batch is run once and gets its own answer, in order', () => {
+test('each request of a batch is run once and gets its own answer, in order', () => {
   for (const batchOps of [1, 2, 3, 100]) {
     const group = new DirectedGroup(3, { batchOps })
     group.campaign(0)
@@ -46,7 +46,7 @@ test('R1: each request of a batch is run once and gets its own answer, in order'
   }
 })
 
-test('R1: an answer that was lost with its leader is given again, from the log or the store', () => {
+test('an answer that was lost with its leader is given again, from the log or the store', () => {
   for (const isFlushed of [false, true]) {
     const world = served()
     const session = { client: 'c', number: 1 }
@@ -65,7 +65,7 @@ test('R1: an answer that was lost with its leader is given again, from the log o
   }
 })
 
-test('R1: the same request that stands in the log twice is run once', () => {
+test('the same request that stands in the log twice is run once', () => {
   const world = served()
   const session = { client: 'c', number: 1 }
   // Taken on twice before either is decided: neither can know of the other yet.
@@ -89,7 +89,7 @@ function expire(world: DirectedShards): void {
   world.pass(100)
 }
 
-test('R3: by the time in the log, an idle session refuses what it ran, then is forgotten', () => {
+test('by the time in the log, an idle session refuses what it ran, then is forgotten', () => {
   const world = served()
   assert.is(put(world, 1, 'a', { client: 'c', number: 1 }), 'ok()')
   expire(world)
@@ -105,7 +105,7 @@ test('R3: by the time in the log, an idle session refuses what it ran, then is f
   assert.is(world.read(1, 'd'), 'ok(a)')
 })
 
-test('R3: sessions of a shard that is being given away stay as they are', () => {
+test('sessions of a shard that is being given away stay as they are', () => {
   const world = served(2)
   const session = { client: 'c', number: 1 }
   const first = put(world, 1, 'a', session)
@@ -121,7 +121,7 @@ test('R3: sessions of a shard that is being given away stay as they are', () => 
   assert.is(put(world, 2, 'a', session), first)
 })
 
-test('R6: client ids hold 128 random bits, within the length that the contract allows', () => {
+test('client ids hold 128 random bits, within the length that the contract allows', () => {
   const clients = Array.from({ length: 200 }, () => new Numbering().take(1).client)
   assert.is(new Set(clients).size, clients.length)
   for (const client of clients) {
@@ -130,7 +130,7 @@ test('R6: client ids hold 128 random bits, within the length that the contract a
   }
 })
 
-test('R8: of what waits at a leader that is none any more, only what was proposed is uncertain', () => {
+test('when a leader is deposed, only its proposed requests have an unknown outcome', () => {
   const group = new DirectedGroup(3, { pipelineSlots: 1 })
   group.campaign(0)
   group.settle()
@@ -144,7 +144,7 @@ test('R8: of what waits at a leader that is none any more, only what was propose
   assert.equal(said, ['notLeader', 'unknown', 'notLeader', 'notLeader'])
 })
 
-test('G8: what waits at a leader is bounded, what is more is refused, and there is room again', () => {
+test("a leader's queue is bounded, refuses the excess, and accepts again once it drains", () => {
   const bounds = [{ queueOps: 3 }, { queueBytes: 300 }]
   for (const bound of bounds) {
     const group = new DirectedGroup(3, { ...bound, reads: 2, pipelineSlots: 1, batchOps: 1 })
@@ -165,7 +165,7 @@ test('G8: what waits at a leader is bounded, what is more is refused, and there 
   }
 })
 
-test('S14: no token gets behind the HTTP edge, so none can stand in a log or a store', async () => {
+test('no token gets behind the HTTP edge, so none can stand in a log or a store', async () => {
   const node = new KvNode()
   const options = { token: TOKENS.writer, body: 'value' }
   await node.request('PUT', '/v1/kv/key', options)

@@ -38,7 +38,7 @@ test('clients count once per shard; repeats and refusals do not count', () => {
   assertTold(world, [3])
 })
 
-test('they go with their shard, and are gone when it is swept', () => {
+test('sessions move with their shard, and are gone when it is swept', () => {
   const world = new DirectedShards(2)
   world.configure(1, 1, 2, 2)
   world.settle()
@@ -51,7 +51,7 @@ test('they go with their shard, and are gone when it is swept', () => {
   assertTold(world, [1, 3])
 })
 
-test('a restart counts what is there', () => {
+test('a restart counts the stored sessions', () => {
   const world = new DirectedShards(1)
   world.configure(1, 1, 1, 1)
   world.settle()
@@ -65,7 +65,7 @@ test('a restart counts what is there', () => {
   assertTold(world, [3])
 })
 
-test('forgotten ones are gone', () => {
+test('expired sessions are no longer counted', () => {
   const world = new DirectedShards(1)
   world.configure(1, 1, 1, 1)
   world.settle()

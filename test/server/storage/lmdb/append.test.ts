@@ -36,7 +36,7 @@ function onFile(pageBytes: number, work: (file: LmdbFile, data: string) => void)
   })
 }
 
-test('only values for ever greater keys are appended, and no other is passed over in silence', () =>
+test('only values forever greater keys are appended, and no other is passed over in silence', () =>
   onFile(4_096, ({ root, states: [tree] }) => {
     const of = (...keys: string[]) => listed(keys.map(key => [key, Buffer.from(key)]))
     assert.ok(canAppend(tree, of('\0', 'm')))
@@ -60,7 +60,7 @@ function drawRound(random: Random, round: number): readonly Change[] {
 }
 
 for (const pageBytes of [4_096, 16_384]) {
-  test(`the room made for appending is enough (pages of ${pageBytes})`, () =>
+  test(`the space reserved for appending is enough (pages of ${pageBytes})`, () =>
     onFile(pageBytes, (file, data) => {
       const room = new FileReserve(file, data)
       const random = new Random(pageBytes, 'appended')
@@ -105,7 +105,7 @@ test('a snapshot fills its pages, and the file is hardly longer than they are', 
     assert.ok(size < 30e6, `${size} bytes for 21 MB`)
   }))
 
-test('a snapshot that outruns the disk, and is changed at once, takes hardly more room', () =>
+test('a snapshot that outruns the disk, and is changed at once, takes hardly more space', () =>
   inFolder(async dir => {
     const { store, replacement, keys, value } = await beginSnapshot(dir)
     for (let from = 0; from < keys.length; from += 5_000) {
@@ -121,7 +121,7 @@ test('a snapshot that outruns the disk, and is changed at once, takes hardly mor
     assert.ok(size < 30e6, `${size} bytes for 21 MB`)
   }))
 
-test('the zeros for a large round reach the disk a few MB at a time', () =>
+test('the zeros for a large flush reach the disk a few MB at a time', () =>
   onFile(4_096, (file, data) => {
     const room = new FileReserve(file, data)
     const sizes = [fs.statSync(data).size]

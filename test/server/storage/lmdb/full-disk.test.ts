@@ -37,7 +37,7 @@ function drawRound(random: Random): Layer {
 }
 
 for (const pageBytes of PAGES_BYTES) {
-  test(`the room made for a round is enough for all that LMDB writes in it (pages of ${pageBytes})`, () => {
+  test(`the space reserved for a flush covers all that LMDB writes in it (pages of ${pageBytes})`, () => {
     for (let seed = 1; seed <= 3; seed++) writeRounds(seed, pageBytes)
   })
 }
@@ -119,7 +119,7 @@ function runOnSmallDisk(folder: string, mount: string, script: string, after = '
 }
 
 for (const kind of ['tree', 'runs']) {
-  test(`with any number of pages left a round lands or is refused whole, and lands with room (${kind})`, () => {
+  test(`with any number of free pages a flush commits or fails whole, and commits given space (${kind})`, () => {
     if (process.getuid?.() !== 0)
       return console.log('\nSKIPPED: full disk, page by page: needs root')
     const folder = makeFolder()
@@ -138,7 +138,7 @@ for (const kind of ['tree', 'runs']) {
   })
 }
 
-test('a shard is deleted where the disk has no room to copy its pages', () => {
+test('a shard is deleted where the disk has no space to copy its pages', () => {
   const folder = makeFolder()
   const mount = `mount -t tmpfs -o size=24m tmpfs ${folder} || exit 77`
   const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'short-room') : null
@@ -149,7 +149,7 @@ test('a shard is deleted where the disk has no room to copy its pages', () => {
   assert.is(ran.stdout, 'entries 1\n', `${ran.stdout}${ran.stderr}`)
 })
 
-test('a snapshot of which a part finds room is not the state, and lands whole with room', () => {
+test('a snapshot that fits only in part is not installed, and commits whole once there is space', () => {
   const folder = makeFolder()
   const mount = `mount -t tmpfs -o size=64m tmpfs ${folder} || exit 77`
   const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'half-snapshot') : null

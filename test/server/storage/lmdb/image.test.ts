@@ -44,7 +44,7 @@ async function overwrite(store: LmdbStore, times: number): Promise<void> {
 
 for (const isInRuns of [false, true]) {
   const name = isInRuns ? 'runs' : 'tree'
-  test(`it has all that was written before it, and nothing of what is written over that (${name})`, async () => {
+  test(`a file image has all earlier writes, and none of the later ones (${name})`, async () => {
     const store = await open(name, isInRuns)
     try {
       const wanted = numbered(KEYS, 'a'.repeat(200))
@@ -75,7 +75,7 @@ for (const isInRuns of [false, true]) {
   })
 }
 
-test('once it is closed, the file stops growing', async () => {
+test('once the image is closed, the file stops growing', async () => {
   const store = await open('closed', false)
   try {
     await overwrite(store, 1)

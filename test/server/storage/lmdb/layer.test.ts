@@ -9,7 +9,7 @@ const test = suite('store layer')
 
 const KEYS = 3_000
 
-test('it says what a map does, also of what was taken back', () => {
+test('a layer matches a Map, also after rollbacks', () => {
   for (let seed = 0; seed < 20; seed++) {
     const random = new Random(seed, 'layer')
     const layer = new Layer()
@@ -40,7 +40,7 @@ test('it says what a map does, also of what was taken back', () => {
   }
 })
 
-test('an order does not outlast a change, nor its being taken back', () => {
+test('a cached key order does not outlast a change or its rollback', () => {
   const layer = new Layer([['b', null]])
   const keys = () => layer.within({ from: 'a', to: 'z' }).map(([key]) => key)
   layer.sort()
@@ -50,7 +50,7 @@ test('an order does not outlast a change, nor its being taken back', () => {
   assert.equal(keys(), ['b'])
 })
 
-test('an order follows the changes between its ranges', () => {
+test('the key order reflects changes made between range scans', () => {
   const random = new Random(1, 'order')
   const layer = new Layer().sort()
   const model = new Map<string, LayerValue>()
@@ -67,7 +67,7 @@ test('an order follows the changes between its ranges', () => {
   }
 })
 
-test('what was taken back counts nothing', () => {
+test('rolled-back changes add nothing to the size', () => {
   const layer = new Layer()
   layer.set('a', Buffer.alloc(10))
   const { bytes } = layer

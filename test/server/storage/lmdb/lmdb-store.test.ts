@@ -50,19 +50,23 @@ function on(
   })
 }
 
-on('a round of any kind takes what the owner holds back', { flushBytes: 10_000 }, async store => {
-  let held = 0
-  store.completeBy(transaction => transaction.put('held', bytes(String(held))))
-  store.transact(each => each.put('large', Buffer.alloc(20_000, String(++held))))
-  const second = store.flush()
-  store.transact(each => each.put('large', Buffer.alloc(20_000, String(++held))))
-  assert.is(String(store.get('held')), '1', 'the first round began with its transaction')
-  await second
-  await until(() => store.layerBytes === 0)
-  assert.is(String(store.get('held')), '2', 'the last began when the one before had ended')
-})
+on(
+  "every kind of flush includes the writes that the store's owner has deferred",
+  { flushBytes: 10_000 },
+  async store => {
+    let held = 0
+    store.completeBy(transaction => transaction.put('held', bytes(String(held))))
+    store.transact(each => each.put('large', Buffer.alloc(20_000, String(++held))))
+    const second = store.flush()
+    store.transact(each => each.put('large', Buffer.alloc(20_000, String(++held))))
+    assert.is(String(store.get('held')), '1', 'the first round began with its transaction')
+    await second
+    await until(() => store.layerBytes === 0)
+    assert.is(String(store.get('held')), '2', 'the last began when the one before had ended')
+  },
+)
 
-on('what values lie in counts once, however many are replaced', {}, async store => {
+on('a buffer that holds values counts once, however many of them are replaced', {}, async store => {
   const batches = [Buffer.alloc(50_000), Buffer.alloc(50_000)]
   for (const source of batches) {
     store.transact(transaction => {
@@ -82,14 +86,18 @@ on('changes go to disk by themselves when there are many', { flushBytes: 10_000 
   assert.is(store.get('large')?.length, 20_000)
 })
 
-on('many small changes do so, too, since each may copy a page', { flushKeys: 3 }, async store => {
-  const put = (key: string): void => store.transact(each => each.put(key, Buffer.alloc(10)))
-  for (const key of ['a', 'b', 'a', 'b']) put(key)
-  assert.ok(store.layerBytes > 0)
-  put('c')
-  await until(() => store.layerBytes === 0)
-  assert.is(store.get('c')?.length, 10)
-})
+on(
+  'many small changes also trigger a flush, since each may copy a page',
+  { flushKeys: 3 },
+  async store => {
+    const put = (key: string): void => store.transact(each => each.put(key, Buffer.alloc(10)))
+    for (const key of ['a', 'b', 'a', 'b']) put(key)
+    assert.ok(store.layerBytes > 0)
+    put('c')
+    await until(() => store.layerBytes === 0)
+    assert.is(store.get('c')?.length, 10)
+  },
+)
 
 on(
   'a transaction waits for the disk when too much is in memory',
@@ -237,7 +245,7 @@ on(
 )
 
 on(
-  'two megabytes of values begin a round, and those that were replaced do not',
+  'two megabytes of values begin a flush, and those that were replaced do not',
   {},
   async store => {
     const value = Buffer.alloc(100_000)

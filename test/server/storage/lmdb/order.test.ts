@@ -28,7 +28,7 @@ function check(keys: readonly string[]): void {
   assert.is(found[wrong], wanted[wrong])
 }
 
-test('it is that of their bytes', () => {
+test('keys are sorted in byte order', () => {
   const byte = fc.oneof(fc.constantFrom(0, 1, 255), fc.nat(255))
   const end = fc.array(byte, { maxLength: 12 }).map(bytes => String.fromCharCode(...bytes))
   const start = fc.constantFrom('', 'k\0', 'key '.repeat(20))
@@ -36,7 +36,7 @@ test('it is that of their bytes', () => {
   fc.assert(fc.property(fc.array(key, { maxLength: 100 }), check))
 })
 
-test('also of many keys that begin alike, more than a piece can hold', () => {
+test('many keys with a common prefix are sorted, more than one piece can hold', () => {
   const keys: string[] = []
   for (let index = 0; index < 30_000; index++) {
     const name = String((index * 7_919) % 30_000)
@@ -45,7 +45,7 @@ test('also of many keys that begin alike, more than a piece can hold', () => {
   check(keys)
 })
 
-test('there may be none, or one', () => {
+test('sorting works for no key and for one', () => {
   check([])
   check([''])
   check(['one'])

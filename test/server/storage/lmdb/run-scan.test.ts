@@ -40,7 +40,7 @@ class Runs {
   }
 }
 
-test('of each key the newest change counts, in the order of the keys', () => {
+test('a scan returns the newest change of each key, in key order', () => {
   const random = new Random(7, 'runs')
   for (let round = 0; round < 30; round++) {
     const newest = new Map<ByteString, string | null>()
@@ -112,7 +112,7 @@ function nearIn(runs: Runs): RunIndex['near'] {
   return index.near.bind(index)
 }
 
-test('that a shard has no keys that end is told by one or two blocks of each run', () => {
+test('one or two blocks of each run show that a shard has no expiring keys', () => {
   const entries = Array.from(
     { length: 800 },
     (_, at) => [dataKey(at % 8, `key ${at}`), Buffer.alloc(1_000)] as const,
@@ -163,7 +163,7 @@ function pageOf(runs: Runs, from: ByteString, marks: Marks): readonly string[] {
   return page
 }
 
-test('marks change nothing of what is found, wherever a range begins', () => {
+test("marks do not change a scan's results, wherever its range begins", () => {
   const random = new Random(3, 'marks')
   const runs = stretches()
   const marks: Marks = new Map()

@@ -76,7 +76,7 @@ function packed(changes: Iterable<readonly [string, Buffer | null]>): PackedChan
   return packedChanges(Buffer.concat([...packPieces(layer)]))
 }
 
-test('blocks fit into a page, but for a change that does not, and keep the order', () => {
+test('blocks fit into a page, except for an oversized change, and keep the order', () => {
   const sizes = [0, 1, 100, 4_000, 4_050, 4_051, 9_000, 50, 60]
   const changes = Array.from(
     { length: 900 },
@@ -159,7 +159,7 @@ on('few changes among many keys stay beside the tree, and neighbours go into it'
   assert.is(list(store).filter(([, value]) => value === 'new').length, scattered.length)
 })
 
-on('what a run deletes is not found in the tree below it', {}, async ({ store, runs }) => {
+on('a key that a run deletes is not found in the tree below it', {}, async ({ store, runs }) => {
   const all = numbered(60_000, 'v'.repeat(100))
   put(store, all)
   await store.flush()
@@ -175,7 +175,7 @@ on('what a run deletes is not found in the tree below it', {}, async ({ store, r
   assert.not(deleted.some(([key]) => keys.has(key)))
 })
 
-on('while there are runs, no round goes into the tree below them', {}, async ({ store, runs }) => {
+on('while there are runs, no flush goes into the tree below them', {}, async ({ store, runs }) => {
   const all = numbered(60_000, 'v'.repeat(100))
   put(store, all)
   await store.flush()
@@ -194,7 +194,7 @@ on('while there are runs, no round goes into the tree below them', {}, async ({ 
   assert.is(text(store.get('key 00000007')), 'newest')
 })
 
-test('what lands while runs are merged stays, and merged blocks do until nobody looks there', () => {
+test('flushes during a merge are kept, and merged blocks stay until no reader needs them', () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'runs-'))
   const file = openLmdbFile({ dir, mapBytes: MAP_BYTES })
   let isMerged = false

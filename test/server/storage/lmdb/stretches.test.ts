@@ -79,7 +79,7 @@ function on(title: string, work: (rig: Rig) => Promise<void>, countMax = 128): v
   })
 }
 
-on('a shard that comes or goes passes by the runs, and puts beside it do not', async rig => {
+on('a shard that comes or goes bypasses the runs, and puts beside it do not', async rig => {
   for (const shard of [stretch('b', 0, 4_000, LONG), stretch('c', 0, 4_000, null)]) {
     const puts = scattered('beside')
     const ofShard = (await rig.round([...puts, ...shard])) - puts.length
@@ -87,12 +87,12 @@ on('a shard that comes or goes passes by the runs, and puts beside it do not', a
   }
 })
 
-on('deletions here and there are no stretch', async rig => {
+on('scattered deletions do not form a stretch', async rig => {
   const deletions = stretch('a', 0, KEYS, null).filter((_, index) => index % 20 === 0)
   assert.is(await rig.round(deletions), deletions.length)
 })
 
-on('what runs say of the keys of a stretch does not count before it', async rig => {
+on('older entries in runs do not override the keys of a stretch', async rig => {
   const ends = [0, 500, 1_023].flatMap(index => stretch('b', index, 1, 'older'))
   await rig.round([...ends, ...stretch('b', 9, 1, null)])
   assert.is(await rig.round(stretch('b', 0, 1_024, 'newer')), 4)

@@ -68,7 +68,7 @@ test('each value of a range is read once, with its key', async () => {
   assert.equal(await readOf(ALL), { keys: KEYS, scanned: KEYS.length, lookedUp: 0 })
 })
 
-test('a range that is for its keys reads no value', async () => {
+test('a keys-only range reads no value', async () => {
   assert.equal(await readOf({ ...ALL, isForKeys: true }), { keys: KEYS, scanned: 0, lookedUp: 0 })
 })
 

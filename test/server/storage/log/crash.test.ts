@@ -65,7 +65,7 @@ function check(numbers: readonly number[], progress: Progress, label: string) {
 
 const STEPS = 24
 
-test('every crash point of a run with rotation and trimming keeps what was durable', async () => {
+test('every crash point of a run with rotation and trimming keeps the durable records', async () => {
   const whole = new WalDisk()
   await script(whole, { durable: 0, trimmed: 0, written: 0 }, 1, STEPS)
   const total = whole.operations.length
@@ -97,7 +97,7 @@ async function trimAll(disk: WalDisk, progress: { durable: number }) {
   await run.wal.close()
 }
 
-test('whatever is trimmed, what segments begin with is there after any power cut (S9)', async () => {
+test('segment headers survive any power cut, whatever is trimmed', async () => {
   const whole = new WalDisk()
   await trimAll(whole, { durable: 0 })
   assert.ok(whole.operations.filter(name => name.startsWith('rename 0')).length > 2)
@@ -177,7 +177,7 @@ const command = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('reopen'), size: fc.constant(0) }) },
 )
 
-test('any mixture of appends, flushes, trims and reopenings is a list', async () => {
+test('any mixture of appends, flushes, trims and reopenings behaves like a list', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(command, { maxLength: 60 }), async commands => {
       const disk = new WalDisk()

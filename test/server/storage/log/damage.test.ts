@@ -85,7 +85,7 @@ test('a tail torn at any byte of the last write is cut, and the log goes on behi
   }
 })
 
-test('of a write torn in the middle, what is whole at its start is kept', async () => {
+test('a write torn in the middle keeps its whole leading records', async () => {
   const disk = await written(TEXTS, true)
   const at = offsets(disk)
   const content = disk.content(segmentName(1))
@@ -163,7 +163,7 @@ test('swapped records are refused', async () => {
   }
 })
 
-test('a record doubled over another is refused', async () => {
+test('a record duplicated over another is refused', async () => {
   const disk = await written(['aaaa', 'bbbb', 'cccc', 'dddd'])
   const at = offsets(disk)
   const content = disk.content(segmentName(1))
@@ -212,7 +212,7 @@ test('without the first record of the first segment nothing is guessed', async (
   assert.match(await refused(other), /first record is damaged/)
 })
 
-test('what an earlier use of a file left behind never comes back', async () => {
+test('records from an earlier use of a file never come back', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk)
   for (let slot = 1; slot <= 60; slot++) {
@@ -318,7 +318,7 @@ test('each use of a file has a seed of its own: no value can be made to look lik
   assert.ok(new Set(seeds).size >= 12, `${new Set(seeds).size} seeds`)
 })
 
-test('random damage never brings forth a record that was not written, nor a hang', async () => {
+test('random damage never yields a record that was not written, nor a hang', async () => {
   const texts = Array.from({ length: 10 }, (_, index) => `${index}`.padEnd(60, '-'))
   const disk = await written(texts)
   for (let seed = 1; seed <= 1500; seed++) {
@@ -366,7 +366,7 @@ test('the last record of the oldest segment does not pass for its first', async 
   assert.ok((await recovered(disk)).length > 10)
 })
 
-test('nor does the second of two, which leaves no earlier one to be found', () => {
+test('the second of two records does not pass for the first either', () => {
   const seed = 7
   const payloads = ['first', 'other'].map(text => Buffer.from(text))
   const records = payloads.map(payload => ({ payload, tail: null, slot: 1 }))

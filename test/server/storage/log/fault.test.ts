@@ -24,7 +24,7 @@ for (const isBlocking of [true, false]) {
     return run
   }
 
-  test(`short writes are gone on with, ${way}`, async () => {
+  test(`short writes are continued, ${way}`, async () => {
     const disk = new WalDisk()
     const run = await start(disk)
     disk.onOperation = (operation, bytes) =>
@@ -63,7 +63,7 @@ for (const isBlocking of [true, false]) {
     assert.equal(await reread(disk), ['first', 'x'.repeat(100), 'y'.repeat(100)])
   })
 
-  test(`a failed sync is the end, and never tried again, ${way}`, async () => {
+  test(`a failed sync is fatal, and never tried again, ${way}`, async () => {
     for (const code of ['EIO', 'ENOSPC']) {
       const disk = new WalDisk()
       const run = await start(disk)
@@ -89,7 +89,7 @@ for (const isBlocking of [true, false]) {
     }
   })
 
-  test(`a failed write is the end, ${way}`, async () => {
+  test(`a failed write is fatal, ${way}`, async () => {
     const disk = new WalDisk()
     const run = await start(disk)
     disk.onOperation = operation => {
@@ -107,7 +107,7 @@ for (const isBlocking of [true, false]) {
   })
 }
 
-test('without room for another segment, the active one is still written', async () => {
+test('without space for another segment, the active one is still written', async () => {
   const disk = new WalDisk()
   let isFull = false
   disk.onOperation = operation => {
@@ -135,7 +135,7 @@ test('without room for another segment, the active one is still written', async 
   assert.is((await reread(disk)).length, 7)
 })
 
-test('trimming makes the room that was missing', async () => {
+test('trimming frees the space that was missing', async () => {
   const disk = new WalDisk()
   let isFull = false
   disk.onOperation = operation => {
@@ -159,7 +159,7 @@ test('trimming makes the room that was missing', async () => {
   await run.wal.close()
 })
 
-test('closing does not wait for room', async () => {
+test('closing does not wait for space', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk, { retryMs: 60_000 })
   await run.write('first')
@@ -173,7 +173,7 @@ test('closing does not wait for room', async () => {
   assert.is(disk.openCount, 0)
 })
 
-test('a folder that cannot be made durable, or a half-made segment that stays, is the end', async () => {
+test('a folder that cannot be made durable, or a half-made segment that stays, is fatal', async () => {
   for (const failing of ['syncDirectory', 'rename']) {
     const disk = new WalDisk()
     disk.onOperation = operation => {

@@ -102,7 +102,7 @@ test('numbers count the records of this opening, not the headers', async () => {
   assert.is(again.durable(), 1)
 })
 
-test('what was appended together is one write and one sync', async () => {
+test('records appended together take one write and one sync', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk, { segmentBytes: 64 * 1024 })
   await run.write('first')
@@ -186,7 +186,7 @@ test('a file is made in few turns of the event loop', async () => {
   await run.wal.close()
 })
 
-test('what a round of the store lets go of at once is used again', async () => {
+test('all segments that one store flush releases are reused', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk)
   for (let slot = 1; slot <= 300; slot++) {
@@ -222,7 +222,7 @@ test('a closed log takes nothing more', async () => {
   await run.wal.close()
 })
 
-test('closing writes what was appended', async () => {
+test('closing writes the appended records', async () => {
   const disk = new WalDisk()
   const run = await runWal(disk)
   for (let index = 0; index < 20; index++) run.wal.append(Buffer.alloc(100, index), 0)

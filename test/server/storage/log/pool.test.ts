@@ -95,7 +95,7 @@ test('a log goes on with small segments where a larger one has no space', async 
   await run.wal.close()
 })
 
-test('a log that is closed does not rest', async () => {
+test('a closed log does not pause between writes', async () => {
   const { run, pieces } = await begun(4 * MIB)
   await run.wal.close()
   assert.ok(pieces.length < 8, pieces.join())

@@ -30,7 +30,7 @@ function reader(replica = 0, incarnation = 'a0') {
   return { lines, sink, tell }
 }
 
-test('a change of leaders is told on every side, writes are not', () => {
+test('a change of leaders is logged on every side, writes are not', () => {
   const group = new DirectedGroup(3)
   const readers = group.lives.map(({ incarnation }, id) => reader(id, incarnation))
   group.onTold = (replica, events, micros) => readers[replica]?.sink(events, { micros, wallMs: 0 })
@@ -55,7 +55,7 @@ info ready to serve requests`,
   )
 })
 
-test('a lost majority is told once a minute, until there is a leader', () => {
+test('a lost majority is logged once a minute, until there is a leader', () => {
   const { tell } = reader()
   const lost: Event = {
     type: 'electionLost',
@@ -73,7 +73,7 @@ test('a lost majority is told once a minute, until there is a leader', () => {
   assert.is(warnings(), 2, 'and anew after a leader')
 })
 
-test('a replica that starts before the others is not troubled yet', () => {
+test('a replica that starts before the others logs no warning yet', () => {
   const { tell } = reader()
   const asked = { ballot, startedAt: 0, preparedAt: 0, promises: [] } as const
   const lost: Event = { type: 'electionLost', reason: 'timeout', ...asked }
@@ -86,7 +86,7 @@ test('a replica that starts before the others is not troubled yet', () => {
   assert.equal(told, [31_100])
 })
 
-test('why a leader leads no more tells whether something is wrong', () => {
+test('the reason why a leader stepped down shows whether something is wrong', () => {
   const levels = { ballot: 'info', handedOver: 'info', noQuorum: 'warn', unreachable: 'warn' }
   for (const [reason, level] of Object.entries({ ...levels, slowDisk: 'warn' })) {
     const event: Event = { type: 'steppedDown', ballot, reason: reason as StepDownReason }
@@ -94,7 +94,7 @@ test('why a leader leads no more tells whether something is wrong', () => {
   }
 })
 
-test('a replica whose data was lost is told that it has no vote', () => {
+test('a replica whose data was lost logs that it has no vote', () => {
   const members = [{ replica: 0, incarnation: 'a0' }]
   const recovered = { type: 'recovered', promised: ballot, applied: 5, decided: 7, entries: 2 }
   const event = { ...recovered, formation: { id: 'f', members } } as Event
@@ -130,7 +130,7 @@ test('a move is two lines, however many shards it has', () => {
   }
 })
 
-test('shards that are copied one after the other are one move, by all rules', () => {
+test('shards that are copied one after the other are one move, at every cluster version', () => {
   for (const rules of RULES.keys()) {
     const { lines, sink } = reader()
     const world = new DirectedShards(2, {}, () => rules)
@@ -152,7 +152,7 @@ test('shards that are copied one after the other are one move, by all rules', ()
   }
 })
 
-test('a move that began before this replica started is told at its end', () => {
+test('a move that began before this replica started is logged at its end', () => {
   const event: Event = {
     type: 'handoffInstalled',
     ...{ ...about, ...size, shard: 7, from: 2, isFirst: false, isLeader: true },
@@ -174,7 +174,7 @@ test('shards that are left without a group, and taken up again, move nowhere', (
   assert.match(tell([...resumed, adoption])[1] ?? '', /^info resumed kept shards .* shards=0-1$/)
 })
 
-test('who changed the configuration, and why, is in its line', () => {
+test("a configuration's log line says who changed it, and why", () => {
   const cause = { op: 'join', gid: 3, servers: [], actor: 'ann', reason: 'more room' } as const
   const decided = { type: 'configDecided', num: 5, cause, movedShards: 21, groups: 3 } as const
   assert.equal(reader().tell([{ ...decided, ...about, isLeader: true }]), [

@@ -36,7 +36,7 @@ async function misfit(flags: readonly string[], own: RegExp, theirs: RegExp): Pr
   })
 }
 
-test('another peer token', async () => {
+test('a wrong peer token is named in the log', async () => {
   const file = join(cluster.folder, 'other.token')
   writeFileSync(file, 'peer-token-of-another-cluster-0123456789', { mode: 0o600 })
   const own = / error peer token was rejected: .*--peer-token-file url=http\S+ wanted=1\/0/
@@ -44,21 +44,21 @@ test('another peer token', async () => {
   await misfit(['--peer-token-file', file], own, theirs)
 })
 
-test('another cluster', async () => {
+test('a peer of another cluster is named in the log', async () => {
   const data = join(cluster.folder, 'elsewhere')
   const own = / error peer belongs to another cluster: .* url=http\S+ wanted=1\/0/
   const theirs = / error rejected a node of another cluster: .* peer=1\/2/
   await misfit(['--cluster', 'other', '--data', data], own, theirs)
 })
 
-test('swapped addresses', async () => {
+test('swapped addresses are named in the log', async () => {
   const [a, b, c] = cluster.group(1).map(({ url }) => url)
   const own = / error reached the wrong node: .*--peers.* wanted=1\/0 answer=this is replica 1\/1/
   const theirs = / error rejected a connection meant for another node: .* wanted=1\/[01]/
   await misfit(['--peers', `0=${b},1=${a},2=${c}`], own, theirs)
 })
 
-test('a replica in place of the shardmasters', async () => {
+test('a replica in place of the shardmasters is named in the log', async () => {
   const [{ url = '' } = {}] = cluster.group(1)
   const own =
     / error reached the wrong node: .*--shardmasters.* wanted=0\/0 answer=this is replica 1\/0/
@@ -66,7 +66,7 @@ test('a replica in place of the shardmasters', async () => {
   await misfit(['--shardmasters', url], own, theirs)
 })
 
-test('another number of shards, or partitioner, than the cluster has', async () => {
+test("a shard count or partitioner that differs from the cluster's is named in the log", async () => {
   await cluster.kill('sm0')
   for (const [flag, wrong, right] of [
     ['--shards', '128', '64'],
@@ -80,7 +80,7 @@ test('another number of shards, or partitioner, than the cluster has', async () 
   await cluster.ready(['sm0'])
 })
 
-test('a peer that is lost and comes back, while another one stands still', async () => {
+test('the log names a peer that is lost and comes back, and another that is frozen', async () => {
   await cluster.kill(ODD)
   cluster.restart(ODD)
   await cluster.ready()

@@ -34,7 +34,7 @@ test('a node that does not fit is named once in ten minutes, each kind by itself
   assert.is(new Set(lines).size, 4)
 })
 
-test('a node with two wrong settings is told of both', () => {
+test('a node with two wrong settings logs both', () => {
   const { onNote } = peerLines(log, new RepeatFilter(() => now))
   for (const wanted of ['1/0', '0/0', '1/0']) {
     onNote({ type: 'peerRefused', status: 421, detail: '', says: '1/2', wanted, from: null })
@@ -42,7 +42,7 @@ test('a node with two wrong settings is told of both', () => {
   assert.is(lines.length, 2)
 })
 
-test('strangers fill neither the log nor the memory', () => {
+test('unknown peers fill neither the log nor the memory', () => {
   const { onNote } = peerLines(log, new RepeatFilter(() => now))
   for (let count = 0; count < 10_000; count++) onNote(refused(401, `1/${count}`, '10.0.0.9'))
   assert.is(lines.length, 1, 'whatever they call themselves')
@@ -52,7 +52,7 @@ test('strangers fill neither the log nor the memory', () => {
   assert.is(lines.length, 64, 'and a port scan is no replica')
 })
 
-test('a disk that fills says so once, and once when it has room', () => {
+test('a disk that fills says so once, and once when it has space', () => {
   const disk = new StorageLines(log, () => now)
   for (now = 0; now < 60_000; now += 1_000) disk.onFull(now % 2_000 === 0 ? 'log' : 'store')
   assert.equal(lines, ['error the disk is full'])

@@ -85,7 +85,7 @@ test('an acceptor that answers late is counted with the time since it was asked'
   assert.ok(near(late()!.sum - before.sum, 0.04), String(late()!.sum - before.sum))
 })
 
-test('a leader that is outdone counts what it leaves open, and why it went', () => {
+test('a preempted leader counts its open slots, and why it stepped down', () => {
   const { group, metrics } = watched()
   elect(group, 0, [1])
   group.settle()
@@ -115,7 +115,7 @@ test('reads count by confirmation, with the wait of the oldest', () => {
   assert.ok(near(paxos.readWaits.quorum.sum, 0.005), String(paxos.readWaits.quorum.sum))
 })
 
-test('who was away counts what it caught up', () => {
+test('a replica that was away counts the slots that it caught up on', () => {
   const { group, metrics } = watched()
   elect(group, 0, [1])
   group.settle([0, 1])

@@ -68,7 +68,7 @@ test('a counter has its name in the text format, and its family name in OpenMetr
   assert.ok(open.endsWith('\n# EOF\n'))
 })
 
-test('a few series of a counter are there before they have a value', async () => {
+test('a few series of a counter are exported before they have a value', async () => {
   const lines = linesOf(await archive().scrape('text'), 'shardglass_archive_spans_total')
   assert.equal(lines.slice(1).sort(), [
     'shardglass_archive_spans_total{result="duplicate"} 0',
@@ -174,7 +174,7 @@ const IDLE: ShardkvStatus = {
   isSafeToStop: false,
 }
 
-test('what alerts count is there before it has happened', async () => {
+test('counters that alerts use are exported before their first event', async () => {
   const found = new Map<string, string>()
   for (const kind of ['shardkv', 'shardmaster'] as const) {
     const { telemetry, registry } = fresh(kind)
@@ -248,7 +248,7 @@ test('an exemplar has one time, however often it is read, and the next one a lat
   assert.ok(next > first, times.join(' '))
 })
 
-test('OpenMetrics is for those who ask for it', () => {
+test('OpenMetrics is served only to scrapers that ask for it', () => {
   const prometheus =
     'application/openmetrics-text;version=1.0.0,application/openmetrics-text;version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1'
   assert.is(formatFor(prometheus), 'openMetrics')

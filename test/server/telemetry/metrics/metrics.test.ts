@@ -184,7 +184,7 @@ test('no series comes twice, and there are about a thousand, all shards in one g
   assert.is(sumOf(leader, `${PREFIX}shard_serving`), 64, 'the worst case: every shard is here')
 })
 
-test('values are those of what was done', async () => {
+test('metric values match the operations that were run', async () => {
   const { name, url } = await cluster.leader(1)
   const leader = exported.get(name)!
   const at = (family: string, labels = {}) => seriesValue(leader, PREFIX + family, labels)
@@ -241,7 +241,7 @@ type Standing = {
   readonly slots: { readonly decided: number }
 }
 
-test('the status of a node has what each of its connections speaks', async () => {
+test('the status of a node has the protocol of each of its connections', async () => {
   const { url } = await cluster.leader(1)
   const { peers } = (await (await get(`${url}/v1/status`)).json()) as {
     peers: { gid: number; versions: { wire: number } | null }[]
@@ -282,7 +282,7 @@ test('exemplars are traces of instances in the log', async () => {
   }
 })
 
-test('promtool has nothing against our families', () => {
+test('promtool finds no fault with our families', () => {
   const isThere = spawnSync('promtool', ['--version']).status === 0
   if (!isThere) return console.log('\nSKIPPED: promtool check metrics: prometheus is not installed')
   for (const [name, text] of texts) {

@@ -5,7 +5,7 @@ import { StorageMetrics } from '../../../../server/telemetry/metrics/storage-met
 
 const test = suite('storage metrics')
 
-test('the disk is asked once for both figures of a scrape, and not at all in memory', () => {
+test('the disk is queried once for both values of a scrape, and not at all in memory', () => {
   const storage = new StorageMetrics()
   assert.is(storage.space(), null)
   storage.folder = tmpdir()
