@@ -41,7 +41,8 @@ export function followPeerTokens(
     try {
       stamp = stampOf(path)
       const next = read()
-      // A step of a rotation keeps one token. Any other change cuts this process off from those that lack it.
+      // A step of a rotation keeps one token. Any other change cuts this process off from those
+      // that lack it.
       if (!isRequested && !next.some(token => tokens.includes(token))) {
         return log('warn', REPLACED, { event: 'peerTokenReplaced', path })
       }

@@ -3,8 +3,9 @@
 import { statSync } from 'node:fs'
 
 /**
- * Returns a function that gives the current value, at the cost of one `stat`. Throws if the file cannot
- * be read now. Later failures keep the previous value, and are reported once per state of the file.
+ * Returns a function that gives the current value, at the cost of one `stat`. Throws if the file
+ * cannot be read now. Later failures keep the previous value, and are reported once per state of
+ * the file.
  */
 export function reloadedFile<Value>(
   path: string,

@@ -1,5 +1,5 @@
-// Files that hold a secret. Several processes may create one at once, so each writes a temporary file and
-// links it to the name: the first wins and the others read what it wrote.
+// Files that hold a secret. Several processes may create one at once, so each writes a temporary
+// file and links it to the name: the first wins and the others read what it wrote.
 
 import { randomBytes } from 'node:crypto'
 import {

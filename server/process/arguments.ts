@@ -20,7 +20,10 @@ export function brokenArgument(
   return broken ?? null
 }
 
-/** The value of the last `--flag value` or `--flag=value`, for what is needed before the flags are parsed. */
+/**
+ * The value of the last `--flag value` or `--flag=value`, for what is needed before the flags are
+ * parsed.
+ */
 export function lastValue(argv: readonly string[], flag: string): string | undefined {
   const at = argv.findLastIndex(word => word === flag || word.startsWith(`${flag}=`))
   return argv[at] === flag ? argv[at + 1] : argv[at]?.slice(flag.length + 1)
@@ -50,8 +53,8 @@ function ownCommandLine(): Buffer | null {
 }
 
 /**
- * Commas or white space separate items, and a final comma is allowed. An empty item elsewhere is kept: it is
- * what an unset shell variable leaves.
+ * Commas or white space separate items, and a final comma is allowed. An empty item elsewhere is
+ * kept: it is what an unset shell variable leaves.
  */
 export function splitList(text: string): string[] {
   return text

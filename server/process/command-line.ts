@@ -4,9 +4,9 @@
 import type { Command, Option } from 'commander'
 
 /**
- * What different values for one flag mean. `last`: the last one applies, with a warning, because scripts
- * override their defaults this way. `all`: they form one list. `refused`: the flag selects what is acted on,
- * so the user may well mean both.
+ * What different values for one flag mean. `last`: the last one applies, with a warning, because
+ * scripts override their defaults this way. `all`: they form one list. `refused`: the flag selects
+ * what is acted on, so the user may well mean both.
  */
 export type Repetition = 'last' | 'all' | 'refused'
 
@@ -19,7 +19,10 @@ export type GivenOption = {
 
 export type Findings = { readonly mistakes: string[]; readonly warnings: string[] }
 
-/** Call it before parsing. Its result returns the flags that have been parsed since its previous call. */
+/**
+ * Call it before parsing. Its result returns the flags that have been parsed since its previous
+ * call.
+ */
 export function recordOptions(program: Command): () => readonly GivenOption[] {
   const given = new Map<Option, GivenOption>()
   const listen = (command: Command): void => {
@@ -39,7 +42,10 @@ export function recordOptions(program: Command): () => readonly GivenOption[] {
   }
 }
 
-/** Joins the values of `all` flags in their command's options. Never quotes a repeated value: it may be a secret. */
+/**
+ * Joins the values of `all` flags in their command's options. Never quotes a repeated value: it may
+ * be a secret.
+ */
 export function reviewOptions(
   given: readonly GivenOption[],
   argv: readonly string[],

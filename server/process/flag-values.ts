@@ -24,7 +24,9 @@ export function oneOf<const Choice extends string>(choices: readonly Choice[]): 
   return valueKind(choices.join(' or '), text => choices.find(choice => choice === text) ?? null)
 }
 
-/** A blank text is refused: `Number` reads it as 0, and it is what an unset shell variable leaves. */
+/**
+ * A blank text is refused: `Number` reads it as 0, and it is what an unset shell variable leaves.
+ */
 export function numberWhere(
   expected: string,
   isValid: (value: number) => boolean,

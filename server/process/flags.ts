@@ -1,5 +1,6 @@
-// Flags of a process. One table gives its help, its validation and the type of its options. The entry
-// `peerTokenFile` is the flag `--peer-token-file` and the variable SHARDGLASS_PEER_TOKEN_FILE.
+// Flags of a process. One table gives its help, its validation and the type of its options. The
+// entry `peerTokenFile` is the flag `--peer-token-file` and the variable
+// SHARDGLASS_PEER_TOKEN_FILE.
 
 import { Command, CommanderError } from 'commander'
 import type * as z from 'zod'
@@ -71,7 +72,9 @@ export function parseFlags<Table extends FlagTable>(
   return checkFlags(table, readFlags(command, table, argv, warn))
 }
 
-/** The first half of `parseFlags`, for programs in which one flag decides which others are required. */
+/**
+ * The first half of `parseFlags`, for programs in which one flag decides which others are required.
+ */
 export function readFlags(
   command: string,
   table: FlagTable,

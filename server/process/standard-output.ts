@@ -1,6 +1,7 @@
-// Makes the exit code of a command-line program tell whether its output arrived. Node by itself drops the rest of a
-// short write to a file, and as the first process of a container it ignores signals. The guard works on
-// `process.stdout` itself, so it covers every command, however that prints.
+// Makes the exit code of a command-line program tell whether its output arrived. Node by itself
+// drops the rest of a short write to a file, and as the first process of a container it ignores
+// signals. The guard works on `process.stdout` itself, so it covers every command, however that
+// prints.
 
 import { fstatSync, fsyncSync, type Stats, statSync, writeFileSync } from 'node:fs'
 import { Socket } from 'node:net'
@@ -27,8 +28,8 @@ let mustBeWhole = false
 let held = ''
 
 /**
- * Call it first. A command goes on after a failed write, so that `… --wait | head -1` still does its work; it then
- * exits with its own code, or with EXIT_UNWRITTEN instead of 0.
+ * Call it first. A command goes on after a failed write, so that `… --wait | head -1` still does
+ * its work; it then exits with its own code, or with EXIT_UNWRITTEN instead of 0.
  */
 export function guardOutput(onFailure: (detail: string) => void): void {
   report = onFailure
@@ -44,12 +45,17 @@ export function guardOutput(onFailure: (detail: string) => void): void {
   }
 }
 
-/** For output that is useless or lost if its reader leaves early. Otherwise that is no failure, as with `| head`. */
+/**
+ * For output that is useless or lost if its reader leaves early. Otherwise that is no failure, as
+ * with `| head`.
+ */
 export function requireWholeOutput(): void {
   mustBeWhole = true
 }
 
-/** For output that is a file format. After `2>&1`, messages are printed only if the command fails. */
+/**
+ * For output that is a file format. After `2>&1`, messages are printed only if the command fails.
+ */
 export function reserveOutput(): void {
   requireWholeOutput()
   if (process.stdout.isTTY || !isSameFile(fstatSync(STDOUT), fstatSync(STDERR))) return
@@ -59,7 +65,9 @@ export function reserveOutput(): void {
   }
 }
 
-/** For long or endless output: waits for a slow reader, and throws OutputClosed once there is none. */
+/**
+ * For long or endless output: waits for a slow reader, and throws OutputClosed once there is none.
+ */
 export async function writeOutput(text: string): Promise<void> {
   const error = await new Promise<Error | null | undefined>(done =>
     process.stdout.write(text, done),

@@ -124,7 +124,9 @@ function flagConflictOf(
   return `--partitioner ${partitioner}: this cluster was created with ${config.partitioner} and keeps it; start it with that, or without`
 }
 
-/** For use after each step: calls `onKnown` once, as a new replica learns its configuration late. */
+/**
+ * For use after each step: calls `onKnown` once, as a new replica learns its configuration late.
+ */
 function untilKnown(config: () => Config | null, onKnown: () => void): () => void {
   let isKnown = false
   return () => {

@@ -35,8 +35,8 @@ const PATTERN = Buffer.from(Array.from({ length: PERIOD }, (_, at) => at))
 let verdict: Promise<Verdict> | null = null
 
 /**
- * Resolves after the first trial of this process. An undecided one is repeated in the background. Until
- * one has passed, sockets are used as documented.
+ * Resolves after the first trial of this process. An undecided one is repeated in the background.
+ * Until one has passed, sockets are used as documented.
  */
 export function trySockets(trialMs = TRIAL_MS): Promise<Verdict> {
   const attempt = async (retryMs: number): Promise<Verdict> => {

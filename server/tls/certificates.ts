@@ -1,5 +1,5 @@
-// Reads a certificate, its key and a CA bundle, and names the common mistakes in them. Whether they work
-// is decided by a handshake (self-handshake.ts).
+// Reads a certificate, its key and a CA bundle, and names the common mistakes in them. Whether they
+// work is decided by a handshake (self-handshake.ts).
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { isCode, readSecret } from '../credentials/secrets.ts'

@@ -34,7 +34,10 @@ function restrictPlainHttp(options: TlsOptions & GivenUrls): void {
   )
 }
 
-/** Await it before the first connection. Rejects if the files cannot be used; later reloads only log that. */
+/**
+ * Await it before the first connection. Rejects if the files cannot be used; later reloads only log
+ * that.
+ */
 export async function startTls(
   options: TlsOptions & GivenUrls,
   role: TlsRole,

@@ -92,7 +92,10 @@ export class TlsContext implements TlsConnector {
     return socket
   }
 
-  /** Closes the connection when a CA is removed: a peer channel would otherwise stay trusted for ever. */
+  /**
+   * Closes the connection when a CA is removed: a peer channel would otherwise stay trusted for
+   * ever.
+   */
   track(socket: TLSSocket): void {
     this.verified.add(socket)
     socket.once('close', () => this.verified.delete(socket))

@@ -3,8 +3,8 @@
 // A group's addresses come from three sources. The first that has them wins:
 //
 // 1. Another node's report, if it rests on a newer configuration (address-poller.ts, through
-// fetch-members.ts). A group needs a leader to adopt a configuration, so replicas that have lost
-// each other could not learn their new addresses from their own log.
+//    fetch-members.ts). A group needs a leader to adopt a configuration, so replicas that have lost
+//    each other could not learn their new addresses from their own log.
 // 2. This replica's own configuration, which lists the groups whose members or addresses changed.
 // 3. The flags --peers and --shardmasters. With --join, join.ts discovers them at startup.
 //

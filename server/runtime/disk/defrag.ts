@@ -1,4 +1,5 @@
-// POST /v1/defrag: returns the free pages of this replica's store to the file system, in the background.
+// POST /v1/defrag: returns the free pages of this replica's store to the file system, in the
+// background.
 
 import type { DefragStatus } from '../../base/backend.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'

@@ -1,5 +1,5 @@
-// Watches a replica's disk, tells the core when it is full, and spends the reserve so that the log and
-// the store can still record elections and deletes.
+// Watches a replica's disk, tells the core when it is full, and spends the reserve so that the log
+// and the store can still record elections and deletes.
 
 import { statfsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
@@ -13,7 +13,9 @@ import { growReserve, reservedBytes, shrinkReserve } from '../../storage/reserve
 import { SpaceGauge } from './space-gauge.ts'
 
 const MIB = 1024 * 1024
-/** The default, or a quarter of a smaller file system. Covers what is in flight when writes stop. */
+/**
+ * The default, or a quarter of a smaller file system. Covers what is in flight when writes stop.
+ */
 const RESERVE_BYTES = 256 * MIB
 /**
  * Sizes of the reserve file: full, reduced to one log segment, and reduced to what restarts need.
@@ -78,7 +80,10 @@ export class DiskMonitor {
     this.timer = setTimeout(() => this.start(), intervalMs).unref()
   }
 
-  /** A replica that cannot store what it is sent drops it, like a lossy network, to bound its memory. */
+  /**
+   * A replica that cannot store what it is sent drops it, like a lossy network, to bound its
+   * memory.
+   */
   drops({ type }: Message): boolean {
     return this.isExhausted && REPLICATION.has(type)
   }

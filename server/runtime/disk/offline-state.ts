@@ -87,7 +87,9 @@ export class OfflineState {
   }
 }
 
-/** Applies all accepted values up to the first gap. Returns how many were not known to be decided. */
+/**
+ * Applies all accepted values up to the first gap. Returns how many were not known to be decided.
+ */
 function replay(store: ReadOnlyStore, gid: number, records: readonly LogRecord[]): number {
   const { log } = recover(records, readApplied(store))
   const assumed = log

@@ -1,5 +1,5 @@
-// What a running replica does about its data directory: watches its space, defragments it, and keeps
-// the evidence of rolled-back peers.
+// What a running replica does about its data directory: watches its space, defragments it, and
+// keeps the evidence of rolled-back peers.
 
 import { existsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'

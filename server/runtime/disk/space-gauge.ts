@@ -1,5 +1,5 @@
-// Decides from measurements whether a replica's disk counts as full. Deleted data leaves free pages in
-// the store's file rather than free space in the file system, so those pages count as available.
+// Decides from measurements whether a replica's disk counts as full. Deleted data leaves free pages
+// in the store's file rather than free space in the file system, so those pages count as available.
 
 import type { StoreSpace } from '../../storage/lmdb/lmdb-store.ts'
 
@@ -22,7 +22,10 @@ export class SpaceGauge {
   isLow = false
   /** How much can be written before the disk counts as full. */
   availableBytes = 0
-  /** Free pages that have proved useless, for example because they are too scattered for large values. */
+  /**
+   * Free pages that have proved useless, for example because they are too scattered for large
+   * values.
+   */
   private uselessBytes = 0
   /** Size of the store's file when writes began to depend on its free pages. */
   private baselineBytes = Number.POSITIVE_INFINITY

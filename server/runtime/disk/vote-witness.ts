@@ -41,7 +41,9 @@ export class VoteWitness {
   private readonly options: VoteWitnessOptions
   private readonly start = randomInt(2 ** 32)
   private readonly peers = new Map<number, VoteHistory>()
-  /** Ids of rolled-back starts that were seen from a working group, which they cannot have split. */
+  /**
+   * Ids of rolled-back starts that were seen from a working group, which they cannot have split.
+   */
   private readonly harmless = new Set<number>()
   private own: VoteHistory
   private timer: NodeJS.Timeout | null = null
