@@ -88,7 +88,7 @@ async function staysWhole(page: Page, rig: DashboardRig): Promise<void> {
   const [url = ''] = urlsOf(1)
   rig.cluster.statuses.delete(url)
   rig.nowMs += 2_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
   await page.locator('main .dot.down').waitFor({ state: 'attached' })
   assert.not.match(await page.innerText('main'), /Bad gateway/)
 }

@@ -22,7 +22,7 @@ test.after.each(async () => {
 
 async function later(ms = 2_000): Promise<void> {
   rig.nowMs += ms
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 /** The first findings are the worst. */

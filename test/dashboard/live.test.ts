@@ -42,7 +42,7 @@ async function listen(path: string): Promise<Listener> {
 
 async function look(): Promise<void> {
   rig.nowMs += 2_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 test('changed parts are sent whole, and unchanged ones are not resent', async () => {

@@ -27,8 +27,7 @@ async function poll(times = 5, before = _round => undefined): Promise<void> {
     rig.nowMs += 10_000
     for (const [url, status] of rig.cluster.statuses)
       rig.cluster.statuses.set(url, { ...status, uptimeSeconds: status.uptimeSeconds + 10 })
-    await rig.dashboard.services.reader.refresh()
-    await rig.dashboard.services.reader.health.current()
+    await rig.poll()
   }
 }
 

@@ -29,7 +29,7 @@ const textOf = (page: string) => page.replace(/<[^>]+>/g, ' ').replace(/\s+/g, '
 
 async function later(): Promise<void> {
   rig.nowMs += 2_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 test('the overview says in words that all is well, and its JSON form says the same', async () => {

@@ -27,7 +27,7 @@ const get = (path: string) => rig.get(path, { cookie: session.cookie })
 
 async function later(): Promise<void> {
   rig.nowMs += 2_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 /** The shardmasters as this session asks them. */

@@ -78,7 +78,7 @@ const html = async (path: string) => (await rig.get(path, { cookie: session.cook
 
 async function look(): Promise<void> {
   rig.nowMs += 5_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 /** Sends the page's recovery form. */

@@ -11,7 +11,7 @@ async function pageOf(cluster, path = '/overview/-/map') {
   const rig = new DashboardRig(cluster)
   try {
     const { cookie } = await rig.login(TOKEN.reader)
-    await rig.dashboard.services.reader.refresh()
+    await rig.poll()
     return await (await rig.get(path, { cookie })).text()
   } finally {
     await rig.stop()

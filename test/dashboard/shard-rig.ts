@@ -46,7 +46,7 @@ export async function withDashboard([node, ...others], work, urls = []) {
   const stop = async id => {
     cluster.statuses.delete(urls[id])
     rig.nowMs += 2_000
-    await rig.dashboard.services.reader.refresh()
+    await rig.poll()
   }
   try {
     await work({ get, stop, rig })

@@ -27,8 +27,7 @@ async function poll(times = 1) {
   for (let count = 0; count < times; count++) {
     rig.nowMs += 5_000
     age(5)
-    await rig.dashboard.services.reader.refresh()
-    await rig.dashboard.services.reader.health.current()
+    await rig.poll()
     await rig.dashboard.services.recorder.flush()
   }
 }

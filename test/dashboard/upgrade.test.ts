@@ -50,7 +50,7 @@ function setRules(url: string, rules: { current: number; newest: number } | null
 
 async function look(): Promise<void> {
   rig.nowMs += 5_000
-  await rig.dashboard.services.reader.refresh()
+  await rig.poll()
 }
 
 async function textOf(path: string, cookie = session.cookie): Promise<string> {

@@ -69,6 +69,17 @@ export class DashboardRig {
     this.dashboard = this.create()
   }
 
+  /**
+   * Polls the cluster, and waits for the health check that the poll starts. A poll starts none
+   * while an earlier one runs, and a page waits only briefly for it.
+   */
+  async poll(): Promise<void> {
+    const { reader } = this.dashboard.services
+    await reader.health.scraping
+    await reader.refresh()
+    await reader.health.scraping
+  }
+
   /** As a browser that follows nothing by itself. */
   get(path: string, headers: Readonly<Record<string, string>> = {}): Promise<Response> {
     return this.send(new Request(URL_ + path, { headers: { host: HOST, ...headers } }))
