@@ -9,7 +9,7 @@ import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
 import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
-import { inspectChains, type KnownChain } from './inspection.ts'
+import { inspectChains, isEncrypted, type KnownChain } from './inspection.ts'
 import { clusterText, isStill } from './origin.ts'
 import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
@@ -96,9 +96,13 @@ class Chains {
    * Only warns about a second writer: after a reboot, its pid may belong to an unrelated process.
    */
   private async inspectFolder(): Promise<void> {
-    const { folder, onPartialDeleted, onWarning } = this.options
+    const { folder, recipients, onPartialDeleted, onWarning } = this.options
     for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
-    for (const chain of await chainsIn(folder)) {
+    const chains = await chainsIn(folder)
+    const newest = chains.flatMap(({ files }) => files.slice(-1)).at(-1)
+    if (!recipients?.length && newest !== undefined && (await isEncrypted(newest.path)))
+      onWarning(`the earlier backups in ${folder} are encrypted, and the new ones are not`)
+    for (const chain of chains) {
       if (!(await isBeingWritten(chain))) continue
       onWarning(
         `another process may be writing ${chain.path}: give each --follow its own folder, or the shortest --keep applies`,
@@ -150,7 +154,7 @@ class Chains {
 
   private async writeChain(run: Run): Promise<void> {
     const { origin, config, port, signal, contents } = run
-    const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
+    const { folder, recipients, fullEveryMs, finishing, onScan, onFile, onWarning } = this.options
     contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
     // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an
     // older one.
@@ -190,7 +194,9 @@ class Chains {
           await capture.follow(this.options.cutEveryMs, finishing)
         } while (isIdle() && port.now() < dueAt)
         signal.throwIfAborted()
-        if (port.now() < successorAt) continue
+        const isBroken = Number.isFinite(successorAt) && chain.hasLostFullBackup
+        if (isBroken) onWarning(`the full backup of ${chain.path} is gone: a new chain begins`)
+        else if (port.now() < successorAt) continue
         successorAt = Number.POSITIVE_INFINITY
         this.start()
       }

@@ -3,6 +3,7 @@
 // copies files can carry the folder.
 
 import { createHash, randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { mkdir, readdir } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { basename, join } from 'node:path'
@@ -33,12 +34,18 @@ export class ChainWriter {
   private readonly recipients: readonly string[]
   private sequence = 0
   private previous: string | null = null
+  private fullPath: string | null = null
 
   constructor(folder: string, origin: Origin, { recipients = [], at = Date.now() }: Naming = {}) {
     this.folder = folder
     this.recipients = recipients
     this.origin = origin
     this.path = join(folder, `${stampOf(at)}-${randomBytes(4).toString('hex')}`)
+  }
+
+  /** Whether something has removed the chain's full backup, without which no later file can be restored. */
+  get hasLostFullBackup(): boolean {
+    return this.fullPath !== null && !existsSync(this.fullPath)
   }
 
   /** The file that follows the last finished one. Only one may be open at a time. */
@@ -48,12 +55,11 @@ export class ChainWriter {
       await syncDirectory(this.folder)
     }
     const start = join(this.path, String(this.sequence).padStart(8, '0'))
-    const file = await fileSink(
-      `${start}.${hostTag()}-${process.pid}`,
-      ({ at }) => `${start}-${stampOf(at)}.backup`,
-    )
+    const pathOf = ({ at }: Cut): string => `${start}-${stampOf(at)}.backup`
+    const file = await fileSink(`${start}.${hostTag()}-${process.pid}`, pathOf)
     const commit = async (cut: Cut, checksum: string): Promise<void> => {
       await file.commit(cut, checksum)
+      this.fullPath ??= pathOf(cut)
       this.sequence += 1
       this.previous = checksum
     }

@@ -96,6 +96,13 @@ export async function isEncrypted(path: string): Promise<boolean> {
     isFound = true
   }
   const parts = partsOf(path, { acceptsSummary: true, onEncrypted })
-  await parts.next().finally(() => parts.return(undefined))
+  try {
+    await parts.next()
+  } catch (error) {
+    // Damage further on does not change how the file begins.
+    if (!(error instanceof BackupError)) throw error
+  } finally {
+    await parts.return(undefined)
+  }
   return isFound
 }

@@ -13,6 +13,7 @@ export type JobFlags = {
   /** False with `--no-record`. */
   readonly record?: boolean
   readonly follow?: string
+  readonly every?: string
 }
 
 /**
@@ -20,6 +21,9 @@ export type JobFlags = {
  * switch off.
  */
 type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
+
+const SCHEDULED_DEADLINE_MS = 26 * 3_600_000
+const FOLLOW_DEADLINE_MS = 15 * 60_000
 
 /** Returned by a node of an older release, and by a cluster below version 4. */
 const NO_JOBS_STATUSES = [404, 409]
@@ -74,9 +78,16 @@ export class BackupReporter {
 export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === true): Job {
   const isFollowing = flags.follow !== undefined
   const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags
-  const unnamedAfterMs = alertAfterMsOf(flags.alertAfter ?? (isFollowing ? '15min' : '26h'))
+  const unnamedAfterMs =
+    flags.alertAfter === undefined ? defaultDeadlineMs(flags) : alertAfterMsOf(flags.alertAfter)
   const hasDeadline = job !== 'manual' || flags.alertAfter !== undefined
   return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
+}
+
+/** A follower may miss two cuts, however far apart they are. */
+function defaultDeadlineMs({ follow, every = '0s' }: JobFlags): number {
+  if (follow === undefined) return SCHEDULED_DEADLINE_MS
+  return Math.max(FOLLOW_DEADLINE_MS, 3 * Math.round((durationOf(every) ?? 0) / 1000))
 }
 
 export function jobName(text: string): string {

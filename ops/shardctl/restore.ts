@@ -49,6 +49,8 @@ export type RestoreFlags = PartFlags & {
 
 /** A continuous backup cuts every minute even if nothing changes. */
 const GAP_MS = 120_000
+const JOBS_NOTE =
+  'backup jobs are not restored, and no alert fires for one until it has run here: check shardctl backup jobs'
 
 export async function restore(
   session: Session,
@@ -203,7 +205,7 @@ async function restoreAll(
   show(
     session,
     result,
-    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}`,
+    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}\n${JOBS_NOTE}`,
   )
   return CODE.ok
 }

@@ -2,6 +2,7 @@ import {
   existsSync,
   mkdtempSync,
   readdirSync,
+  rmSync,
   readFileSync,
   statSync,
   writeFileSync,
@@ -142,6 +143,26 @@ test('--follow makes cuts through a move, starts new chains and removes outdated
   assert.equal(new Set((await cutsInFolder(folder)).map(sumOf)), new Set([0]))
   for (const { path, files } of await chainsIn(folder))
     assert.is(readdirSync(path).length, files.length)
+})
+
+test('--follow begins a new chain when its full backup is deleted, and warns when encryption stops', async () => {
+  const recipient = await identityToRecipient(await generateIdentity())
+  const fullBackups = () =>
+    readdirSync(folder, { recursive: true }).filter(name => /00000000-.*\.backup$/.test(name))
+  const encrypted = start('--follow', folder, '--every', '100ms', '--encrypt-to', recipient)
+  try {
+    await until('the first chain', () => fullBackups().length === 1)
+    rmSync(join(folder, fullBackups()[0]))
+    await runShardctl(['put', 'after-the-deletion', '1'], env())
+    await until('the second chain', () => fullBackups().length === 1)
+  } finally {
+    await encrypted.kill('SIGKILL')
+  }
+  assert.match(encrypted.err, 'is gone: a new chain begins')
+  const plain = start('--follow', folder)
+  await until('the warning', () => plain.err.includes('the new ones are not')).finally(() =>
+    plain.kill('SIGKILL'),
+  )
 })
 
 test('with a group down a backup names it, and --follow continues when it is back', async () => {

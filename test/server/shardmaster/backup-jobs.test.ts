@@ -82,6 +82,7 @@ test('a job is named by how it runs, and a manual one has no deadline unless it 
     [{}, true, ['manual', 0]],
     [{ alertAfter: '8d' }, true, ['manual', 192 * HOUR]],
     [{ follow: 'dir' }, true, ['follow', 15 * MINUTE]],
+    [{ follow: 'dir', every: '1h' }, true, ['follow', 3 * HOUR]],
     [{ job: 'nightly' }, true, ['nightly', 26 * HOUR]],
     [{ job: 'nightly', alertAfter: 'never' }, false, ['nightly', 0]],
   ]) {
