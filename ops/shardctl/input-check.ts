@@ -42,7 +42,8 @@ export function checkInput(
       if (mistake !== null) mistakes.push(mistake)
     }
     if (mistakes.length > 0) command.error(mistakes.join('; '))
-    for (const warning of [...warnings, ...ignoredInput(program)]) warn(warning)
+    const ignored = [...ignoredInput(program), ...ignoredBackupFlags(command)]
+    for (const warning of [...warnings, ...ignored]) warn(warning)
   })
 }
 
@@ -55,6 +56,17 @@ function* ignoredInput(program: Command): Iterable<string> {
     yield `--token-file is ignored: ${isFlag('token') ? '--token' : 'SHARDGLASS_TOKEN'} is set`
   }
   if (splitList(archive).length > 1) yield '--archive takes one URL: only the first applies'
+}
+
+/** `backup` is both a command and a group, so its own flags also parse after a subcommand. */
+function* ignoredBackupFlags(command: Command): Iterable<string> {
+  const { parent } = command
+  if (parent?.name() !== 'backup') return
+  for (const option of parent.options) {
+    const isGiven = parent.getOptionValueSource(option.attributeName()) === 'cli'
+    if (isGiven && !command.options.some(({ long }) => long === option.long))
+      yield `${option.long} is ignored by backup ${command.name()}`
+  }
 }
 
 function repetitionOf({ option }: GivenOption): Repetition {

@@ -2,6 +2,8 @@
 // dropped or misread without a word.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { Command } from 'commander'
 import { suite } from 'uvu'
 import { DASHBOARD_FLAGS } from '../../dashboard/options.ts'
@@ -213,11 +215,19 @@ test('no path of shardctl is left unexpanded, and no duration is 6M', () => {
 
 test('shardctl names a flag that another one outranks', () => {
   assert.match(call('status', '--token', 'a', '--token-file', 'b').said, /--token-file is ignored/)
+  assert.match(
+    call('backup', 'check', 'x', '--keep', '1d').said,
+    /--keep is ignored by backup check/,
+  )
   assert.match(call('status', '--archive', 'http://a,http://b').said, /only the first applies/)
 })
 
 test('under --json, a warning never precedes the one line of an error', async () => {
-  const twice = ['--json', '--timeout', '1', '--timeout', '2']
+  // Its own server, so that a regression cannot reach a cluster at the default address.
+  const server = createServer(socket => socket.destroy()).unref()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const own = ['--shardmasters', `http://127.0.0.1:${server.address().port}`]
+  const twice = [...own, '--json', '--timeout', '1', '--timeout', '2']
   const failed = await runShardctl([...twice, '--token', 't', 'move', '1', '2', '--pin', '--unpin'])
   assert.equal(JSON.parse(failed.err).detail, 'give --pin or --unpin, not both')
   const done = await runShardctl([...twice, 'completion', 'bash'])

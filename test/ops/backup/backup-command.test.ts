@@ -2,8 +2,8 @@ import {
   existsSync,
   mkdtempSync,
   readdirSync,
-  rmSync,
   readFileSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
