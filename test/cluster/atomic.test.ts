@@ -1,4 +1,4 @@
-// Accounts in both groups of a cluster whose leaders die and whose shards move: their sum stays.
+// The sum of accounts in two groups stays constant while leaders die and shards move.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,7 +8,7 @@ import { joined } from '../support/cluster/joined.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
 
-const test = suite('atomic changes')
+const test = suite('transactions')
 let cluster: TestCluster
 const ACCOUNTS = Array.from({ length: 6 }, (_, index) => `account/${index}`)
 const BEGIN = 1_000

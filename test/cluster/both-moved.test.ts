@@ -1,5 +1,5 @@
-// Where the replicas of a group are says a configuration, which a group adopts when its shards allow it. Until then
-// its own replicas must find each other, too.
+// Replica addresses come from configurations, which a group adopts only when its shards allow it.
+// Until then the group's replicas must still find each other.
 
 import { suite } from 'uvu'
 import { isRecord } from '../../server/base/json.ts'
@@ -9,7 +9,7 @@ import { joined } from '../support/cluster/joined.ts'
 import { GENEROUS_MS, replaced } from '../support/cluster/replaced.ts'
 import { prepare } from '../support/prepare.ts'
 
-const test = suite('both moved')
+const test = suite('two relocated replicas')
 let cluster: TestCluster
 
 prepare(test, async () => {

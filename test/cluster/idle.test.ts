@@ -1,5 +1,5 @@
-// What a cluster costs that nobody uses. The bounds are generous: on a machine that others use too,
-// every wakeup costs more. `npm run idle` prints the figures.
+// The cost of an idle cluster. The bounds are generous: on a machine that others use too, every
+// wakeup costs more. `npm run idle` prints the figures.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,5 @@
-// Groups grow and shrink by one command each, while clients go on: machines that were there from the start may go.
+// Groups grow and shrink by one command each while clients keep working. The original machines can
+// be removed too.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

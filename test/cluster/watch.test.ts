@@ -1,4 +1,4 @@
-// Watchers hear of each change once and in order, while shards move, leaders die and streams break.
+// Watchers receive each change once and in order, while shards move, leaders die and streams break.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

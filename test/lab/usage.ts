@@ -1,4 +1,4 @@
-// Flags of the programs that measure and test. Whoever asks for help, or mistypes one, is told how it is called.
+// Parses the flags of the lab's programs, and prints the usage for --help or a mistyped flag.
 
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 

@@ -1,4 +1,4 @@
-// Planted bugs of atomic changes: what a model of them (all states of small worlds) found to break a promise.
+// Planted bugs of transactions, which an exhaustive check of a small model found to be unsafe.
 
 import { LOCK_QUEUE_MUTANTS } from './lock-queue.ts'
 import { LOCKED_KEY_MUTANTS } from './locked-keys.ts'

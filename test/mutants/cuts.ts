@@ -1,4 +1,4 @@
-// Planted bugs in how a connection is doubted, replaced and dialled.
+// Planted bugs in how a connection is suspected, replaced and dialled.
 
 import type { Mutant } from './mutant.ts'
 

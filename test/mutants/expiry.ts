@@ -1,4 +1,4 @@
-// Planted bugs of keys that live for a time.
+// Planted bugs of keys with a TTL.
 
 import type { Mutant } from './mutant.ts'
 

@@ -1,4 +1,4 @@
-// Planted bugs of what watches a cluster: alerts that would stay silent, or cry for nothing.
+// Planted bugs of monitoring: alerts that would stay silent, or fire without cause.
 
 import type { Mutant } from './mutant.ts'
 

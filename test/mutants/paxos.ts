@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const PATIENCE = 'test/server/paxos/patience.test.ts'
 const RECORD = 'test/server/paxos/record.test.ts'
-const PITFALLS = 'test/server/paxos/agreement.test.ts'
+const AGREEMENT = 'test/server/paxos/agreement.test.ts'
 const NETWORK = 'test/server/paxos/partitions.test.ts'
 
 export const PAXOS_MUTANTS: readonly Mutant[] = [
@@ -27,7 +27,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'if (own.record > state.durable) break',
     replace: '',
-    by: { file: PITFALLS, test: 'does not count as the leader' },
+    by: { file: AGREEMENT, test: 'does not count as the leader' },
   },
   {
     name: 'claim-with-any-write',
@@ -48,7 +48,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return',
     replace: 'leadership === null) return',
-    by: { file: PITFALLS, test: 'a vote for an' },
+    by: { file: AGREEMENT, test: 'a vote for an' },
   },
   {
     name: 'accept-keeps-promise',
@@ -69,7 +69,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/acceptor.ts',
     find: "return reject(state, from, { ...request, reason: 'ballot' })",
     replace: 'state.promised = message.ballot',
-    by: { file: PITFALLS, test: 'a prepare below the promise' },
+    by: { file: AGREEMENT, test: 'a prepare below the promise' },
   },
   {
     name: 'accept-forgotten-as-promise',
@@ -97,14 +97,14 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/election.ts',
     find: "'persisting') return\n  if (isWritingPromise(state)) return",
     replace: "'persisting') return",
-    by: { file: PITFALLS, test: 'releases no prepare' },
+    by: { file: AGREEMENT, test: 'releases no prepare' },
   },
   {
     name: 'ballots-of-two-lives-equal',
     file: 'server/paxos/ballot.ts',
     find: 'return a.incarnation < b.incarnation ? -1 : 1',
     replace: 'return 0',
-    by: { file: PITFALLS, test: 'one total order' },
+    by: { file: AGREEMENT, test: 'one total order' },
   },
   {
     name: 'vote-counted-twice',
@@ -125,7 +125,7 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/state.ts',
     find: 'Math.floor(members / 2) + 1',
     replace: 'Math.ceil(members / 2)',
-    by: { file: PITFALLS, test: 'half of the members' },
+    by: { file: AGREEMENT, test: 'half of the members' },
   },
   {
     name: 'lowest-ballot-adopted',
@@ -153,21 +153,21 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: 'inFlight === undefined || inFlight.decidedAt === 0) return\n    if (leadership.announced',
     replace: 'inFlight === undefined) return\n    if (leadership.announced',
-    by: { file: PITFALLS, test: 'nothing is applied past a slot' },
+    by: { file: AGREEMENT, test: 'nothing is applied past a slot' },
   },
   {
     name: 'watermark-over-another-value',
     file: 'server/paxos/learner.ts',
     find: 'existing === undefined || compareBallots(existing.ballot, ballot) !== 0) break',
     replace: 'existing === undefined) break',
-    by: { file: PITFALLS, test: 'value' },
+    by: { file: AGREEMENT, test: 'value' },
   },
   {
     name: 'inherited-value-not-proposed-again',
     file: 'server/paxos/election.ts',
     find: 'entry.slot > promise.decided || entry.slot',
     replace: 'entry.slot',
-    by: { file: PITFALLS, test: 'value' },
+    by: { file: AGREEMENT, test: 'value' },
   },
   {
     name: 'no-step-down-without-quorum',
@@ -209,28 +209,28 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/state.ts',
     find: 'member.incarnation === state.self.incarnation,',
     replace: 'true,',
-    by: { file: PITFALLS, test: 'promises and accepts nothing' },
+    by: { file: AGREEMENT, test: 'promises and accepts nothing' },
   },
   {
     name: 'formed-before-all-met',
     file: 'server/paxos/bootstrap.ts',
     find: 'if (incarnation === undefined) return\n',
     replace: 'if (incarnation === undefined) continue\n',
-    by: { file: PITFALLS, test: 'a group is not formed' },
+    by: { file: AGREEMENT, test: 'a group is not formed' },
   },
   {
     name: 'leader-below-its-promise',
     file: 'server/paxos/acceptor.ts',
     find: "    stepDown(state, 'ballot')",
     replace: '',
-    by: { file: PITFALLS, test: 'a leader that promises' },
+    by: { file: AGREEMENT, test: 'a leader that promises' },
   },
   {
     name: 'candidate-below-its-promise',
     file: 'server/paxos/acceptor.ts',
     find: "    loseElection(state, 'ballot')",
     replace: '',
-    by: { file: PITFALLS, test: 'a candidate that promises' },
+    by: { file: AGREEMENT, test: 'a candidate that promises' },
   },
   {
     name: 'promise-without-forgotten-slots',

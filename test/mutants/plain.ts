@@ -1,4 +1,4 @@
-// Planted bugs of the requests that pass by Node's parser.
+// Planted bugs of the HTTP fast path.
 
 import type { Mutant } from './mutant.ts'
 

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const PITFALLS = 'test/server/shardkv/sessions/retries.test.ts'
+const RETRIES = 'test/server/shardkv/sessions/retries.test.ts'
 const QUEUE = 'test/server/replica/command-queue.test.ts'
 const READS = 'test/server/paxos/read-batching.test.ts'
 const LOG_TIME = 'test/server/replica/log-time.test.ts'
@@ -13,14 +13,14 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/command-queue.ts',
     find: 'this.length >= queueOps ||',
     replace: '',
-    by: { file: PITFALLS, test: 'queue is bounded, refuses' },
+    by: { file: RETRIES, test: 'queue is bounded, refuses' },
   },
   {
     name: 'queue-never-empty-again',
     file: 'server/replica/command-queue.ts',
     find: 'this.bytes -= bytes',
     replace: '',
-    by: { file: PITFALLS, test: 'queue is bounded, refuses' },
+    by: { file: RETRIES, test: 'queue is bounded, refuses' },
   },
   {
     name: 'batch-waits-for-nobody-answered',

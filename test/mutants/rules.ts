@@ -1,4 +1,4 @@
-// Planted bugs in how a cluster takes up new rules.
+// Planted bugs in how a cluster adopts a new cluster version.
 
 import type { Mutant } from './mutant.ts'
 

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const HOST = 'test/server/node/host.test.ts'
 const DAMAGE = 'test/server/storage/log/damage.test.ts'
-const PITFALLS = 'test/server/shardkv/sessions/retries.test.ts'
+const RETRIES = 'test/server/shardkv/sessions/retries.test.ts'
 
 export const SHELL_MUTANTS: readonly Mutant[] = [
   {
@@ -68,14 +68,14 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/command-queue.ts',
     find: 'return this.commands.splice(0, count)',
     replace: 'return this.commands.splice(0, count + 1).slice(0, count)',
-    by: { file: PITFALLS, test: 'each request of a batch' },
+    by: { file: RETRIES, test: 'each request of a batch' },
   },
   {
     name: 'replies-of-a-batch-mixed-up',
     file: 'server/replica/replica.ts',
     find: 'index += 1',
     replace: 'index += 2',
-    by: { file: PITFALLS, test: 'each request of a batch' },
+    by: { file: RETRIES, test: 'each request of a batch' },
   },
   {
     name: 'lost-proposal-called-definite',
@@ -89,7 +89,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: 'for (const { id } of this.reads.confirming) this.replies.push({ id, reply })',
     replace: '',
-    by: { file: PITFALLS, test: 'a leader is deposed' },
+    by: { file: RETRIES, test: 'a leader is deposed' },
   },
   {
     name: 'sent-before-appended',
@@ -190,7 +190,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: "if (this.reads.waiting.length >= settings.reads) return 'overloaded'",
     replace: '',
-    by: { file: PITFALLS, test: 'queue is bounded, refuses' },
+    by: { file: RETRIES, test: 'queue is bounded, refuses' },
   },
   {
     name: 'reply-from-whom-was-not-asked',

@@ -1,5 +1,5 @@
-// Planted bugs of whom a leader asks at once: ways to wait for one that does not answer, and to forget
-// those that were not asked.
+// Planted bugs of thrifty sending: waiting for an unresponsive follower, or forgetting the
+// followers that were not asked.
 
 import type { Mutant } from './mutant.ts'
 

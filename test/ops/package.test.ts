@@ -1,7 +1,6 @@
-// What somebody has who installs the package: npm packs a copy of the tree that was never built, as it
-// does for an installation from git, and installs the result in an empty folder.
-// Install scripts are left out: better-sqlite3 would be compiled for a minute. What that compiled for
-// this tree is put in its place.
+// The package as a user installs it: npm packs a copy of the tree that was never built, as it does
+// for an installation from git, and installs the result in an empty folder. Install scripts are
+// left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import {

@@ -1,5 +1,5 @@
-// What a command of the log does, and which bytes it leaves, is the same in earlier releases and here:
-// else the replicas of one group would differ while it is upgraded. Two builds apply the logs of a small
+// A log command has the same effect, and leaves the same bytes, in earlier releases and here: else
+// the replicas of one group would differ while it is upgraded. Two builds apply the logs of a small
 // cluster, and either writes them. SEEDS=N tries more, from SEED on.
 
 import { suite } from 'uvu'

@@ -1,6 +1,6 @@
-// Which copies of the data are destroyed. A group of n replicas promises to keep what it has decided
-// as long as fewer than a majority of its disks are lost: faults that destroy a disk's contents ask
-// here first, so that a violation is never the test's own doing.
+// Tracks which copies of the data are destroyed. A group of n replicas promises to keep what it has
+// decided as long as fewer than a majority of its disks are lost: faults that destroy a disk's
+// contents ask here first, so that a violation is never the test's own doing.
 
 import type { PaxosEvent } from '../../server/paxos/event.ts'
 import type { AnyNode } from './node.ts'

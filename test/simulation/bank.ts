@@ -1,5 +1,5 @@
-// Accounts in several shards. Whatever is moved between them, at once or not at all, their sum stays; and whoever finds
-// all of them as he has read them has seen a sum that was there.
+// Accounts in several shards. Their sum is constant under any transfers, committed or aborted, and
+// a client whose reads of all accounts validate must have seen that sum.
 
 import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { Random } from '../support/random.ts'

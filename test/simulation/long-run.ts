@@ -1,6 +1,7 @@
-// A run of very many seeds in pieces: what it came to so far is kept in a file, and the next piece
-// goes on with the seed after the last. A piece adds to the file only when it is whole. It begins with the seeds
-// that failed: those that hold now are listed as mended, with the commit at which they did.
+// A run of very many seeds in pieces: the totals so far are kept in a file, and the next piece goes
+// on with the seed after the last. A piece adds to the file only when it is whole. It begins with
+// the seeds that failed: those that hold now are listed as mended, with the commit at which they
+// did.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { runSeeds } from './jobs.ts'

@@ -1,5 +1,5 @@
-// Who is to vote in each group, where that changes while a run goes on: replicas beyond the first ones are spares
-// until their group wants them, and those that it wants no more run on without a vote.
+// The requested voters of each group, in runs that change them. Replicas beyond the initial ones
+// are spares until they are added, and removed replicas keep running without a vote.
 
 import { idsOf } from '../../server/shardmaster/config.ts'
 import type { Random } from '../support/random.ts'

@@ -132,7 +132,7 @@ export class Oracle implements Watcher {
     this.check(node, open <= openMax, `I11: ${open} slots are open`)
   }
 
-  /** S5: what was durable before the last write is not given up in silence. */
+  /** Records that were durable before the last write are never dropped silently. */
   checkDamaged(node: AnyNode): void {
     this.check(node, node.isBroken, 'S5: a damaged log is refused')
   }

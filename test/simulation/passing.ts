@@ -1,4 +1,4 @@
-// What becomes of messages and requests on their way between simulated processes.
+// Delivers messages and requests between simulated processes.
 
 import type { Message } from '../../server/base/contract.ts'
 import type { KeyRequest, ShardkvRequest } from '../../server/shardkv/kv/operation.ts'

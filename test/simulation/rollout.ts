@@ -1,5 +1,6 @@
-// A cluster of an earlier release is upgraded: replicas go to this release one by one, some of them back
-// and forth, until the operator has the newest rules taken up. Says also who speaks with whom.
+// A cluster of an earlier release is upgraded: replicas go to this release one by one, some of them
+// back and forth, until the operator finishes the upgrade. Also decides which replicas can talk to
+// each other.
 
 import type { Message } from '../../server/base/contract.ts'
 import { RULES } from '../../server/base/rules.ts'

@@ -179,7 +179,7 @@ export class ShardOracle {
     return newest - Math.min(newest, ...adopted)
   }
 
-  /** I8, H10: a group adopts configurations one by one, each in one slot, on all its replicas. */
+  /** I8: a group adopts configurations one by one, each in one slot, on all its replicas. */
   private checkAdoption(gid: number, config: number, slot: number): void {
     const slots = this.adopted.get(gid) ?? new Map<number, number>()
     this.adopted.set(gid, slots)

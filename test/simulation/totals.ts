@@ -1,4 +1,4 @@
-// What many runs came to, in one value that can be added up, written down and read back.
+// The totals of many runs, in one value that can be summed, saved and loaded.
 
 import { FAULT_TYPES } from './faults.ts'
 import type { RunResult } from './run-seed.ts'

@@ -1,4 +1,4 @@
-// Whose votes count in which slot of one group: what is chosen may change that from some slots later on.
+// The voters of each slot of one group. A chosen membership change takes effect some slots later.
 
 import { newMembersIn } from '../../server/paxos/batch.ts'
 import type { Member } from '../../server/paxos/message.ts'

@@ -1,3 +1,3 @@
-// Chance for tests: the one that the chaos runner uses too.
+// The seeded random generator of tests, shared with the chaos runner.
 
 export { Random } from '../lab/history/random.ts'

@@ -1,4 +1,5 @@
-// The ways through the Clerk. Each has a Clerk of its own, so that only `coalesced` shares a request.
+// The paths through the Clerk. Each has a Clerk of its own, so that only `coalesced` shares a
+// request.
 
 import type { Clerk } from '../../../server/client/clerk.ts'
 import {

@@ -1,4 +1,5 @@
-// The ways over plain HTTP, whose responses must also match openapi.json, and the dashboard's form.
+// The paths over plain HTTP, whose responses must also match openapi.json, and the dashboard's
+// form.
 
 import { runKeyOperation } from '../../../dashboard/model/key-client.ts'
 import { operationOf } from '../../../dashboard/model/key-form.ts'

@@ -1,4 +1,5 @@
-// The ways through shardctl. Its commands are parsed and run in this process: one process a case would take minutes.
+// The paths through shardctl. Its commands are parsed and run in this process: one process a case
+// would take minutes.
 
 import { isUtf8 } from 'node:buffer'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// How a soak tells memory that grows from memory that comes and goes.
+// How a soak test distinguishes growing memory from fluctuating memory.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

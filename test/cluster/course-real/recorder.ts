@@ -1,5 +1,5 @@
-// Clients whose every operation is kept with its times and outcome, for the checker; and small words
-// that the course's cases share.
+// Clients whose every operation is kept with its times and outcome, for the checker; and small
+// helpers that the course's cases share.
 
 import * as assert from 'uvu/assert'
 import { fnv1a } from '../../../server/base/bytes.ts'

@@ -1,4 +1,4 @@
-// A network that is parted anew all the time, and how long its clients wait: exact chains of
+// A network that is repartitioned all the time, and how long its clients wait: exact chains of
 // operations, each with a key of its own, over 20 s of virtual time.
 
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
-// node --import tsx test/cluster/course/run-waits.ts [--seeds N] [--from N] [--list]: how long clients wait at
-// most while a network is parted anew all the time, over many seeds. With --list each seed's figure.
+// node --import tsx test/cluster/course/run-waits.ts [--seeds N] [--from N] [--list]: how long
+// clients wait at most while a network is repartitioned all the time, over many seeds. With --list
+// each seed's figure.
 
 import { parseArgs } from 'node:util'
 import { CALM } from '../../simulation/network.ts'

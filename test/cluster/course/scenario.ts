@@ -1,5 +1,5 @@
-// What the course's tests are told in: a cluster under virtual time with clients that are called like
-// functions, partitions and restarts in one line, and a check of everything at the end.
+// The vocabulary of the course's tests: a cluster under virtual time with clients that are called
+// like functions, partitions and restarts in one line, and a check of everything at the end.
 
 import * as assert from 'uvu/assert'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'

@@ -1,5 +1,6 @@
-// The course's cases for the shardmaster. The oracle holds every configuration that anybody is told
-// against all others: one per number, even after joins and leaves, shards only at groups in it.
+// The course's cases for the shardmaster. The oracle checks every configuration that a client
+// receives against all others: one per number, balanced after joins and leaves, and shards only at
+// its own groups.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,7 +1,7 @@
-// The newest Node of a major version runs the tests of what stands nearest to it: sockets, HTTP, log and
-// store, and a whole `npm start`. The one that runs this has passed all tests already; here its sockets are
-// used as documented. Each version has a file of its own, so that none waits for the others. With more of
-// the tests: npm run versions.
+// The newest Node of a major version runs the tests of the code that depends most on Node: sockets,
+// HTTP, log and store, and a whole `npm start`. The version that runs this file has passed all
+// tests already; here it uses only documented socket interfaces. Each version has a file of its
+// own, so that none waits for the others. With more of the tests: npm run versions.
 
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'

@@ -1,5 +1,5 @@
-// An old copy of a data directory in the place of the directory: it lacks what its replica has promised since, and
-// with one more that missed it, it would decide without what was acknowledged.
+// A data directory is replaced by an old copy. The copy lacks the replica's later promises, so with
+// one more replica that missed them it could decide without acknowledged writes.
 
 import { cpSync, lstatSync, readdirSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'

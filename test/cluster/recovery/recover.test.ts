@@ -1,4 +1,4 @@
-// Two of three disks are lost: what is left serves again by one command, and new disks join it.
+// Two of three disks are lost: the survivor serves again by one command, and new disks join it.
 
 import { existsSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'

@@ -1,5 +1,5 @@
-// A client of a run that moves amounts between accounts, whatever groups have them, and now and then looks at all of
-// them at once: their sum is 0, or a change has happened in part.
+// A chaos client that transfers amounts between accounts in any groups, and now and then reads all
+// of them at once. Their sum must be 0, or a transaction was applied in part.
 
 import { type Clerk, ShardglassError } from '../../../server/client/clerk.ts'
 import type { Random } from '../history/random.ts'

@@ -1,4 +1,4 @@
-// What a kind of fault works with: the cluster, chance, time, and how to bring everything back.
+// The context of a fault: the cluster, randomness, time, and a way to repair everything.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// A client with big values, so that disks fill. It wants no answers.
+// A client that writes large values so that disks fill. It ignores the responses.
 
 import { Connections } from '../../../server/client/connections.ts'
 import { singleRequest } from '../../../server/client/operation.ts'

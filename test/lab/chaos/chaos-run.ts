@@ -1,5 +1,5 @@
-// One run: a cluster, its clients and administrator, one kind of fault again and again, then all is
-// mended and looked at.
+// One chaos run: a cluster with clients and an administrator suffers one kind of fault repeatedly,
+// and is then repaired and checked.
 
 import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

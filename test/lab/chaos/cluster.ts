@@ -1,5 +1,5 @@
-// A test cluster for faults: shardmasters and groups as real processes, each where it can be had in a
-// network of its own, on a disk of its own, behind a slow door, or with a clock that can be set.
+// A test cluster of real processes for fault injection. Where the machine allows it, each node has
+// its own network namespace, its own disk, a delaying proxy, or a clock that can be set.
 
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'

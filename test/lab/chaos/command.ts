@@ -1,4 +1,4 @@
-// Other programs, run to their end. What fails is told with what they said.
+// Runs other programs to completion. A failure is reported with their output.
 
 import { spawn } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'

@@ -1,7 +1,7 @@
-// A replica that runs fifty operations on a real log and store, both of small measure, so that
-// segments rotate, the log is trimmed and rounds of the store land all the time. It says on its output
-// what was acknowledged, and can be told to stop dead at any one operation on its files.
-// Run by crash-points.ts: crash-script.ts FOLDER OPERATIONS [CRASH-AT].
+// A replica that runs fifty operations on a real log and store, both small, so that segments
+// rotate, the log is trimmed and the store is flushed all the time. It says on its output what was
+// acknowledged, and can be told to stop dead at any one operation on its files. Run by
+// crash-points.ts: crash-script.ts FOLDER OPERATIONS [CRASH-AT].
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'

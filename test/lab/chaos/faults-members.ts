@@ -1,4 +1,4 @@
-// Faults that take machines away for good, and groups that change who votes meanwhile.
+// Faults that take machines away for good, and groups that change their voters meanwhile.
 
 import { votersOf } from '../../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'

@@ -1,5 +1,5 @@
-// Faults of the network. Clients reach every node all the time: who asks a node that is cut off from
-// its peers must not be told anything old.
+// Faults of the network. Clients reach every node all the time: a node that is cut off from its
+// peers must not return stale data.
 
 import type { Arena } from './arena.ts'
 import type { Fault } from './faults.ts'

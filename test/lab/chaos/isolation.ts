@@ -1,7 +1,7 @@
-// A room of its own for what is broken on purpose: the tool starts itself again in new namespaces for
-// processes, network and mounts. Whatever happens to it, the kernel then takes away with the room what
-// was made in there: processes, networks, mounts. What the kernel leaves (a folder, control groups)
-// carries the tool's process id, and is swept once that process is gone.
+// Isolates injected faults: the tool starts itself again in new namespaces for processes, network
+// and mounts. Whatever happens to it, the kernel then removes everything that was created in them:
+// processes, networks, mounts. What the kernel leaves (a folder, control groups) carries the tool's
+// process id, and is swept once that process is gone.
 
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// How a node is started that joins a running cluster: it knows some of the others, and they know the rest.
+// Starts a node that joins a running cluster: it knows some nodes, and learns the rest from them.
 
 import type { MemberFields } from './member.ts'
 

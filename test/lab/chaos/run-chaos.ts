@@ -1,5 +1,5 @@
-// Test clusters of real processes that it starts and breaks itself, in a room of its own. Exit code 1 on a
-// violation; with REQUIRE_ALL=1 also when a kind cannot be made here.
+// Test clusters of real processes that it starts and breaks itself, in namespaces of its own. Exit
+// code 1 on a violation; with REQUIRE_ALL=1 also when a kind cannot be made here.
 
 import { execFileSync } from 'node:child_process'
 import { dirname } from 'node:path'

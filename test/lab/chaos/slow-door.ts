@@ -1,4 +1,4 @@
-// A door in front of a node that lets bytes through late, in both directions: a far-away network.
+// A proxy in front of a node that delays bytes in both directions, like a distant network.
 
 import { connect, createServer, type Server, type Socket } from 'node:net'
 

@@ -1,5 +1,5 @@
-// What must hold when all is mended: everything is served again, handoffs end, every key reads the
-// same everywhere, and the whole history could be that of a single copy.
+// What must hold after all faults are repaired: everything is served again, handoffs end, every key
+// reads the same everywhere, and the whole history could be that of a single copy.
 
 import { haveAdopted, progressOf } from '../../../ops/views/cluster-view.ts'
 import { Connections } from '../../../server/client/connections.ts'

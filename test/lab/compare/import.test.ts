@@ -1,4 +1,4 @@
-// What the row on imports rests on: that each of its turns puts so many keys, all of them new.
+// The benchmark of imports assumes that each turn puts the stated number of keys, all new.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

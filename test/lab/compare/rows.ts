@@ -1,5 +1,4 @@
-// The rows of the comparison: who is loaded how on both sides, and what the ratio ours ÷ theirs is
-// wanted to be.
+// The rows of the comparison: the system and load on each side, and the target ratio ours ÷ theirs.
 
 import type { Drive, Figures } from './drive.ts'
 import { type Beside, crowd, probe } from './watchers.ts'

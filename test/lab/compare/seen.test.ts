@@ -1,4 +1,4 @@
-// What the row on the price of tracing rests on: that one side of it is traced, and the other is not.
+// The benchmark of tracing's cost assumes that one side is traced and the other is not.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { instancesAnswer } from '../../../server/telemetry/otlp/archive-responses.ts'
 import { Shardglass } from './shardglass.ts'
 
-const test = suite('a cluster, seen and unseen')
+const test = suite('a cluster with and without tracing')
 
 test('traces are made and metrics are read while the cluster is seen, and only then', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'seen-test-'))

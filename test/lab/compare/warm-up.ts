@@ -1,6 +1,6 @@
-// What is compiled while it runs is slow at first: Node's code gains until some hundred thousand
-// requests have passed, which at one client takes minutes. So each system, ours and theirs alike, is
-// warmed up once by each kind of work that is measured of it, before any of it counts.
+// JIT-compiled code is slow at first: Node's code gains until some hundred thousand requests have
+// passed, which at one client takes minutes. So each system, ours and theirs alike, is warmed up
+// once by each kind of work that is measured of it, before any of it counts.
 
 import { type Drive, drive, type Generator, KEYS } from './drive.ts'
 import type { SystemName } from './rows.ts'

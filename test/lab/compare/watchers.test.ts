@@ -1,4 +1,5 @@
-// What the rows on watches rest on: that the watchers are there, hear all, and are missed where they do not.
+// The benchmarks of watches assume that the watchers are connected and get every change, and that a
+// missed change is noticed.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'

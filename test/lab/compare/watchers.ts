@@ -1,5 +1,6 @@
-// Those who watch beside a load, from this process: a crowd, which costs the writers something, and one whose delay is
-// measured. All are at the leader; test/lab/run-watchers.ts spreads them over its group.
+// Watchers beside a load, from this process: a crowd, which costs the writers something, and one
+// whose delay is measured. All are at the leader; test/lab/run-watchers.ts spreads them over its
+// group.
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'

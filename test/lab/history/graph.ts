@@ -1,4 +1,4 @@
-// What must come before what, and whether that goes in a circle.
+// A precedence graph of operations, with cycle detection.
 
 type Edge = { readonly to: number; readonly why: string }
 /** A step of a circle. */

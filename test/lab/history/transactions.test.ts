@@ -1,4 +1,4 @@
-// The checker of transactions: finds each kind of anomaly that was planted, and none where one copy ran them all.
+// The checker of transactions finds each kind of planted anomaly, and none in a serial history.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// What measurements are held against: the cores that are left, and the pace of the disk.
+// The baselines of measurements: idle cores and the disk's sync rate.
 
 import fs from 'node:fs'
 import os from 'node:os'
@@ -16,7 +16,7 @@ test('a core that this process keeps busy is not idle', () => {
   assert.ok(share >= 0 && share <= 1 - 0.5 / os.cpus().length, String(share))
 })
 
-test('the measured disk latency agrees with the elapsed time, and the probe leaves no file', async () => {
+test('the measured sync rate agrees with the elapsed time, and the probe leaves no file', async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'shardglass-pace-'))
   try {
     const startedAt = performance.now()

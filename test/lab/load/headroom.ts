@@ -1,4 +1,4 @@
-// What the machine has left, and what its disk can do: a figure is measured against these.
+// Measures the machine's idle CPU and its disk's sync rate, as baselines for other figures.
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'

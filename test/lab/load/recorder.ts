@@ -1,4 +1,4 @@
-// What came of the operations: counts, and latencies in µs with three significant digits.
+// Records the outcomes of operations: counts, and latencies in µs with three significant digits.
 
 import type { Histogram } from 'hdr-histogram-js'
 import hdr from 'hdr-histogram-js'

@@ -1,4 +1,4 @@
-// What a load came to, as figures and as a table.
+// The result of a load, as figures and as a table.
 
 import type { Histogram } from 'hdr-histogram-js'
 import hdr from 'hdr-histogram-js'

@@ -1,4 +1,4 @@
-// When a measurement takes moves for done.
+// Decides when a measurement may treat moves as finished.
 
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 

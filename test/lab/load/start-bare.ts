@@ -1,4 +1,4 @@
-// A bare server as a process of its own: prints its address, and ends with who started it.
+// A bare server as a process of its own: prints its address, and ends with its parent.
 // start-bare.js [node | hono]
 
 import { startBareServer } from './bare-server.ts'

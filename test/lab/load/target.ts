@@ -1,5 +1,5 @@
-// What can be loaded. A caller has one operation under way at a time; answers come by callback, since a
-// promise each would be a good part of what the cheapest targets cost.
+// The interface of a system under load. A caller has one operation in flight at a time; answers
+// come by callback, since a promise each would be a good part of what the cheapest targets cost.
 
 import type { LoadOp, LoadPlan } from './plan.ts'
 

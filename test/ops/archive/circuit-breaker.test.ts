@@ -5,7 +5,7 @@ import { CircuitBreaker } from '../../../ops/archive/circuit-breaker.ts'
 import type { Found } from '../../../ops/archive/client.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
-const test = suite('silence of the archive')
+const test = suite('circuit breaker of the archive client')
 
 const late: Found<number> = { type: 'failed', code: 'timeout', reason: 'late' }
 const refused: Found<number> = { type: 'failed', code: 'unreachable', reason: 'not there' }

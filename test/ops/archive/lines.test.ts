@@ -11,7 +11,7 @@ import {
   readableSpan,
 } from '../../support/traces/archive-spans.ts'
 
-const test = suite('lines')
+const test = suite('summary lines of spans')
 const MICROS = 1_795_571_764_613_457
 
 function decoded(...spans: Parameters<typeof protobufBody>[0]) {

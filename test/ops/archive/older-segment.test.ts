@@ -1,4 +1,4 @@
-// A segment that a release before wrote, and the questions that it has to answer all the same.
+// A segment that an earlier release wrote must still answer all queries.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -21,7 +21,7 @@ import { extentOf, SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import type { OtlpSpan } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 
-const test = suite('shelf')
+const test = suite('segment store')
 const DAY_MS = 86_400_000
 const START_MS = Date.UTC(2026, 10, 25)
 const decoder = new ProtobufDecoder()

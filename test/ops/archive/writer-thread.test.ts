@@ -1,4 +1,4 @@
-// The writing thread by itself: what it holds at once, and when it answers.
+// The writer thread alone: how much it writes at once, and when it responds.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

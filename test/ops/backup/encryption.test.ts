@@ -56,7 +56,7 @@ function saved(name, content) {
 }
 
 for (const write of [toFile, toPipe]) {
-  test(`${write.name}: the key gives the records; without it, all else but the shards' clocks is read`, async () => {
+  test(`${write.name}: only the records and the shards' clocks need the key`, async () => {
     const { written, bytes } = await write(RECORDS)
     const { writes, tokens, laterTokens, ...facts } = await opened(WITH_KEY, bytes)
     assert.deepEqual(await stateOf({ writes }), STATE)

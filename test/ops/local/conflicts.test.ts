@@ -1,4 +1,4 @@
-// Who is in the way of a local cluster is named with a command that leads past it.
+// A conflict with a local cluster's ports is named, with a command that avoids it.
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
@@ -12,7 +12,7 @@ import { takenPorts } from '../../../ops/local/ports.ts'
 import { lockFolder } from '../../../server/node/identity-lock.ts'
 import { freeBase } from '../../support/cluster/cluster.ts'
 
-const test = suite('neighbours')
+const test = suite('port conflicts')
 let folder = ''
 let cluster: LocalCluster
 

@@ -1,4 +1,4 @@
-// Ports for clusters of a moment: nobody else is given them.
+// Ports for temporary clusters are never handed out twice.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -153,7 +153,7 @@ test('nothing is started again for a starter that is gone', async () => {
   assert.match(one.output(), /is gone/)
 })
 
-test('processes that the first keys do not need start with the groups that serve those keys', async () => {
+test('spare groups and the dashboard start only once the first groups have loaded', async () => {
   const loading = join(folder, 'loading')
   writeFileSync(loading, '')
   const env = { SHARDGLASS_LOADING: loading }

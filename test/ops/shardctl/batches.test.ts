@@ -1,4 +1,4 @@
-// How many changes of keys shardctl has under way, and in which order.
+// How many changes of keys shardctl has in flight, and in which order.
 
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'

@@ -1,4 +1,4 @@
-// What shardctl says of a replica that has no vote yet, and of one that is to lose it.
+// What shardctl shows for a learner, and for a voter pending removal.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

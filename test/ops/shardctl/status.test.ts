@@ -1,4 +1,4 @@
-// Whom `shardctl status` asks.
+// Which nodes `shardctl status` queries.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

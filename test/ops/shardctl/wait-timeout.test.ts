@@ -1,4 +1,4 @@
-// How long shardctl waits for what takes long.
+// How long shardctl waits for slow operations.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

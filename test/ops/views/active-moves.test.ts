@@ -4,7 +4,7 @@ import { activeMoves, activeMovesText } from '../../../ops/views/active-moves.ts
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
-const test = suite('moves under way')
+const test = suite('active moves')
 
 function view(gid: number, role: string, shards: readonly object[]): NodeView {
   return {

@@ -1,4 +1,4 @@
-// What shardctl says of an upgrade: whom it waits for and why, and what to type next.
+// What shardctl says of an upgrade: which replicas it waits for and why, and what to type next.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +7,7 @@ import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-
 import type { UpgradeState } from '../../../server/client/upgrade-state.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
-const test = suite('words on upgrades')
+const test = suite('upgrade text')
 
 /** A replica that answers; null: of the first release, which does not speak of rules. */
 function node(gid: number, replica: number, rules: readonly [number, number] | null): NodeView {

@@ -1,10 +1,10 @@
-// What was released is kept: directories and other replicas rely on it.
+// Released cluster versions never change: data directories and other replicas rely on them.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
 
-const test = suite('rules')
+const test = suite('cluster versions')
 
 const VERSION_0 = {
   number: 0,

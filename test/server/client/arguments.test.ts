@@ -1,4 +1,4 @@
-// Whatever a program gives to the client library, only the call itself fails, and at once.
+// An invalid argument to the client library fails only its own call, and at once.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

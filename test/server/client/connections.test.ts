@@ -1,4 +1,4 @@
-// What a client that runs for years keeps of its exchanges.
+// A long-running client must not retain finished exchanges.
 
 import '../../support/steady-clock.ts'
 import { setImmediate as turn } from 'node:timers/promises'

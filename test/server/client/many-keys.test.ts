@@ -1,4 +1,4 @@
-// Lists, watches and transactions of the Clerk, against nodes that say what a test wants.
+// Lists, watches and transactions of the Clerk, against scripted nodes.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'

@@ -1,4 +1,4 @@
-// Which replica is asked, where refusals name leaders that are none any more.
+// Which replica the Clerk asks when redirects name former leaders.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'

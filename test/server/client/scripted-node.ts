@@ -1,5 +1,5 @@
-// A node that answers what a test tells it to: a real HTTP server on a free port, with a list of the
-// requests that it got. Tests see and say batches as JSON, whatever form they travel in.
+// A node with scripted responses: a real HTTP server on a free port that records its requests.
+// Tests read and write batches as JSON, whatever their wire encoding.
 
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'

@@ -1,5 +1,5 @@
-// A value of 1 MiB over a line of 250 kB/s, both ways: four seconds each, far more than a silent node is
-// given. By the Clerk, by shardctl, and by curl where it is installed.
+// A value of 1 MiB over a connection of 250 kB/s, both ways: four seconds each, far more than a
+// silent node is given. By the Clerk, by shardctl, and by curl where it is installed.
 
 import { spawn } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -10,7 +10,7 @@ import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { type SlowLine, slowLine } from '../../support/network/slow-line.ts'
 import { configOf, scriptedNode } from './scripted-node.ts'
 
-const test = suite('slow line')
+const test = suite('slow connection')
 const BYTES_PER_SECOND = 250_000
 const VALUE = Buffer.alloc(1024 * 1024, 'shardglass ')
 

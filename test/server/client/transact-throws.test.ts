@@ -1,11 +1,11 @@
-// What the work of a transaction throws counts only where all that it has read was so at one moment.
+// An error from a transaction's callback counts only if its reads were consistent at one moment.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type AtomicResult, type Check, transact } from '../../../server/client/atomic.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 
-const test = suite('a transaction whose work throws')
+const test = suite('a transaction whose callback throws')
 
 /** Two accounts hold 10 together; all of it goes from `b` to `a` after the first read. */
 function accounts() {

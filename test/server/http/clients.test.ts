@@ -1,4 +1,5 @@
-// What ordinary HTTP clients send, on each way through a node: it works, or the answer says what to do.
+// What ordinary HTTP clients send, on each path through a node: it works, or the answer says what
+// to do.
 
 import { connect } from 'node:net'
 import { suite } from 'uvu'

@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, rawExchange, TOKENS, withServer } from '../../support/http/kv-node.ts'
 
-const test = suite('expectations')
+const test = suite('Expect header')
 
 const HEAD = `HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${TOKENS.admin}\r\n`
 

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, rawExchange, TOKENS, withServer } from '../../support/http/kv-node.ts'
 
-const test = suite('peer door')
+const test = suite('peer endpoint')
 
 const auth = (token: string | null) => (token === null ? '' : `Authorization: Bearer ${token}\r\n`)
 

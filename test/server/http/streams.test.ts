@@ -1,4 +1,4 @@
-// Answers that last: they end with their token, and leave others their connections.
+// Streaming responses end when their token does, and leave connections for other clients.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// What the HTTP side counts, against requests that a real server was sent.
+// The request metrics of the HTTP layer, checked against requests sent to a real server.
 
 import { connect } from 'node:net'
 import { suite } from 'uvu'

@@ -1,5 +1,5 @@
-// Connections that are cut without an end, as by a network that drops packets: what was sent waits
-// for TCP, which tries again ever more rarely.
+// Connections that are cut without being closed, as by a network that drops packets. Sent data then
+// waits for TCP's ever rarer retransmissions.
 
 import '../../support/steady-clock.ts'
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PeerQueue } from '../../../server/network/link.ts'
 
-const test = suite('what waits for a peer')
+const test = suite('peer queue')
 
 test('a queue drops its oldest message, and never its newest', () => {
   const queue = new PeerQueue<{ size: number; name: string }>({ bytesMax: 10, countMax: 3 })

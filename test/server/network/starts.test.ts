@@ -1,5 +1,5 @@
-// A data directory that was copied and started twice (C6): whoever is in touch with one of the two
-// processes turns the other away.
+// A data directory that was copied and started twice: a peer in contact with one of the two
+// processes rejects the other.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
@@ -17,7 +17,7 @@ import {
 } from '../../support/network/peer-node.ts'
 import { dialRaw, rawFrame } from '../../support/network/raw-peer.ts'
 
-const test = suite('two processes with one life of a replica')
+const test = suite('duplicate processes of a replica')
 
 const ONE: Sender = { gid: 1, replica: 1, incarnation: 'aa' }
 const open: PeerNode[] = []

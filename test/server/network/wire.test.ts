@@ -1,4 +1,4 @@
-// Which messages a peer is sent, and what becomes of those that only a later release knows.
+// Which messages a peer is sent, and what happens to those that only a later release knows.
 
 import { readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -28,7 +28,7 @@ import { introduce, type PeerNode, startPeer, until } from '../../support/networ
 import { dialRaw, rawFrame, startRaw } from '../../support/network/raw-peer.ts'
 import { releaseRoot } from '../../support/releases/releases.ts'
 
-const test = suite('versions of the messages')
+const test = suite('wire versions')
 
 const TO = [{ gid: 1, replica: 1 }]
 const NEW: Message = { type: 'compare', form: 1, slot: 7, after: '', turn: 1 }

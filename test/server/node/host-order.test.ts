@@ -1,4 +1,4 @@
-// In what order the host carries out what a step says.
+// The order in which the host performs the output of a step.
 
 import '../../support/steady-clock.ts'
 import { setImmediate as nextTurn } from 'node:timers/promises'

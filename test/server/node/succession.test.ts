@@ -1,4 +1,4 @@
-// Requests at a leader that goes of its own accord: a real host and gateway around a scripted core.
+// Requests at a leader that steps down voluntarily: a real host and gateway around a scripted core.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'

@@ -1,5 +1,5 @@
-// What an acceptor promises, accepts and says of it, and when.
-// Each case is forced message by message.
+// What an acceptor promises and accepts, and when it responds. Each case is forced message by
+// message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,10 +1,10 @@
-// Groups under the worst of luck: support/unlucky-group.ts.
+// One group under random faults (test/support/core/unlucky-group.ts).
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UnluckyGroup } from '../../support/core/unlucky-group.ts'
 
-const test = suite('agreement by chance')
+const test = suite('agreement under random faults')
 
 const SEEDS = Number(process.env.SEEDS ?? 200)
 const FROM = Number(process.env.FROM ?? 1)

@@ -1,4 +1,4 @@
-// Ways to lose agreement or progress, beside those in test/server/paxos/.
+// Known ways in which Paxos implementations lose agreement or progress.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// Whom a replica asks for what it has missed.
+// Which peer a replica asks for the slots that it has missed.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,5 @@
-// How a replica comes to lead, what it takes over from those before it, and when it gives up.
-// Each case is forced message by message.
+// How a replica becomes leader, which values it inherits, and when it steps down. Each case is
+// forced message by message.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

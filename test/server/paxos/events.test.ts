@@ -1,4 +1,4 @@
-// What a leader and its acceptors tell of an instance: enough to see every acceptor's part in it.
+// The events that a leader and its acceptors emit must show every acceptor's part in an instance.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,7 @@ import type { Event } from '../../../server/base/contract.ts'
 import { RESENDS_TRACED_MAX } from '../../../server/base/limits.ts'
 import { DirectedGroup, elect, ofType, passLosing } from '../../support/core/directed-group.ts'
 
-const test = suite('what is told of an instance')
+const test = suite('events of an instance')
 
 type Told<T extends Event['type']> = Extract<Event, { type: T }>
 

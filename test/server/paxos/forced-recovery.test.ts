@@ -1,4 +1,4 @@
-// A replica goes on without the majority of its group, which is lost for good.
+// A replica continues without the majority of its group, which is lost for good.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,7 @@ import { RULES } from '../../../server/base/rules.ts'
 import { isSupersededBy } from '../../../server/paxos/forced-recovery.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('going on alone')
+const test = suite('forced recovery')
 const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 /** Replica 2 is behind by one command, which it has accepted, when the others are lost. */

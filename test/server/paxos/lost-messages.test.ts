@@ -1,5 +1,5 @@
-// What one lost message costs: an agreement that waits for a fixed tenth of a second, or an election
-// that waits for a timeout, is over too late where a network is whole for no longer than that.
+// The delay that one lost message causes. A fixed resend interval of 100 ms, or an election that
+// waits for a timeout, is too slow where a network stays connected for no longer than that.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// Who votes changes by values of the log. What chance does to it: agreement-chance.test.ts.
+// Membership changes through the log. agreement-chance.test.ts covers them under random faults.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

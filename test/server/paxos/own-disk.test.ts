@@ -1,11 +1,11 @@
-// When a replica says that something follows from its own disk: its shell then comes back at once.
-// What it does not say so of may come later, so a forgotten case would hold the group up.
+// When a replica reports that it waits for its own disk, so that the host steps it as soon as the
+// write is durable. Other writes may be reported later, so a missed case would stall the group.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DirectedGroup, elect, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('what waits for the own disk')
+const test = suite('waiting for the local disk')
 
 function isAwaited(group: DirectedGroup, replica: number): boolean {
   return group.step(replica).isDurableAwaited

@@ -1,4 +1,4 @@
-// Networks that are half there, and messages that come late or in a flood.
+// Partial partitions, and messages that come late or in a flood.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

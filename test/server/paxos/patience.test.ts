@@ -1,4 +1,4 @@
-// How long followers wait for a silent leader: less where they used to hear it all the time.
+// How long followers wait for a silent leader: less if it was in constant contact before.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,7 +13,7 @@ import {
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('patience with a leader')
+const test = suite('leader timeout')
 
 const ALL = [0, 1, 2]
 const FOLLOWERS = [1, 2]

@@ -1,11 +1,11 @@
-// When a leader asks for the next confirmation of reads: with those who are about to ask, and not later.
+// A leader delays the next read confirmation for readers that are about to ask, and no longer.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATHER_READS } from '../../../server/base/limits.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('company of reads')
+const test = suite('read batching')
 
 let nextId = 1000
 

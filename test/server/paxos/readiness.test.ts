@@ -1,5 +1,5 @@
-// Readiness is what load balancers, supervisors and people go by: it ends when a group has no leader
-// for as long as an election takes, comes back with the leader, and holds in between.
+// Load balancers, supervisors and people rely on readiness. It ends when a group has had no leader
+// for as long as an election takes, returns with the leader, and holds otherwise.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

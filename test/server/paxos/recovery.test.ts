@@ -1,4 +1,4 @@
-// What a replica takes for decided when it starts from its log and its store.
+// Which slots a replica treats as decided when it starts from its log and its store.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// A snapshot travels packed between releases that know how, and as a list where one of them may not.
+// Snapshot chunks are packed between releases that support it, and sent as lists otherwise.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

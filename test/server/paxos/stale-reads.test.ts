@@ -1,4 +1,4 @@
-// Reads and leases: stale answers of leaders that are none any more, and clocks that go wrong.
+// Reads and leases with deposed leaders and faulty clocks.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

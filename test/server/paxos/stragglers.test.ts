@@ -1,4 +1,5 @@
-// A leader tells its state machine of a follower that may soon need a snapshot, and how long followers take.
+// A leader reports to its state machine which follower may soon need a snapshot, and the followers'
+// latency.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

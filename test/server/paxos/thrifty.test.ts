@@ -1,4 +1,5 @@
-// Whom a leader asks at once: a quorum, as long as that answers; the others hear of slots in groups.
+// A leader sends accepts at once only to a quorum, as long as that responds. The other followers
+// get the slots in batches.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,7 +14,7 @@ import {
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { DirectedGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('who is asked at once')
+const test = suite('thrifty sending')
 
 const accepts = (group: DirectedGroup) => group.wire.filter(ofType('accept'))
 const receivers = (items: readonly OnWire[]) => [...new Set(items.map(({ to }) => to))].sort()

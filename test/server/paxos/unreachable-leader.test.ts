@@ -1,5 +1,5 @@
-// A leader whose messages get out and are answered, but whom nobody else can reach: what is passed
-// on to it is lost for as long as it leads. Only over real HTTP can a network be like this.
+// A leader whose messages are delivered and answered, but to which no peer can connect. Forwarded
+// requests are lost for as long as it leads. Only real HTTP has such asymmetric failures.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +7,7 @@ import { LEADER_UNCALLED_MS } from '../../../server/base/limits.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { DirectedGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('a leader out of reach')
+const test = suite('unreachable leader')
 
 /** Time passes; of the calls to the leader, only those of `callers` arrive, all answers do. */
 function passWithCallsOf(group: DirectedGroup, callers: readonly number[], ms: number): void {

@@ -1,4 +1,4 @@
-// Who else gets at a file decides, not its mode alone.
+// A file is judged by who else can access it, not by its mode alone.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

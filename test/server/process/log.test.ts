@@ -1,4 +1,4 @@
-// Lines of the log: their two forms, which are shown, and how many at most.
+// Log lines: their two formats, their levels, and the rate limit.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// When a leader's next batch leaves: with those who are about to ask again, and not later.
+// A leader delays its next batch for clients that are about to send again, and no longer.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// A state that differs from that of its group is found and named, whoever has it.
+// A replica whose state differs from its group's is found and named, whether it leads or follows.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,12 +1,12 @@
-// A group takes up new rules together: from one slot of its log on, and only when no release that lacks
-// them can start on its data any more.
+// A group adopts a new cluster version at one slot of its log, and only once no older release can
+// start on its data.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
 import { DirectedGroup, elect, ofType } from '../../support/core/directed-group.ts'
 
-const test = suite('rules of a group')
+const test = suite('cluster version of a group')
 const NEWEST = RULES.length - 1
 
 /** Three replicas that have written `a`; 0 leads. */

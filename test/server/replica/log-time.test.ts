@@ -1,5 +1,5 @@
-// The log's time goes by what passed, whatever somebody sets the wall clock to: by it sessions are
-// forgotten, and what is repeated then runs twice.
+// Log time follows elapsed time, however the wall clock is set. Sessions expire by it, so a jump
+// would let a retry run twice.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,7 +8,7 @@ import { LogTime } from '../../../server/replica/log-time.ts'
 import { DirectedShards } from '../../support/core/directed-shards.ts'
 import { Random } from '../../support/random.ts'
 
-const test = suite('time of the log')
+const test = suite('log time')
 
 const DAY = 24 * 3_600_000
 const START = 1_700_000_000_000

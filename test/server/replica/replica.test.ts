@@ -1,4 +1,4 @@
-// What a replica says before it applies, and for how long it puts that off.
+// Which messages a replica sends before it applies, and how long it defers applying.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

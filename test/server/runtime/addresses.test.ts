@@ -8,7 +8,7 @@ import { fetchMembers } from '../../../server/runtime/discovery/fetch-members.ts
 import { initialConfig } from '../../../server/shardmaster/config.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 
-const test = suite('where replicas are')
+const test = suite('replica addresses')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
 const caller = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
 writeFileSync(caller.peerTokenFile, 'secret', { mode: 0o600 })

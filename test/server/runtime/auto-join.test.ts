@@ -6,7 +6,7 @@ import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
 import { type AutoJoinOptions, startAutoJoin } from '../../../server/runtime/discovery/auto-join.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
-const test = suite('joining by itself')
+const test = suite('auto-join')
 const GROUP = { gid: 1, name: 'kv', peers: ['kv'] }
 
 /** The ids that it asks until the leader answers. `moved`: what it hears after its first question. */

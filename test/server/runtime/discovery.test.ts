@@ -1,4 +1,4 @@
-// Whom a node asks where all replicas are: as few as will do, since clients wait behind each question.
+// Which peers a node polls for addresses: as few as possible, since each poll delays clients.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ import { findGroup } from '../../../server/runtime/discovery/join.ts'
 import { joinOptions, shardkvOptions } from '../../../server/runtime/options.ts'
 import { type Said, type ScriptedNode, scriptedNode } from '../client/scripted-node.ts'
 
-const test = suite('hearing of addresses')
+const test = suite('address discovery')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
 const caller = { cluster: 'test', peerTokenFile: join(folder, 'peer.token') }
 writeFileSync(caller.peerTokenFile, 'secret', { mode: 0o600 })

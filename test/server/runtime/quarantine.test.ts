@@ -1,4 +1,5 @@
-// A value that a bad disk changed is found by comparison, and the replica that holds it learns again.
+// A value that a bad disk changed is found by comparison, and its replica is rebuilt from the
+// group.
 
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,7 +16,7 @@ import {
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { damage } from '../../support/storage/damage.ts'
 
-const test = suite('states set aside')
+const test = suite('quarantine')
 let folder = ''
 let cluster: TestCluster | null = null
 

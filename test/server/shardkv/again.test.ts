@@ -1,4 +1,4 @@
-// A gid that has left and comes again, perhaps as other processes that know nothing of its past.
+// A gid that has left joins again, perhaps with new processes that know nothing of its past.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

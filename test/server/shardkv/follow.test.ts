@@ -1,4 +1,4 @@
-// Asking for configurations where questions, answers and those who are asked get lost.
+// Polling for configurations when requests, responses and shardmasters get lost.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -20,7 +20,7 @@ import { type Config, initialConfig } from '../../../server/shardmaster/config.t
 import { fixedRules } from '../../support/core/fixed-rules.ts'
 import { TinyStore } from '../../support/storage/tiny-store.ts'
 
-const test = suite('following the shardmaster')
+const test = suite('polling for configurations')
 
 const EMPTY = initialConfig(10, 'hash')
 

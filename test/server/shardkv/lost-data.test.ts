@@ -19,7 +19,7 @@ function settle(leader: LoneLeader): void {
   while (leader.turn());
 }
 
-test('a group that is registered with other data serves nothing, reports it once, and polls slowly', () => {
+test('a group that is registered with other data serves nothing, reports it, and polls slowly', () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   const asked = () => leader.sent.filter(({ message }) => message.type === 'configPoll').length
   for (let second = 0; second < 10; second++) {

@@ -1,4 +1,4 @@
-// What of a group's state is compared between its replicas, and what is not.
+// Which parts of a group's state its replicas compare.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -10,7 +10,7 @@ import type { Condition, Write } from '../../../server/shardkv/kv/operation.ts'
 import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
 import { config, LoneLeader } from '../../support/core/lone-leader.ts'
 
-const test = suite('parts that are compared')
+const test = suite('compared state')
 
 function leader(): LoneLeader {
   const made = new LoneLeader({}, { sumsOutcomes: true })

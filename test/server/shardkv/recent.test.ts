@@ -1,4 +1,4 @@
-// What a replica remembers of the newest changes.
+// A replica's buffer of recent changes, from which watches are served.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,5 @@
-// A shardmaster group without Paxos: a log that all replicas apply in order. What the log decides
-// is put off until `settle`, as it is in truth, and a replica can be cut off from it.
+// A shardmaster group without Paxos: a log that all replicas apply in order. Decisions are deferred
+// until `settle`, as in a real log, and a replica can be cut off.
 
 import { ByteReader } from '../../../server/base/bytes.ts'
 import type { Address, Event, Message, Send } from '../../../server/base/contract.ts'

@@ -1,4 +1,4 @@
-// Those who are told of new configurations, and what groups report with their polls.
+// Watches and polls for new configurations, and what groups report with their polls.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,7 @@ import { CONFIG_POLL_MS, CONFIG_POLLS_MAX, WATCHES_MAX } from '../../../server/b
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { Group } from './group.ts'
 
-const test = suite('shardmaster audience')
+const test = suite('configuration subscribers')
 
 test('a watch is answered with the next configuration, at once or as soon as it is applied', () => {
   const group = new Group({ replicas: 2 }).begin()

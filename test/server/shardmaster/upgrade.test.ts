@@ -1,4 +1,4 @@
-// Newer rules begin when all replicas of the cluster know them: after a while, or at the operator's word.
+// A newer cluster version begins once all replicas support it: after a delay, or on request.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,5 @@
-// Writing past the stream rests on what Node does not document: here is told when it ends. Where it is not trusted,
-// all is the same but for who writes.
+// Direct writes rely on undocumented Node interfaces; these tests fail when those change. If they
+// are not trusted, the stream does the writing, with the same results.
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'

@@ -1,4 +1,5 @@
-// Reading into one buffer rests on what Node does not document: here is told when it ends.
+// Reading into one buffer relies on undocumented Node interfaces; these tests fail when those
+// change.
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'

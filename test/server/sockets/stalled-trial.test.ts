@@ -8,7 +8,7 @@ import { until } from '../../support/cluster/cluster.ts'
 import { KvNode, withServer } from '../../support/http/kv-node.ts'
 import { open, PUT } from '../../support/http/plain-requests.ts'
 
-const test = suite('stalled trial of sockets')
+const test = suite('stalled socket self-test')
 const TRIAL_MS = 2_000
 
 delete process.env[SWITCH]

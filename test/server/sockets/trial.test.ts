@@ -1,5 +1,5 @@
-// Sockets are used past Node's streams only where a trial went well: here in a Node whose insides are
-// otherwise than known, in each way that a future version may choose, and where they change later.
+// Node's streams are bypassed only if a self-test passes. These tests alter Node's internals in
+// each way that a future version might, before and after the self-test.
 
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -10,7 +10,7 @@ import { testFastPath, trySockets } from '../../../server/sockets/trial.ts'
 import { KvNode, withServer } from '../../support/http/kv-node.ts'
 import { open, PUT } from '../../support/http/plain-requests.ts'
 
-const test = suite('trial of sockets')
+const test = suite('socket self-test')
 
 type Insides = Record<string, unknown>
 type Method = (this: object, ...given: unknown[]) => unknown

@@ -1,4 +1,4 @@
-// A change of keys in several groups is one trace, whoever answers, and whoever dies meanwhile.
+// A transaction across groups is one trace, whichever node responds and whichever dies meanwhile.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,7 +8,7 @@ import type { Span } from '../../../server/telemetry/traces/span.ts'
 import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
 import { SpanCollector, steps } from '../../support/traces/span-collector.ts'
 
-const test = suite('spans of atomic changes')
+const test = suite('spans of transactions')
 
 /** What both groups tell when group 1 is asked to add 1 to these keys: it has `d` and `e`, group 2 `f` and `g`. */
 function changed(keys: readonly string[], first = '10'): readonly (readonly Span[])[] {

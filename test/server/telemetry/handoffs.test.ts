@@ -1,5 +1,5 @@
-// Both sides of a shard's move, and the way of its configuration, as spans: what directed groups tell,
-// through the switch of each.
+// The spans of both sides of a move and of its configuration, made from the events of directed
+// groups.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

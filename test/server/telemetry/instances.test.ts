@@ -1,4 +1,5 @@
-// Instances as spans: what a directed group tells, through the switch, and the corners of closing.
+// The spans of instances, made from the events of a directed group, and the edge cases of ending
+// them.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

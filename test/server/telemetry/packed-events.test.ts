@@ -1,4 +1,4 @@
-// Instances go to the archive with their events as numbers; whoever asks it gets what the node says.
+// Instances are sent to the archive with their events packed as numbers, and read back unchanged.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

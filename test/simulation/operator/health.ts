@@ -1,4 +1,4 @@
-// Why a cluster is not healthy, judged from inside all its replicas.
+// Finds why a cluster is not healthy, judged from inside all its replicas.
 
 import { decisionRange, dueRange, lockRange } from '../../../server/shardkv/keyspace.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'

@@ -1,5 +1,5 @@
 // The import rules: the order of the folders of server/, what the other top-level folders may use,
-// and the files through which each library is entered.
+// and the files through which each library is imported.
 
 import { dirname, join } from 'node:path'
 

@@ -1,5 +1,5 @@
-// Rings: files that import values from each other in a circle, so that none can be read, tested or
-// loaded before the others. Imports of types alone are erased, and make no ring.
+// Import cycles: files that import values from each other in a circle, so that none can be read,
+// tested or loaded before the others. Imports of types alone are erased, and form no cycle.
 
 import { dirname, join } from 'node:path'
 

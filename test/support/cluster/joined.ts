@@ -1,4 +1,4 @@
-// A group that is ready may have yet to join.
+// Waits for groups to join: a group that is ready may not have joined yet.
 
 import { type TestCluster, until } from './cluster.ts'
 

@@ -1,4 +1,5 @@
-// For what depends on who leads: left to an election, a test of it would pass or fail by chance.
+// Makes a given replica the leader. Left to an election, a test that depends on the leader would
+// pass or fail by chance.
 
 import { type TestCluster, TOKEN, until } from './cluster.ts'
 

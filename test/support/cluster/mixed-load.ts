@@ -1,4 +1,4 @@
-// Requests of every kind to every node, until told to stop: what a dashboard is to show something of.
+// Sends requests of every kind to every node until stopped, so that dashboards have data to show.
 
 import type { Connections } from '../../../server/client/connections.ts'
 

@@ -1,4 +1,4 @@
-// Another machine in the place of one that is gone for ever, with its disk and its address.
+// Replaces a machine that is gone for good, along with its disk and its address.
 
 import { placesOf } from '../../../server/shardmaster/config.ts'
 import { type TestCluster, until } from './cluster.ts'

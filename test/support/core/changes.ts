@@ -1,4 +1,4 @@
-// Changes of configurations without a log: what becomes of them, or why they are refused.
+// Applies configuration changes without a log, and returns the result or the reason for refusal.
 
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'

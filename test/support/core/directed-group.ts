@@ -1,4 +1,4 @@
-// A group of real replicas in the hands of a test: no time passes, no record becomes durable and no
+// A group of real replicas controlled by a test: no time passes, no record becomes durable and no
 // message arrives unless the test says so. For scenarios that chance would rarely find.
 
 import type { ByteReader } from '../../../server/base/bytes.ts'

@@ -1,6 +1,6 @@
-// Groups of one real replica each in the hands of a test, with the shardmaster played by it: no time
-// passes, no record becomes durable, no part of a shard arrives and no configuration is told unless
-// the test says so. For every step of a handoff, and what may come between.
+// Groups of one real replica each controlled by a test, which also plays the shardmaster: no time
+// passes, no record becomes durable, no chunk arrives and no configuration is delivered unless the
+// test says so. For every step of a handoff, and what may come between.
 
 import { ByteWriter } from '../../../server/base/bytes.ts'
 import type {

@@ -1,4 +1,4 @@
-// What a state machine sees of its group's rules where these never change.
+// A constant cluster version, as a state machine sees it.
 
 import type { RulesView } from '../../../server/base/machine.ts'
 import { RULES, type Rules } from '../../../server/base/rules.ts'

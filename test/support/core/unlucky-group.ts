@@ -1,7 +1,7 @@
-// One group under the worst of luck: any message next, doubled, lost or much later, disks that finish
-// when they like, power cuts, emptied disks, tiny logs so that snapshots are common, leases and
-// elections at random times. Each write is one letter of a text, so every copy of the state shows
-// at a glance whether it is a beginning of all others.
+// One group under random faults: any message next, duplicated, lost or much later, disks that
+// finish when they like, power cuts, emptied disks, tiny logs so that snapshots are common, leases
+// and elections at random times. Each write is one letter of a text, so every copy of the state
+// shows at a glance whether it is a prefix of all others.
 
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'

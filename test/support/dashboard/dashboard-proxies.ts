@@ -1,5 +1,5 @@
-// nginx and Caddy before the dashboard, each with the least that its manual shows for a proxy. What else
-// is in their files only keeps them to a folder and a port of their own.
+// nginx and Caddy in front of the dashboard, each with the minimal proxy configuration of its
+// manual. The rest of their files only confines them to their own folder and port.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// What the nodes of a cluster of any size say of themselves, for the dashboard's pages without one.
+// Simulated node statuses of a cluster of any size, for testing the dashboard's pages.
 
 import type { ClusterSource } from '../../../dashboard/model/cluster-reader.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'

@@ -1,5 +1,5 @@
-// The ways that a request goes through the HTTP side of a node. What is right must be so on each: a
-// program does not choose one.
+// The paths that a request can take through a node's HTTP layer. Behaviour must be the same on
+// each, since a client does not choose one.
 
 import { Agent, request } from 'node:http'
 import type { HttpServer } from '../../../server/http/server.ts'

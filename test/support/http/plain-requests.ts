@@ -1,4 +1,4 @@
-// Plain requests as bytes, for tests of the way past Node's parser.
+// Plain requests as bytes, for tests of the fast path.
 
 import { connect } from 'node:net'
 import { TOKENS } from './kv-node.ts'

@@ -1,7 +1,7 @@
-// A network between real processes that loses requests and replies, cuts pairs and makes nodes deaf.
-// Each node is known to all others, and to clients, by the URL of a proxy of its own in here; who
-// asks is told by the headers with which peers say so. What is lost is lost as in the course: the
-// connection ends without an answer, before the request arrived or after it was carried out.
+// A network between real processes that loses requests and replies, cuts pairs and makes nodes
+// deaf. Each node is known to all others, and to clients, by the URL of a proxy of its own in here;
+// the sender is identified by the peer headers. Messages are lost as in the course: the connection
+// ends without an answer, before the request arrived or after it was carried out.
 
 import {
   createServer,

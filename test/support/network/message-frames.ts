@@ -1,4 +1,4 @@
-// Messages as frames without a channel, which alone knows more than they.
+// Encodes and decodes messages as frames, without a channel and its state.
 
 import type { Message } from '../../../server/base/contract.ts'
 import * as frames from '../../../server/network/frame.ts'

@@ -1,4 +1,4 @@
-// A line that carries so many bytes a second, each way, between clients and a server on this machine.
+// A proxy that limits the bytes per second, each way, between clients and a local server.
 
 import type { AddressInfo } from 'node:net'
 import { connect, createServer, type Socket } from 'node:net'

@@ -1,5 +1,5 @@
-// What is in a cluster, as anybody can ask for it: keys with their versions, answers to requests that come
-// again, configurations, traces, the dashboard's audit.
+// The contents of a cluster as clients can read them: keys with their versions, responses to
+// retries, configurations, traces, the dashboard's audit.
 
 import { ArchiveClient } from '../../../ops/archive/client.ts'
 import { asked } from '../../releases/programs/http-requests.ts'

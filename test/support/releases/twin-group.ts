@@ -1,5 +1,6 @@
-// One log that two builds apply, slot by slot: after each, their stores are the same bytes, and their
-// answers say the same. Either leads, and writes what the log says next; messages go to who asks for them.
+// One log that two builds apply, slot by slot: after each, their stores are the same bytes, and
+// their answers say the same. Either leads, and writes what the log says next; the caller collects
+// the messages.
 
 import assert from 'node:assert/strict'
 import { ByteReader, type ByteString } from '../../../server/base/bytes.ts'

@@ -1,6 +1,5 @@
-// Runs a test on each kind of store, which all promise the same (server/base/store.ts,
-// host/store-durable.ts). One store of a kind serves a whole file, emptied in between: opening one on
-// disk takes a while.
+// Runs a test on each kind of store, which all promise the same (server/base/store.ts). One store
+// of a kind serves a whole file, emptied in between: opening one on disk takes a while.
 
 import fs from 'node:fs'
 import os from 'node:os'

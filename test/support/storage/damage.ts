@@ -1,4 +1,4 @@
-// What a bad disk does to a value.
+// Corrupts a stored value as a bad disk would.
 
 import { join } from 'node:path'
 import { SHARDS } from '../../../server/shardkv/keyspace.ts'

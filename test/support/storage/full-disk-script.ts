@@ -1,8 +1,8 @@
-// A store on a disk of a few megabytes, which is filled to the page before each of many rounds: with
-// no page left, one, two … The round lands or is refused as a whole; with room it lands in the end.
-// Prints `steps N, refused N, entries N`. Run by store-full-disk.test.ts in a mount namespace of its
-// own: node --import tsx full-disk-script.ts FOLDER STEPS [runs]; FOLDER is on the small disk, and with
-// `runs` rounds are kept beside the tree.
+// Fills a disk of a few megabytes before each of many flushes, leaving no free page, then one, two
+// … Each flush commits or fails as a whole, and commits once there is space. Prints `steps N,
+// refused N, entries N`. full-disk.test.ts runs it in its own mount namespace: node --import tsx
+// full-disk-script.ts FOLDER STEPS [runs]. FOLDER is on the small disk; with `runs`, flushes are
+// kept beside the tree.
 
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'

@@ -1,5 +1,6 @@
-// On a disk of 64 MB (the argument is its folder): a snapshot finds room for its first portions alone. Says how many
-// entries a start finds after that, and after a second one that is given room meanwhile.
+// On a disk of 64 MB (the argument is its folder), only the first portions of a snapshot fit.
+// Prints how many entries a restart finds after that, and after a second snapshot that gets space
+// meanwhile.
 
 import fs from 'node:fs'
 import path from 'node:path'

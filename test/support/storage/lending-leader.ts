@@ -1,4 +1,4 @@
-// A leader that lends a real store at a door of its own, with a hand on each of its answers.
+// A donor that serves a real store on its own port, and lets the test alter each response.
 
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'

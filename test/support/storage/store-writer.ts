@@ -1,6 +1,6 @@
 // Writes to a store until it is killed; after each flush it says how far it is. In each transaction
-// all keys get the number of the round, now and then by a replacement. Arguments: directory, and `runs`
-// for rounds that are kept beside the tree.
+// all keys get the number of the round, now and then by a replacement. Arguments: directory, and
+// `runs` for flushes that are kept beside the tree.
 
 import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 

@@ -1,4 +1,4 @@
-// A collector that answers as a test wants it to, request by request; then, as one that takes all.
+// A collector that gives scripted responses, request by request, and then accepts everything.
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'

@@ -1,4 +1,4 @@
-// The spans that the switch makes of events, in the hands of a test, with a clock that it sets.
+// Collects the spans that are made from events, on a clock that the test sets.
 
 import type { Event } from '../../../server/base/contract.ts'
 import type { SpanName } from '../../../server/telemetry/otlp/span-model.ts'

@@ -1,5 +1,5 @@
-// Connections on which plain requests pass by Node's parser: what they do while a request is under way,
-// when either side leaves, and when nothing comes.
+// Connections on the fast path, which bypasses Node's parser: while a request is in flight, when
+// either side closes, and when they are idle.
 
 import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'

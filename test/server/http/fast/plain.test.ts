@@ -1,5 +1,5 @@
-// Requests that pass by Node's parser: whatever comes, the answers and what becomes of the keys are
-// those of a server on which none does.
+// Requests on the fast path, which bypasses Node's parser, get the same responses and have the same
+// effects as on a server without it.
 
 import { connect } from 'node:net'
 import { suite } from 'uvu'

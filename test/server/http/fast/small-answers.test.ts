@@ -1,4 +1,4 @@
-// When small answers leave a plain connection: on sockets that note what is written to them.
+// When small responses are written to a fast-path connection, tested on sockets that record writes.
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
@@ -8,7 +8,7 @@ import { PlainConnections } from '../../../../server/http/fast/plain-connections
 import { KvNode } from '../../../support/http/kv-node.ts'
 import { PUT } from '../../../support/http/plain-requests.ts'
 
-const test = suite('small answers')
+const test = suite('small responses')
 
 /** Connections of clients that say what became of them. */
 function connections() {

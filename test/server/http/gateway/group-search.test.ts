@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GroupSearch } from '../../../../server/http/gateway/group-search.ts'
 
-const test = suite('from group to group')
+const test = suite('group search')
 const GROUPS = { 1: ['http://a'], 2: ['http://b'], 3: ['http://c'] }
 
 /** Group 1 names group 2 by configuration 5, and all others name group 1 by this one. */

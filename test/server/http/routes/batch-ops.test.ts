@@ -1,4 +1,4 @@
-// Operations are what the schema lets through, whichever form they came in.
+// The operations of a batch match the schema, in either encoding.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,10 +1,10 @@
-// What people send to `POST /v1/atomic`, and what they are told.
+// The requests and responses of `POST /v1/atomic`.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, TOKENS } from '../../../support/http/kv-node.ts'
 
-const test = suite('atomic changes over HTTP')
+const test = suite('transactions over HTTP')
 
 type Said = { readonly status: number; readonly [member: string]: unknown }
 

@@ -1,4 +1,4 @@
-// What operators ask and say about newer rules, over HTTP.
+// The HTTP routes that show and finish an upgrade of the cluster version.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

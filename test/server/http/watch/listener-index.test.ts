@@ -1,10 +1,10 @@
-// Who hears of which change.
+// Which listeners receive which change.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ListenerIndex } from '../../../../server/http/watch/listener-index.ts'
 
-const test = suite('audience')
+const test = suite('listener index')
 
 test('each listener gets the keys with its prefix, until it is removed', () => {
   const audience = new ListenerIndex()

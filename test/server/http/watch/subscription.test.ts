@@ -7,7 +7,7 @@ import { VersionVector } from '../../../../server/http/watch/cursor.ts'
 import { encodeChange } from '../../../../server/http/watch/event-text.ts'
 import { Subscription } from '../../../../server/http/watch/subscription.ts'
 
-const test = suite('follower')
+const test = suite('subscription')
 
 test('a burst from a group is not lost for a client that reads, however long its text', () => {
   const subscription = new Subscription(

@@ -9,7 +9,7 @@ import { encodeChange } from '../../../../server/http/watch/event-text.ts'
 import { Subscription } from '../../../../server/http/watch/subscription.ts'
 import { EventThrottle } from '../../../../server/http/watch/throttle.ts'
 
-const test = suite('the pace of events')
+const test = suite('event throttle')
 
 /** For how long each of so many streams is to rest, that all do at once. */
 async function rests(throttle: EventThrottle, streams: number): Promise<readonly number[]> {

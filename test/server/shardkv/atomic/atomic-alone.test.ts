@@ -1,4 +1,4 @@
-// Changes of several keys, as one replica sees them that has nobody beside it.
+// Transactions as one state machine sees them, without a group or a network.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +7,7 @@ import type { Item } from '../../../../server/shardkv/kv/operation.ts'
 import { encodeCommand } from '../../../../server/shardkv/wire/command.ts'
 import { config, LoneLeader } from '../../../support/core/lone-leader.ts'
 
-const test = suite('atomic changes, alone')
+const test = suite('transactions on a lone leader')
 
 const add = (key: string, amount: number): Item => {
   const write = { op: 'add', value: Buffer.from(String(amount)) } as const
@@ -56,7 +56,7 @@ test('keys get the same versions on a replica that restarted after they were loc
   ])
 })
 
-test('an unresponsive participant is not asked forever', () => {
+test('the replicas of an unresponsive participant are asked in turn', () => {
   const leader = new LoneLeader({}, RULES.at(-1))
   leader.follow(config(0, [0, 0]))
   leader.follow(config(1, [1, 2]))

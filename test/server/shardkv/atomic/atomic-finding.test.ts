@@ -1,4 +1,4 @@
-// Home finds the other shards of an atomic change, though its own configuration is old.
+// A coordinator finds a transaction's participants even though its own configuration is old.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,7 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { nameOf } from '../../../../server/shardkv/atomic/task.ts'
 import { DirectedShards, type Passing } from '../../../support/core/directed-shards.ts'
 
-const test = suite('atomic changes by an old configuration')
+const test = suite('finding participants')
 
 function settled(): DirectedShards {
   const world = new DirectedShards(3, {}, () => RULES.length - 1)

@@ -1,4 +1,4 @@
-// Changes of several keys: all at once or not at all, whoever dies, whatever moves, and however often messages come.
+// Transactions are atomic despite crashes, shard moves and duplicate messages.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,7 +13,7 @@ import {
   type Session,
 } from '../../../support/core/directed-shards.ts'
 
-const test = suite('atomic changes')
+const test = suite('transactions')
 
 /** Shards 0 and 1 (`d`, `e`) in group 1, 2 and 3 (`f`, `g`) in group 2; each has 10 of something. */
 function settled(): DirectedShards {

@@ -1,11 +1,11 @@
-// A giver may give up a copy and send the shard frozen, while parts of that copy are still on their way.
+// A source may abandon a copy and send the shard frozen while chunks of that copy are in flight.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
 import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts'
 
-const test = suite('a taker that clears what it has')
+const test = suite('an abandoned copy')
 
 test('a frozen shard arrives though its destination reported the progress of an abandoned copy', () => {
   const world = new DirectedShards(2, {}, () => RULES.length - 1)

@@ -1,4 +1,4 @@
-// Whoever gave a shard away deletes its data when the next owner holds the same, and keeps it when not.
+// A source deletes a shard if the destination's checksum matches, and keeps it otherwise.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

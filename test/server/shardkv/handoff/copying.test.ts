@@ -1,4 +1,4 @@
-// A shard is served while it is copied to its next owner, and arrives there as it is then.
+// A shard is served while it is copied, and arrives with the changes made meanwhile.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,12 +1,12 @@
-// A leader that was deposed goes on with a copy from what it knew then, while its successor drops each change from
-// its list that the taker has acknowledged.
+// A deposed leader continues a copy from its stale state, while its successor drops each change
+// that the destination has acknowledged.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
 import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts'
 
-const test = suite('a giver that knows less than the copy')
+const test = suite('a deposed source')
 
 /** Shard 0 is on its way to group 2, in several parts; the first one is under way. */
 function copying(): DirectedShards {

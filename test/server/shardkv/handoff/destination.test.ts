@@ -5,7 +5,7 @@ import type { Message } from '../../../../server/base/contract.ts'
 import { encodeCommand, readCommand } from '../../../../server/shardkv/wire/command.ts'
 import { config, LoneLeader } from '../../../support/core/lone-leader.ts'
 
-const test = suite('taking a shard in')
+const test = suite('handoff destination')
 
 const DATA = ['da', Buffer.from('\x01x')] as const
 

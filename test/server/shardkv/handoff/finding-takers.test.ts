@@ -1,11 +1,11 @@
-// A giver finds the one replica of the taker that leads, whatever its own configuration says of them.
+// A source finds the destination's leader, however stale its own configuration is.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
 import { DirectedShards, type Passing } from '../../../support/core/directed-shards.ts'
 
-const test = suite('finding the leader of a taker')
+const test = suite("finding the destination's leader")
 
 /** Shard 0 is to go to group 2, of which group 1 knows three replicas. */
 function leaving(): DirectedShards {

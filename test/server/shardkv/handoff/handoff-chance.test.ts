@@ -1,7 +1,7 @@
-// Moves under the worst of luck: in any order, steps of two or three groups, parts of shards lost,
-// doubled and repeated much later, power cuts with stores of any age, configurations that give any
-// shard to any group or to nobody, while a client of each key adds to a chain that shows every
-// write that was lost, doubled or reordered.
+// Moves under random faults: in any order, steps of two or three groups, chunks lost, duplicated
+// and repeated much later, power cuts with stores of any age, configurations that give any shard to
+// any group or to nobody, while a client of each key adds to a chain that shows every write that
+// was lost, doubled or reordered.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,7 +11,7 @@ import { recordCancelled } from '../../../../server/shardmaster/change.ts'
 import { DirectedShards, KEYS, type Passing } from '../../../support/core/directed-shards.ts'
 import { Random } from '../../../support/random.ts'
 
-const test = suite('handoffs by chance')
+const test = suite('handoffs under random faults')
 
 const SEEDS = Number(process.env.SEEDS ?? 100)
 const STEPS = 250

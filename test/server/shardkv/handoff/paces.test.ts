@@ -1,4 +1,4 @@
-// What a giver expects of its next move.
+// How a source forecasts the rate of its next move.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,7 +6,7 @@ import { USUAL_PACES } from '../../../../server/base/limits.ts'
 import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
 import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 
-const test = suite('paces of moves')
+const test = suite('rate estimator')
 const SECOND = 1e6
 
 test('moves with and without client load are forecast separately', () => {

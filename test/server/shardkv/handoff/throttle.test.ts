@@ -1,4 +1,5 @@
-// Moves leave the processors to the clients of giver and taker, and take larger steps where neither has any.
+// Moves leave the CPU to the clients of source and destination, and take larger steps when neither
+// has clients.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +8,7 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts'
 
-const test = suite('moves and clients')
+const test = suite('handoff throttle')
 const NEWEST = RULES.length - 1
 const VALUE_BYTES = 20_000
 

@@ -1,4 +1,4 @@
-// Keys that live for a time: none ends early, none much later, whatever happens to it meanwhile.
+// Keys with a TTL never expire early, nor much too late, whatever happens meanwhile.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

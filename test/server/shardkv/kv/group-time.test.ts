@@ -1,10 +1,10 @@
-// What a replica measures by, for the day on which it leads.
+// A follower measures elapsed time, so that it can advance the group time once it leads.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GroupTime } from '../../../../server/shardkv/kv/group-time.ts'
 
-const test = suite('the time of a group')
+const test = suite('group time')
 const SECOND = 1_000_000
 const following = (micros: number) => ({ now: { micros, wallMs: 0 }, isLeader: false })
 

@@ -1,4 +1,4 @@
-// A group's own part of a page: its shards' keys as one order.
+// A group's part of a list page: the keys of its shards, merged in order.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
-// However the log is cut into transactions, the store is the same: a follower that catches up runs
-// many slots at once, its leader ran them one by one, and who starts again has no session open.
+// The store is the same however the log is split into store transactions: a follower that catches
+// up applies many slots at once, its leader applied them one by one, and a restarted replica has no
+// open session.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

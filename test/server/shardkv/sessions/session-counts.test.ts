@@ -1,4 +1,4 @@
-// The number of sessions that a group tells is that of its store, whatever happened.
+// The session count that a group reports always matches its store.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,5 @@
-// Rounds that go behind a tree's last key: which do, the room that is made for them, and what a snapshot takes by them.
+// Flushes that append after a tree's last key: which ones qualify, the space reserved for them, and
+// the size of a snapshot written that way.
 
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
-// LMDB must never meet a full disk: it does not survive that (reserve-space.ts). The room that is
-// made for a round is enough for whatever LMDB then writes, and a disk with too little room, to the
-// page, refuses the round and nothing else.
+// LMDB must never meet a full disk: it does not survive that (reserve-space.ts). The space reserved
+// for a flush is enough for whatever LMDB then writes, and a disk with too little space, to the
+// page, refuses the flush and nothing else.
 
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'

@@ -1,4 +1,4 @@
-// The newest changes in memory say what a map would, whatever is set and taken back.
+// The in-memory layer of recent changes behaves like a map under any writes and rollbacks.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,5 @@
-// What only the store on disk has: rounds and full disks; crashes are in store-crash.test.ts, and what
-// all stores promise in store.test.ts.
+// Behaviour specific to the store on disk: flushes and full disks. Crashes are in crash.test.ts,
+// and the contract of all stores in ../store.test.ts.
 
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'

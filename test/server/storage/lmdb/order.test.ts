@@ -1,4 +1,4 @@
-// The order of a round's keys is that of their bytes, whatever these are.
+// The keys of a flush are sorted in byte order.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,6 +1,6 @@
-// States of many keys: rounds that change few of them here and there are kept as runs beside the tree,
-// found by hash, and merged into the tree later. What every store promises, this one with its runs
-// included, is in store.test.ts and store-replacement.test.ts.
+// In a large store, flushes of scattered changes are kept as runs beside the tree, found by hash,
+// and merged into the tree later. The contract of all stores, with runs too, is in ../store.test.ts
+// and ../replacement.test.ts.
 
 import fs from 'node:fs'
 import os from 'node:os'

@@ -1,4 +1,5 @@
-// Shards that come and go pass by the runs of a store, and nothing that a run says of their keys is lost or comes back.
+// Arriving and departing shards bypass a store's runs, and no run entry for their keys is lost or
+// revived.
 
 import fs from 'node:fs'
 import os from 'node:os'
@@ -9,7 +10,7 @@ import { type LmdbStore, openLmdbStore } from '../../../../server/storage/lmdb/l
 import { Random } from '../../../support/random.ts'
 import { bytes, list, text } from '../../../support/storage/both-stores.ts'
 
-const test = suite('stretches of a round')
+const test = suite('stretches of a flush')
 const KEYS = 40_000
 const LONG = 'v'.repeat(200)
 

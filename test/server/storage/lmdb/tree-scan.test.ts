@@ -1,4 +1,5 @@
-// What a range of the tree costs: values come with their keys, and are not read where nobody wants them.
+// What a range of the tree costs: values come with their keys, and are not read for a keys-only
+// range.
 
 import fs from 'node:fs'
 import os from 'node:os'

@@ -1,4 +1,4 @@
-// Lines that would come again and again, if nobody held them back.
+// Log lines that would repeat without a rate limit.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,4 +1,4 @@
-// Numbers that events come to, against what a directed group did: every step is the test's own.
+// Metrics derived from events, checked against the steps of a directed group.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

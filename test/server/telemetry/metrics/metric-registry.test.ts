@@ -1,4 +1,4 @@
-// What a registry prints, in both formats, over sources that a test holds in its hands.
+// What a registry prints, in both formats, over sources that the test controls.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
