@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CHROMIUM, launchBrowser, watchedPage } from '../support/dashboard/browser.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const all = suite('head of the dashboard')
 const test = CHROMIUM === undefined ? () => undefined : all

@@ -2,7 +2,7 @@ import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { MASTERS, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('health on the dashboard')
 let rig: DashboardRig

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { MASTERS, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('keys of the dashboard')
 let rig: DashboardRig

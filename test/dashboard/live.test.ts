@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { until } from '../support/cluster/cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 /** Listeners that are no streams. */
 const RECORDERS = 1

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { NODE_COLUMNS } from '../../dashboard/views/node-table.tsx'
 import { ALERTS } from '../../ops/observe/alert-rules.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { MASTERS, simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('the Nodes page')
 let rig: DashboardRig

@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../support/benchmark.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('pages of the dashboard')
 let rig: DashboardRig

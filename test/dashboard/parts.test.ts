@@ -14,7 +14,7 @@ import { inTreeOrder } from '../../dashboard/views/span-figure.tsx'
 import { chart } from '../../dashboard/views/svg.ts'
 import { fromHex, hexLines } from '../../dashboard/views/value-view.tsx'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
-import { simulated, statusOf } from '../support/dashboard/simulated-asker.ts'
+import { simulated, statusOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('parts of the dashboard')
 

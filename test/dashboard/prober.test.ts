@@ -5,7 +5,7 @@ import { groupsOf } from '../../dashboard/model/groups.ts'
 import { Prober } from '../../dashboard/recorder/prober.ts'
 import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
 import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
-import { simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { KvNode, TOKENS } from '../support/http/kv-node.ts'
 
 const test = suite("the prober and the dashboard's token")

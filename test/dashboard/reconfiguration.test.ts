@@ -7,7 +7,7 @@ import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { withPins } from '../../server/client/config-decode.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('reconfiguration on the dashboard')
 let rig: DashboardRig

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { errorOf, problemOf } from '../../server/client/problem.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, serving, statusOf, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { MASTERS, serving, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('recovery on the dashboard')
 const PLAN = {

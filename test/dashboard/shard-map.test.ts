@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { serving, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { serving, simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('shard map and configuration differences')
 

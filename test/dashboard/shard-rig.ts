@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { KeyActivity } from '../../server/telemetry/keys/key-activity.ts'
 import { topRoute } from '../../server/telemetry/keys/top-route.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { KvNode, withServer } from '../support/http/kv-node.ts'
 
 const SHARDS = 10_000

@@ -6,7 +6,7 @@ import { Changes } from '../../dashboard/recorder/changes.ts'
 import { withoutNumbers } from '../../dashboard/recorder/episodes.ts'
 import { EventLog } from '../../dashboard/recorder/event-log.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { serving, simulated, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { serving, simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('the recorder and the timeline')
 const [A, B, C] = urlsOf(1)

@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { UpgradeState } from '../../server/client/upgrade-state.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, urlsOf } from '../support/dashboard/simulated-asker.ts'
+import { MASTERS, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('upgrades on the dashboard')
 let rig: DashboardRig

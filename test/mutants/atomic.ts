@@ -5,7 +5,7 @@ import { LOCKED_KEY_MUTANTS } from './locked-keys.ts'
 import type { Mutant } from './mutant.ts'
 
 const by = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic.test.ts', test })
-const alone = (test: string) => ({ file: 'test/server/shardkv/atomic/atomic-alone.test.ts', test })
+const alone = (test: string) => ({ file: 'test/server/shardkv/atomic/lone-leader.test.ts', test })
 const HOLDS = 'server/shardkv/atomic/task-applier.ts'
 const TRANSACTIONS = 'server/shardkv/atomic/transactions.ts'
 
@@ -154,7 +154,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     find: 'pending.redirects % REDIRECTS_MAX !== 0',
     replace: 'true',
     by: {
-      file: 'test/server/shardkv/atomic/atomic-finding.test.ts',
+      file: 'test/server/shardkv/atomic/finding-participants.test.ts',
       test: 'coordinator as its owner',
     },
   },
@@ -163,13 +163,13 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'pending.timeout === TIMEOUT_MICROS_MAX',
     replace: 'false',
-    by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'are gone' },
+    by: { file: 'test/server/shardkv/atomic/finding-participants.test.ts', test: 'are gone' },
   },
   {
     name: 'task-asks-two-in-a-circle',
     file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: '?? nextReplica(pending, count)',
     replace: '?? (from.replica + 1) % count',
-    by: { file: 'test/server/shardkv/atomic/atomic-finding.test.ts', test: 'names its neighbour' },
+    by: { file: 'test/server/shardkv/atomic/finding-participants.test.ts', test: 'names its neighbour' },
   },
 ]

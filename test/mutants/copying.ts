@@ -10,7 +10,7 @@ const RECEIVE = 'server/shardkv/handoff/destination.ts'
 
 const directly = (test: string) => ({ file: 'test/server/shardkv/handoff/copying.test.ts', test })
 const deposed = (test: string) => ({
-  file: 'test/server/shardkv/handoff/deposed-giver.test.ts',
+  file: 'test/server/shardkv/handoff/deposed-source.test.ts',
   test,
 })
 const byChance = {
@@ -191,7 +191,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/rate-estimator.ts',
     find: "this.throttle.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
-    by: { file: 'test/server/shardkv/handoff/paces.test.ts', test: 'moves with and without' },
+    by: { file: 'test/server/shardkv/handoff/rate-estimator.test.ts', test: 'moves with and without' },
   },
   {
     name: 'copy-ignores-clients',
@@ -212,7 +212,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: "record?.phase === 'absent'",
     replace: 'false',
-    by: { file: 'test/server/shardkv/part.test.ts', test: 'the comparison reads all' },
+    by: { file: 'test/server/shardkv/compared-state.test.ts', test: 'the comparison reads all' },
   },
   {
     name: 'late-question-clears-copy',
@@ -226,7 +226,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: ' && this.misses === 0',
     replace: '',
-    by: { file: 'test/server/shardkv/handoff/cleared-taker.test.ts', test: 'the progress of an' },
+    by: { file: 'test/server/shardkv/handoff/abandoned-copy.test.ts', test: 'the progress of an' },
   },
   {
     name: 'copy-taken-from-a-deposed-giver',
@@ -248,7 +248,7 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     find: '(this.rotation + 1) % replicas',
     replace: '(this.replica + 1) % replicas',
     by: {
-      file: 'test/server/shardkv/handoff/finding-takers.test.ts',
+      file: 'test/server/shardkv/handoff/finding-destinations.test.ts',
       test: 'stale hints lead back',
     },
   },

@@ -12,7 +12,7 @@ const compared = (test: string) => ({
   test,
 })
 const moves = (test: string) => ({ file: 'test/server/shardmaster/moves.test.ts', test })
-const again = (test: string) => ({ file: 'test/server/shardkv/again.test.ts', test })
+const again = (test: string) => ({ file: 'test/server/shardkv/reused-gid.test.ts', test })
 
 export const MOVE_MUTANTS: readonly Mutant[] = [
   {
@@ -122,7 +122,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     find: 'const replica = this.leaders.get(gid) ?? 0',
     replace: 'const replica = 1',
     by: {
-      file: 'test/server/shardkv/handoff/finding-takers.test.ts',
+      file: 'test/server/shardkv/handoff/finding-destinations.test.ts',
       test: 'shard is compared with',
     },
   },

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const PATIENCE = 'test/server/paxos/patience.test.ts'
+const PATIENCE = 'test/server/paxos/leader-timeout.test.ts'
 const RECORD = 'test/server/paxos/record.test.ts'
 const AGREEMENT = 'test/server/paxos/agreement.test.ts'
 const NETWORK = 'test/server/paxos/partitions.test.ts'
@@ -258,14 +258,14 @@ export const PAXOS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/leadership.ts',
     find: 'return !isFull && !isDiskBehind(settings, leadership)',
     replace: 'return !isFull',
-    by: { file: 'test/server/paxos/own-disk.test.ts', test: 'slower than the others' },
+    by: { file: 'test/server/paxos/local-disk.test.ts', test: 'slower than the others' },
   },
   {
     name: 'own-disk-behind-and-not-awaited',
     file: 'server/paxos/peer.ts',
     find: ' || isDiskBehind(state.settings, leadership)',
     replace: '',
-    by: { file: 'test/server/paxos/own-disk.test.ts', test: 'slower than the others' },
+    by: { file: 'test/server/paxos/local-disk.test.ts', test: 'slower than the others' },
   },
   {
     name: 'kept-batch-holds-its-neighbours',

@@ -99,7 +99,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     find: 'const isClientReading = !this.writer.isBehind',
     replace: 'const isClientReading = !this.socket.writableNeedDrain',
     by: {
-      file: 'test/server/http/fast/small-answers.test.ts',
+      file: 'test/server/http/fast/small-responses.test.ts',
       test: 'has not read its last',
     },
   },
@@ -109,7 +109,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     find: 'else if (count === 1) process.nextTick(sendAll)',
     replace: '',
     by: {
-      file: 'test/server/http/fast/small-answers.test.ts',
+      file: 'test/server/http/fast/small-responses.test.ts',
       test: 'responses are sent together',
     },
   },

@@ -229,14 +229,14 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: ', outcomes.value)',
     replace: ', 0 * outcomes.value)',
-    by: { file: 'test/server/shardkv/part.test.ts', test: 'outcome of a write' },
+    by: { file: 'test/server/shardkv/compared-state.test.ts', test: 'outcome of a write' },
   },
   {
     name: 'outcomes-forgotten-by-a-restart',
     file: 'server/shardkv/state.ts',
     find: '    this.outcomes.load(store)\n',
     replace: '',
-    by: { file: 'test/server/shardkv/part.test.ts', test: 'outcome of a write' },
+    by: { file: 'test/server/shardkv/compared-state.test.ts', test: 'outcome of a write' },
   },
   {
     name: 'rest-before-all-records-were-compared',
@@ -250,7 +250,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/part.ts',
     find: '(checksum + fnv1aBytes',
     replace: '(checksum + 0 * fnv1aBytes',
-    by: { file: 'test/server/shardkv/part.test.ts', test: 'records of many shards' },
+    by: { file: 'test/server/shardkv/compared-state.test.ts', test: 'records of many shards' },
   },
   {
     name: 'snapshot-log-forgotten',

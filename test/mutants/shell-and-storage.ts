@@ -19,21 +19,21 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'starts later is rejected' },
+    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'starts later is rejected' },
   },
   {
     name: 'former-process-listened-to',
     file: 'server/network/starts.ts',
     find: 'if (known !== undefined) known.isReplaced = true',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'heard last keeps its replica' },
+    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'heard last keeps its replica' },
   },
   {
     name: 'restart-taken-for-a-copy',
     file: 'server/network/starts.ts',
     find: 'if (link !== null) presence.links.delete(link)',
     replace: '',
-    by: { file: 'test/server/network/starts.test.ts', test: 'a restart is no' },
+    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'a restart is no' },
   },
   {
     name: 'misplaced-first-record-taken',
@@ -126,7 +126,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     find: 'if (withheldReplies.length > 0 || isWritingPromise(state)) return true',
     replace: '',
     by: {
-      file: 'test/server/paxos/own-disk.test.ts',
+      file: 'test/server/paxos/local-disk.test.ts',
       test: 'a follower waits for',
     },
   },
@@ -136,7 +136,7 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     find: 'if (votes + 1 >= quorum) return true',
     replace: '',
     by: {
-      file: 'test/server/paxos/own-disk.test.ts',
+      file: 'test/server/paxos/local-disk.test.ts',
       test: 'as soon as its own vote would decide',
     },
   },

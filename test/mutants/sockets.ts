@@ -55,14 +55,14 @@ export const SOCKET_MUTANTS: readonly Mutant[] = [
     file: 'server/sockets/trial.ts',
     find: "if (!hasPassed) return { type: 'undecided' }",
     replace: "if (!hasPassed) return { type: 'failed', why: 'timeout' }",
-    by: { file: 'test/server/sockets/stalled-trial.test.ts', test: 'is no verdict' },
+    by: { file: 'test/server/sockets/stalled-self-test.test.ts', test: 'is no verdict' },
   },
   {
     name: 'switch-for-documented-sockets-ignored',
     file: 'server/sockets/trial.ts',
     find: "if (!isWanted) return { type: 'off' }",
     replace: '',
-    by: { file: 'test/server/sockets/trial.test.ts', test: 'a switch turns off all' },
+    by: { file: 'test/server/sockets/self-test.test.ts', test: 'a switch turns off all' },
   },
   {
     name: 'insides-used-without-a-trial',

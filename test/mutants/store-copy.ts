@@ -6,7 +6,7 @@ const image = {
   file: 'test/server/storage/lmdb/image.test.ts',
   test: 'none of the later ones',
 }
-const lent = (test: string) => ({ file: 'test/server/paxos/lent.test.ts', test })
+const lent = (test: string) => ({ file: 'test/server/paxos/copied-store-log.test.ts', test })
 const copier = (test: string) => ({ file: 'test/server/runtime/store-copy/copier.test.ts', test })
 const STORE = 'server/storage/lmdb/lmdb-store.ts'
 const SNAPSHOT = 'server/paxos/snapshot.ts'

@@ -107,7 +107,7 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     find: 'keep(this.holding, partOf(event), this.moment(EVENT.held, event))',
     replace: 'keep(this.holding, partOf(event), this.moment(EVENT.finished, event))',
     by: {
-      file: 'test/server/telemetry/atomic-changes.test.ts',
+      file: 'test/server/telemetry/transactions.test.ts',
       test: 'each shard that locks keys',
     },
   },

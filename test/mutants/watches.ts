@@ -96,6 +96,6 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/watch/recent.ts',
     find: '[...earlier, ',
     replace: '[',
-    by: { file: 'test/server/shardkv/recent.test.ts', test: 'its earlier stay' },
+    by: { file: 'test/server/shardkv/recent-changes.test.ts', test: 'its earlier stay' },
   },
 ]

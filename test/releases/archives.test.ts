@@ -10,13 +10,13 @@ import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { unpack } from '../support/releases/packed.ts'
 import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases/releases.ts'
 import { storedSpan } from '../support/traces/stored-spans.ts'
-import { ANY_TIME, DAY_MS, TestShelf } from '../support/traces/test-shelf.ts'
+import { ANY_TIME, DAY_MS, TestSegmentStore } from '../support/traces/test-segment-store.ts'
 
 const test = suite('archives of earlier releases')
-let rig: TestShelf
+let rig: TestSegmentStore
 
 test.before.each(() => {
-  rig = new TestShelf()
+  rig = new TestSegmentStore()
 })
 test.after.each(() => rig.remove())
 

@@ -23,7 +23,7 @@ import type { Room } from './isolation.ts'
 import { type Ending, Member } from './member.ts'
 import { hubAddress, Network } from './network.ts'
 import { newcomerBeside, type Place, successorOf } from './newcomer.ts'
-import { SlowDoor } from './slow-door.ts'
+import { SlowDoor } from './delay-proxy.ts'
 
 /** What a kind of fault needs of its cluster, beside the network. */
 export type Layout = {

@@ -7,13 +7,13 @@ import { parseCursor } from '../../../ops/archive/cursor.ts'
 import { runQuery } from '../../../ops/archive/query.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
-import { ANY_TIME, DAY_MS, TestShelf } from '../../support/traces/test-shelf.ts'
+import { ANY_TIME, DAY_MS, TestSegmentStore } from '../../support/traces/test-segment-store.ts'
 
 const test = suite('queries across classes')
-let rig: TestShelf
+let rig: TestSegmentStore
 
 test.before.each(() => {
-  rig = new TestShelf()
+  rig = new TestSegmentStore()
   rig.bytesMax = 16 * 1024 ** 2
   rig.open()
 })

@@ -3,14 +3,14 @@ import * as assert from 'uvu/assert'
 import { classOf, SHARES } from '../../../ops/archive/retention.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
-import { DAY_MS, TestShelf } from '../../support/traces/test-shelf.ts'
+import { DAY_MS, TestSegmentStore } from '../../support/traces/test-segment-store.ts'
 
 const test = suite('retention')
 const MB = 1024 ** 2
-let rig: TestShelf
+let rig: TestSegmentStore
 
 test.before.each(() => {
-  rig = new TestShelf().open()
+  rig = new TestSegmentStore().open()
 })
 test.after.each(() => rig.remove())
 

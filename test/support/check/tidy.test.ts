@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { resultOf } from '../../run.ts'
-import { SERVER_ORDER } from './arrows.ts'
+import { SERVER_ORDER } from './import-rules.ts'
 import { findings, type Source } from './tidy.ts'
 
 const test = suite('tidy')

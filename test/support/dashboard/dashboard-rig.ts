@@ -8,7 +8,7 @@ import { LoginLink } from '../../../dashboard/auth/login-link.ts'
 import type { KnownNode } from '../../../dashboard/model/cluster-reader.ts'
 import { readTokens } from '../../../server/credentials/tokens-file.ts'
 import { type Auth, createAuth, hashToken } from '../../../server/http/gate/auth.ts'
-import { MASTERS, type Simulated, simulated } from './simulated-asker.ts'
+import { MASTERS, type Simulated, simulated } from './simulated-nodes.ts'
 
 export const TOKEN = {
   admin: 'admin-token-0123456789',

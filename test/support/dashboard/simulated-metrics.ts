@@ -2,7 +2,7 @@
 
 import type { ScrapeResult, Target } from '../../../ops/health/scrape.ts'
 import type { NodeStatus } from '../../../ops/views/node-status.ts'
-import type { Simulated } from './simulated-asker.ts'
+import type { Simulated } from './simulated-nodes.ts'
 
 /** Series without the prefix → value. */
 export type Gauges = Record<string, number | boolean | undefined>

@@ -20,15 +20,15 @@ import {
   DECIDED,
   FORMED,
   LARGE,
-  LendingLeader,
+  TestDonor,
   largeStore,
   openStore,
-} from '../../../support/storage/lending-leader.ts'
+} from '../../../support/storage/test-donor.ts'
 
 const test = suite('copying a store')
 const folder = fs.mkdtempSync(join(tmpdir(), 'shardglass-copy-'))
 const WISH = { cluster: 'test', gid: 1, replica: 2, form: FILE_FORM, rules: 2 }
-const leaders: LendingLeader[] = []
+const leaders: TestDonor[] = []
 let store: LmdbStore
 
 prepare(test, async () => {
@@ -40,8 +40,8 @@ test.after(async () => {
   fs.rmSync(folder, { recursive: true })
 })
 
-async function leaderWith(...given: Partial<Parameters<typeof LendingLeader.start>>) {
-  const leader = await LendingLeader.start(given[0] ?? store, given[1])
+async function leaderWith(...given: Partial<Parameters<typeof TestDonor.start>>) {
+  const leader = await TestDonor.start(given[0] ?? store, given[1])
   leaders.push(leader)
   return leader
 }
@@ -71,13 +71,13 @@ async function assertWhole({ storeDir }: { storeDir: string }): Promise<void> {
   assert.ok(JSON.stringify(found) === JSON.stringify(LARGE), 'it has all entries')
 }
 
-function ask({ lender }: LendingLeader, type: string, more: object = {}): Promise<PeerResponse> {
+function ask({ lender }: TestDonor, type: string, more: object = {}): Promise<PeerResponse> {
   const answer = lender.respond(type, Buffer.from(JSON.stringify({ ...WISH, ...more })))
   assert.ok(answer)
   return answer
 }
 
-async function begin(leader: LendingLeader): Promise<{ loan: string; bytes: number }> {
+async function begin(leader: TestDonor): Promise<{ loan: string; bytes: number }> {
   return JSON.parse(String((await ask(leader, BEGIN)).body))
 }
 

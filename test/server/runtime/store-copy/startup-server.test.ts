@@ -15,7 +15,7 @@ import { COPY_PIECE_BYTES } from '../../../../server/base/limits.ts'
 import type { LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { PEER_TOKEN, TOKEN, until } from '../../../support/cluster/cluster.ts'
 import { prepare } from '../../../support/prepare.ts'
-import { LendingLeader, largeStore } from '../../../support/storage/lending-leader.ts'
+import { TestDonor, largeStore } from '../../../support/storage/test-donor.ts'
 
 const test = suite('a node that copies a store')
 const folder = fs.mkdtempSync(join(tmpdir(), 'shardglass-anteroom-'))
@@ -23,7 +23,7 @@ const storeDir = join(folder, 'data/store')
 const headers = { authorization: `Bearer ${TOKEN}`, connection: 'close' }
 const SMALL = { unfit: 'it is small', isLarge: false, isLeader: true }
 let store: LmdbStore
-let leader: LendingLeader
+let leader: TestDonor
 let url = ''
 let node: ReturnType<typeof start>
 
@@ -50,7 +50,7 @@ prepare(test, async () => {
   fs.writeFileSync(join(folder, 'tokens'), tokens, { mode: 0o600 })
   fs.writeFileSync(join(folder, 'peer'), PEER_TOKEN, { mode: 0o600 })
   store = await largeStore(join(folder, 'leader'))
-  leader = await LendingLeader.start(store)
+  leader = await TestDonor.start(store)
   url = `http://127.0.0.1:${(await freePorts(1))[0]}`
   leader.other = () => ({ config: 1, groups: { 0: [`${leader.url}/m`], 1: [leader.url, url] } })
   let isWaiting = false

@@ -39,7 +39,7 @@ type Tamper = (
   asked: { readonly type: string; readonly at?: number },
 ) => PeerResponse | null | Promise<PeerResponse | null>
 
-export class LendingLeader {
+export class TestDonor {
   role: ReplicaStatus['role'] = 'leader'
   isReady = true
   marked = 1
@@ -82,8 +82,8 @@ export class LendingLeader {
   static async start(
     store: Pick<LmdbStore, 'image' | 'usage'>,
     idleMs?: number,
-  ): Promise<LendingLeader> {
-    const leader = new LendingLeader(store, idleMs)
+  ): Promise<TestDonor> {
+    const leader = new TestDonor(store, idleMs)
     await new Promise<void>(listening => leader.server.listen(0, '127.0.0.1', listening))
     return leader
   }

@@ -2,23 +2,23 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Message } from '../../../server/base/contract.ts'
+import type { Message } from '../../../../server/base/contract.ts'
 import {
   CONFIG_POLL_MS,
   CONFIG_POLL_REPEAT_MS,
   CONFIG_POLL_TIMEOUT_MS,
-} from '../../../server/base/limits.ts'
-import type { MachineContext } from '../../../server/base/machine.ts'
-import { RULES } from '../../../server/base/rules.ts'
-import { ConfigTracker } from '../../../server/shardkv/config/tracker.ts'
-import { RateEstimator } from '../../../server/shardkv/handoff/rate-estimator.ts'
-import { Throttle } from '../../../server/shardkv/handoff/throttle.ts'
-import { Loads } from '../../../server/shardkv/load/loads.ts'
-import { GroupState } from '../../../server/shardkv/state.ts'
-import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
-import { fixedRules } from '../../support/core/fixed-rules.ts'
-import { TinyStore } from '../../support/storage/tiny-store.ts'
+} from '../../../../server/base/limits.ts'
+import type { MachineContext } from '../../../../server/base/machine.ts'
+import { RULES } from '../../../../server/base/rules.ts'
+import { ConfigTracker } from '../../../../server/shardkv/config/tracker.ts'
+import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
+import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
+import { Loads } from '../../../../server/shardkv/load/loads.ts'
+import { GroupState } from '../../../../server/shardkv/state.ts'
+import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
+import { type Config, initialConfig } from '../../../../server/shardmaster/config.ts'
+import { fixedRules } from '../../../support/core/fixed-rules.ts'
+import { TinyStore } from '../../../support/storage/tiny-store.ts'
 
 const test = suite('polling for configurations')
 

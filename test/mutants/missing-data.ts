@@ -42,7 +42,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     find: "message.data === 'lost' || !isPresent(config, this.state.gid)",
     replace: 'isPresent(config, this.state.gid) || this.known < 0',
     by: {
-      file: 'test/server/shardkv/lost-data.test.ts',
+      file: 'test/server/shardkv/config/missing-data.test.ts',
       test: 'lost serves its first',
     },
   },

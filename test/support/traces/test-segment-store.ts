@@ -21,7 +21,7 @@ function padded(span: OtlpSpan): OtlpSpan {
   return { ...span, attributes: [...span.attributes, 'padding', noise] }
 }
 
-export class TestShelf {
+export class TestSegmentStore {
   readonly folder = mkdtempSync(join(tmpdir(), 'shelf-'))
   readonly notes: string[] = []
   /** Starts at the real time, because a restart reads the files' modification times. */

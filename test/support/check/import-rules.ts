@@ -79,7 +79,7 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
 
 export function arrowFindings({ path, text }: Source): readonly string[] {
   if (path.startsWith('server/') && !SERVER_FOLDERS.some(folder => path.startsWith(folder))) {
-    return [`${path}: its folder has no place in SERVER_ORDER (test/support/check/arrows.ts)`]
+    return [`${path}: its folder has no place in SERVER_ORDER (test/support/check/import-rules.ts)`]
   }
   const allowed = ARROWS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   const excluded = EXCLUDED.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []

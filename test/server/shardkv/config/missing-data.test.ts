@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
-import { LoneLeader } from '../../support/core/lone-leader.ts'
+import { RULES } from '../../../../server/base/rules.ts'
+import { type Config, initialConfig } from '../../../../server/shardmaster/config.ts'
+import { LoneLeader } from '../../../support/core/lone-leader.ts'
 
 const test = suite('lost data')
 
