@@ -115,7 +115,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: 'pending.replica === leader ? nextReplica(pending, count) : leader',
     replace: 'leader',
-    by: alone('participant is not asked'),
+    by: alone('are asked in turn'),
   },
   {
     name: 'atomic-held-key-never-expires',
@@ -170,6 +170,9 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/atomic/task-dispatcher.ts',
     find: '?? nextReplica(pending, count)',
     replace: '?? (from.replica + 1) % count',
-    by: { file: 'test/server/shardkv/atomic/finding-participants.test.ts', test: 'names its neighbour' },
+    by: {
+      file: 'test/server/shardkv/atomic/finding-participants.test.ts',
+      test: 'names its neighbour',
+    },
   },
 ]

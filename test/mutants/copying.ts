@@ -191,7 +191,10 @@ export const COPYING_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/rate-estimator.ts',
     find: "this.throttle.isIdle(micros) ? 'idle' : 'busy'",
     replace: "'busy'",
-    by: { file: 'test/server/shardkv/handoff/rate-estimator.test.ts', test: 'moves with and without' },
+    by: {
+      file: 'test/server/shardkv/handoff/rate-estimator.test.ts',
+      test: 'moves with and without',
+    },
   },
   {
     name: 'copy-ignores-clients',

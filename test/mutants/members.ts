@@ -184,7 +184,10 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: 'this.misses >= MISSES_MAX',
     replace: 'this.timeoutMs >= HANDOFF_TIMEOUT_MS',
-    by: { file: 'test/server/shardkv/handoff/finding-destinations.test.ts', test: 'know no leader' },
+    by: {
+      file: 'test/server/shardkv/handoff/finding-destinations.test.ts',
+      test: 'know no leader',
+    },
   },
   {
     name: 'removal-counts-on-the-dead',

@@ -136,7 +136,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/transfer.ts',
     find: "return result.type === 'progress' && result.cursor > this.position.cursor",
     replace: 'return false',
-    by: { file: 'test/server/shardkv/simulation-findings.test.ts', test: 'response counts though another' },
+    by: {
+      file: 'test/server/shardkv/simulation-findings.test.ts',
+      test: 'response counts though another',
+    },
   },
   {
     name: 'sessions-stay-behind',
@@ -310,7 +313,10 @@ export const SHARD_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/sessions/session-expiry.ts',
     find: 'this.inFlight = Math.max(0, this.inFlight - 1)',
     replace: 'this.inFlight -= 1',
-    by: { file: 'test/server/shardkv/simulation-findings.test.ts', test: 'expiry commands are not' },
+    by: {
+      file: 'test/server/shardkv/simulation-findings.test.ts',
+      test: 'expiry commands are not',
+    },
   },
   {
     name: 'sampled-key-put-blindly',

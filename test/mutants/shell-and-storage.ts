@@ -19,14 +19,20 @@ export const SHELL_MUTANTS: readonly Mutant[] = [
     file: 'server/network/starts.ts',
     find: 'if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null',
     replace: '',
-    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'starts later is rejected' },
+    by: {
+      file: 'test/server/network/duplicate-processes.test.ts',
+      test: 'starts later is rejected',
+    },
   },
   {
     name: 'former-process-listened-to',
     file: 'server/network/starts.ts',
     find: 'if (known !== undefined) known.isReplaced = true',
     replace: '',
-    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'heard last keeps its replica' },
+    by: {
+      file: 'test/server/network/duplicate-processes.test.ts',
+      test: 'heard last keeps its replica',
+    },
   },
   {
     name: 'restart-taken-for-a-copy',

@@ -18,12 +18,12 @@ import {
 } from '../../support/cluster/topology.ts'
 import { commandOf } from '../launcher.ts'
 import { eventually } from './command.ts'
+import { SlowDoor } from './delay-proxy.ts'
 import { Disk } from './disk.ts'
 import type { Room } from './isolation.ts'
 import { type Ending, Member } from './member.ts'
 import { hubAddress, Network } from './network.ts'
 import { newcomerBeside, type Place, successorOf } from './newcomer.ts'
-import { SlowDoor } from './delay-proxy.ts'
 
 /** What a kind of fault needs of its cluster, beside the network. */
 export type Layout = {

@@ -3,8 +3,8 @@ import { suite } from 'uvu'
 import { HealthMonitor } from '../../../ops/health/monitor.ts'
 import { roleOf, serviceTarget } from '../../../ops/health/scrape.ts'
 import { verdictText } from '../../../ops/health/verdict-text.ts'
-import { simulated } from '../../support/dashboard/simulated-nodes.ts'
 import { simulatedScrape } from '../../support/dashboard/simulated-metrics.ts'
+import { simulated } from '../../support/dashboard/simulated-nodes.ts'
 
 const test = suite('the verdict')
 

@@ -4,8 +4,8 @@
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Answered, bothForms, eachWay, problemIn } from '../../support/http/request-paths.ts'
 import { KvNode, withServer } from '../../support/http/kv-node.ts'
+import { type Answered, bothForms, eachWay, problemIn } from '../../support/http/request-paths.ts'
 
 const test = suite('clients')
 

@@ -5,8 +5,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { arrowFindings } from './import-rules.ts'
 import { ringFindings } from './import-cycles.ts'
+import { arrowFindings } from './import-rules.ts'
 
 export type Source = { readonly path: string; readonly text: string }
 

@@ -20,9 +20,9 @@ import {
   DECIDED,
   FORMED,
   LARGE,
-  TestDonor,
   largeStore,
   openStore,
+  TestDonor,
 } from '../../../support/storage/test-donor.ts'
 
 const test = suite('copying a store')

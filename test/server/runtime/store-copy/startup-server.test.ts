@@ -15,7 +15,7 @@ import { COPY_PIECE_BYTES } from '../../../../server/base/limits.ts'
 import type { LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { PEER_TOKEN, TOKEN, until } from '../../../support/cluster/cluster.ts'
 import { prepare } from '../../../support/prepare.ts'
-import { TestDonor, largeStore } from '../../../support/storage/test-donor.ts'
+import { largeStore, TestDonor } from '../../../support/storage/test-donor.ts'
 
 const test = suite('a node that copies a store')
 const folder = fs.mkdtempSync(join(tmpdir(), 'shardglass-anteroom-'))
