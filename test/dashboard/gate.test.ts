@@ -277,7 +277,7 @@ test('the startup link logs in once, and the next link differs', async () => {
   assert.is.not(link().search, first.search)
 })
 
-test('nobody revokes the token in use, nor the last one of an admin', async () => {
+test('the token in use and the last admin token cannot be revoked', async () => {
   const { cookie, csrf } = await rig.login(TOKEN.admin)
   const asked = await rig.post('/settings/revoke', { csrf, name: 'p' }, { cookie })
   assert.match(

@@ -111,7 +111,7 @@ test('a plan on a configuration that has moved on is refused, and made anew', as
   assert.is((await shardmasters.query()).num, 5)
 })
 
-test('what would lose data is refused, saying why', async () => {
+test('a change that would lose data is refused, with the reason', async () => {
   const servers = site.cluster
     .group(2)
     .map(({ url }) => url)

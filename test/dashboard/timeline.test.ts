@@ -102,7 +102,7 @@ test('a finding is kept with its remedy and duration, and a new diagnosis is a n
   assert.ok(series[0].points.filter(({ at }) => at < rig.nowMs - 600_000).length > 8)
 })
 
-test('what changed while the dashboard was down is found, and marked', async () => {
+test('changes made while the dashboard was down are found, and marked', async () => {
   await poll(3)
   const { members } = rig.cluster.statuses.get(A)
   change(A, { ballot: '5.0', members: members.slice(0, 2) })

@@ -71,7 +71,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     file: CLIENT,
     find: 'nodes.slice(0, FIND_NODES_MAX)',
     replace: 'nodes.slice(0, 1)',
-    by: asked('where all have moved unseen'),
+    by: asked('have moved unseen'),
   },
   {
     name: 'address-waits-for-its-group',

@@ -145,7 +145,7 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
     replace: '\n',
     by: {
       file: 'test/server/shardkv/atomic/atomic.test.ts',
-      test: 'a late repeat that home refuses',
+      test: 'a late retry that the coordinator',
     },
   },
   {

@@ -72,7 +72,7 @@ export const DASHBOARD_MUTANTS: readonly Mutant[] = [
     file: 'dashboard/model/token-store.ts',
     find: 'if (readTokens(file).some(token => token.name === name))',
     replace: 'if (readTokens(file).length > 99)',
-    by: { file: GATE, test: 'nobody revokes' },
+    by: { file: GATE, test: 'the last admin token cannot' },
   },
   {
     name: 'hidden-signs-reorder-a-page',

@@ -87,7 +87,7 @@ const expected = {
   author: { node: 'kv1a', service: 'shardkv', namespace: 'c', gid: 1, replica: 0 },
 }
 
-test('what the SDK writes in protobuf and in JSON is read field by field', () => {
+test('spans that the SDK writes in protobuf and in JSON are read field by field', () => {
   assert.equal(decoder.decode(protobufBody([everything])).spans, [expected])
   assert.equal(decodeJsonSpans(jsonBody([everything])).spans, [expected])
 })

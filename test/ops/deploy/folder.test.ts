@@ -67,7 +67,7 @@ test('replicas spread evenly, and no machine has two of one group', () => {
   }
 })
 
-test('what is not a host reaches no path, shell or certificate', () => {
+test('an invalid host name reaches no path, shell or certificate', () => {
   for (const text of [
     '',
     '..',

@@ -104,7 +104,7 @@ test('an old configuration does not lead back to where they were', async () => {
   assert.is(old.got.length, 0)
 })
 
-test('where all have moved unseen, the groups know them', async () => {
+test('if all shardmasters have moved unseen, the groups know them', async () => {
   const moved = await node(() => configOf(5, [0], {}))
   const other = await node(() => refusal(404, 'not-found'))
   const replica = await node(({ target }) => {

@@ -130,7 +130,7 @@ test('a folder that cannot be made is refused with what is in the way', async ()
 if (process.getuid?.() === 0) {
   const NOBODY = '65534'
 
-  test('what another user left behind is named with its owner', async () => {
+  test('a file that another user left behind is named with its owner', async () => {
     const dir = fresh()
     await (await open(dir)).release()
     for (let above = dir; above !== os.tmpdir(); above = path.dirname(above)) {

@@ -71,7 +71,7 @@ test('a hub that alone reaches everyone leads within 10 s, whoever led before', 
   })
 })
 
-test('of a chain of three the one in the middle makes progress with either end', () => {
+test('the middle replica of a chain of three makes progress with either end', () => {
   overSeeds(10, seed => {
     const scenario = new Scenario({ seed, kind: 'register', replicas: 3 })
     const middle = scenario.random.between(0, 2)

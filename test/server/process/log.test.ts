@@ -41,7 +41,7 @@ test('the level and the format come from a flag, or else from the environment', 
 /** Ends a line, clears a screen (also in one byte of C1), turns text round, hides in astral tags. */
 const EVIL = 'a\r\n\u2028\u001b[2J\u009b2J\u202e\u{e0041}"b'
 
-test('whatever a value is, an event is one line, and no terminal obeys it', () => {
+test('an event is one line without terminal control codes, whatever its values', () => {
   for (const format of ['text', 'json']) {
     const { log } = createLogs('n', {}, ['--log-format', format])
     const lines = written(() =>

@@ -18,7 +18,7 @@ function askedAfter(config: number): readonly (number | undefined)[] {
   )
 }
 
-test('where two name each other, a third is asked once if it may have the shard', () => {
+test('when two groups name each other, a third is asked once if it may have the shard', () => {
   assert.equal(askedAfter(7), [2, 3, undefined])
   assert.equal(askedAfter(6), [2, undefined, undefined])
 })

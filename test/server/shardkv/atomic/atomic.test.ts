@@ -352,7 +352,7 @@ test('older cluster versions refuse transactions', () => {
   assert.is(world.said(change(world, 1, [add('d', 1), add('e', 1)])), 'olderRules')
 })
 
-test('a late repeat that home refuses does not undo in other shards what has happened', () => {
+test('a late retry that the coordinator refuses does not undo the commit in other shards', () => {
   const world = settled()
   const items = [add('g', 5), add('d', -5)]
   const session = { client: 'c', number: 1 }

@@ -188,7 +188,7 @@ test('a shard from a silent group is awaited until that group is abandoned', () 
   assert.equal(world.phases(2).slice(2), ['kept', 'kept'], 'if it returns, its data is not deleted')
 })
 
-test('what a group said before it was abandoned keeps no shard awaited', () => {
+test('a report that a group made before it was abandoned keeps no shard awaited', () => {
   const world = RecoveringShards.filled()
   const { num: config } = world.configure(1, 1, 1, 2)
   world.pass(5_000, [1, 3])
