@@ -203,7 +203,7 @@ test('a handoff is opened, and an instance replayed step by step with the keyboa
   assert.match(told, /applied the commands/)
 })
 
-test('a killed leader is seen within two seconds, and its successor', async () => {
+test('a killed leader and its successor are shown without a reload', async () => {
   await page.goto(`${site.url}/`)
   await page.locator('#pulse[data-state=live]').waitFor()
   const leader = await site.cluster.leader(2)
