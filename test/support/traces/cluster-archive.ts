@@ -25,10 +25,6 @@ export class ClusterArchive {
     return new ClusterArchive(port)
   }
 
-  get pid(): number | undefined {
-    return this.child.pid
-  }
-
   /** `folder`: of the cluster, whose secrets are in it. */
   start(folder: string): void {
     this.child.run(built('ops/start-archive.js', archiveFlags(folder, `127.0.0.1:${this.port}`)))
