@@ -7,8 +7,14 @@ import { basename, dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
 import { compile, compiledPath, filesBelow } from './support/runner/compile.ts'
-import { type Ending, inParallel, killRunsOnExit, runNode } from './support/runner/processes.ts'
-import { hasBenchmarks, TIERS, type Tier, tierOf } from './support/runner/tiers.ts'
+import {
+  type Ending,
+  inParallel,
+  killRunsOnExit,
+  runNode,
+  WITHOUT_EXTRA_CERTIFICATES,
+} from './support/runner/processes.ts'
+import { hasBenchmarks, runsNpm, TIERS, type Tier, tierOf } from './support/runner/tiers.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
@@ -84,7 +90,8 @@ async function runFiles(files: readonly string[], jobs: number): Promise<Map<str
   const runFile = async (file: string): Promise<void> => {
     const startedAt = performance.now()
     const args = ['--enable-source-maps', compiledPath(file)]
-    const run = await runNode(args, { cwd: ROOT, timeoutMs: FILE_SECONDS_MAX * 1000 })
+    const env = runsNpm(ROOT, file) ? {} : WITHOUT_EXTRA_CERTIFICATES
+    const run = await runNode(args, { cwd: ROOT, env, timeoutMs: FILE_SECONDS_MAX * 1000 })
     const result = resultOf(file, run.output, run)
     results.set(file, result)
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)

@@ -14,7 +14,12 @@ import {
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { compile, compileFile, filesBelow, SOURCE_FOLDERS } from '../support/runner/compile.ts'
-import { inParallel, type Run, runNode } from '../support/runner/processes.ts'
+import {
+  inParallel,
+  type Run,
+  runNode,
+  WITHOUT_EXTRA_CERTIFICATES,
+} from '../support/runner/processes.ts'
 import {
   type Catcher,
   commandOf,
@@ -119,7 +124,12 @@ function runCatcher(tree: string, by: Catcher, scope: Scope): Promise<Run> {
   const catching = 'test' in by ? { CATCHING_TEST: by.test, CATCHING_SCOPE: scope } : {}
   return runNode(commandOf(by), {
     cwd: tree,
-    env: { TMPDIR: tree, READY_MS_MAX: String(READY_MS_MAX), ...catching },
+    env: {
+      ...WITHOUT_EXTRA_CERTIFICATES,
+      TMPDIR: tree,
+      READY_MS_MAX: String(READY_MS_MAX),
+      ...catching,
+    },
     timeoutMs: CATCHER_MS_MAX,
     isEnough: output => isCaught(by, output),
   })

@@ -15,6 +15,12 @@ type RunOptions = {
   readonly isEnough?: (output: string) => boolean
 }
 
+/**
+ * For tests that stay on this machine. Where the variable is set, Node 20 parses all its root
+ * certificates at startup, which costs each test, node and `shardctl` call about 0.1 s of CPU.
+ */
+export const WITHOUT_EXTRA_CERTIFICATES = { NODE_EXTRA_CA_CERTS: undefined }
+
 const running = new Set<number | undefined>()
 
 export function runNode(args: readonly string[], options: RunOptions): Promise<Run> {

@@ -17,7 +17,7 @@ import { CHANGED_MAX, SAMPLE_SIZE, sampleOf } from '../../mutants/sample.ts'
 import { testFiles } from '../../run.ts'
 import { compile, compiledPath } from './compile.ts'
 import { runNode } from './processes.ts'
-import { LISTED, tierOf } from './tiers.ts'
+import { LISTED, runsNpm, tierOf } from './tiers.ts'
 
 const test = suite('test runner')
 const ROOT = resolve(import.meta.dirname, '../../..')
@@ -50,6 +50,14 @@ test('a new file is quick unless it or its support code starts processes', () =>
   write('test/b.test.ts', importing('type { Rig }', './rig.ts'))
   assert.is(tierOf(project, 'test/a.test.ts'), 'ci')
   assert.is(tierOf(project, 'test/b.test.ts'), 'quick')
+})
+
+test('the tests that install packages are recognized, so they keep extra root certificates', () => {
+  const parts = ['/package.test', '/runtimes.test', '/deploy/manual.test', '/node-versions/']
+  const installing = testFiles(join(ROOT, 'test'), parts)
+  assert.ok(installing.length >= parts.length)
+  for (const file of installing) assert.ok(runsNpm(ROOT, file), file)
+  assert.not(runsNpm(ROOT, 'test/cluster/smoke.test.ts'))
 })
 
 test('compiled code follows edits and deletions, and errors name the source line', async () => {

@@ -57,6 +57,11 @@ export function tierOf(root: string, file: string): Tier {
   return listed ?? (mentions(root, file, STARTS_PROCESSES) ? 'ci' : 'quick')
 }
 
+/** Whether the file may reach the npm registry. No other test leaves the machine. */
+export function runsNpm(root: string, file: string): boolean {
+  return mentions(root, file, /'npm'|\bnpm (?:ci|exec|install|pack|view)\b/)
+}
+
 export function hasBenchmarks(root: string, file: string): boolean {
   return mentions(root, file, /\/benchmark\.ts'/)
 }
