@@ -229,7 +229,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/survival.ts',
     find: 'wanted.length - silent.length',
     replace: 'wanted.length',
-    by: { file: 'test/server/shardmaster/survival.test.ts', test: 'the wrong one is removed' },
+    by: { file: 'test/server/shardmaster/survival.test.ts', test: 'the wrong replica is removed' },
   },
   {
     name: 'removed-replica-names-a-stale-leader',

@@ -15,14 +15,14 @@ function survival(before: string, after: string, voters: readonly number[] | nul
 }
 
 const CASES = [
-  ['a well one is replaced, and votes until its successor does', 'abc', '-bcd', [1, 1, 1]],
-  ['a dead one is replaced', 'abx', 'ab-d', [0, 0, 1]],
-  ['a well one is replaced beside a dead one', 'abx', '-bxd', [0, 0, 0]],
-  ['three become five', 'abc', 'abcde', [1, 1, 2]],
-  ['five become three', 'abcde', 'abc--', [2, 1, 1]],
-  ['one moves, and is away meanwhile', 'abc', 'abd', [1, 0, 1]],
-  ['one that learns has no vote yet, and will have one', 'abs', 'absd', [0, 0, 1]],
-  ['the wrong one is removed', 'abx', '-bx', [0, -1, -1]],
+  ['a healthy replica is replaced, and votes until its successor does', 'abc', '-bcd', [1, 1, 1]],
+  ['a dead replica is replaced', 'abx', 'ab-d', [0, 0, 1]],
+  ['a healthy replica is replaced beside a dead one', 'abx', '-bxd', [0, 0, 0]],
+  ['three replicas become five', 'abc', 'abcde', [1, 1, 2]],
+  ['five replicas become three', 'abcde', 'abc--', [2, 1, 1]],
+  ['a replica moves, and is away meanwhile', 'abc', 'abd', [1, 0, 1]],
+  ['a learner has no vote yet, and will have one', 'abs', 'absd', [0, 0, 1]],
+  ['the wrong replica is removed', 'abx', '-bx', [0, -1, -1]],
   ['the majority is gone', 'axy', 'a--', [-1, -1, 0]],
 ] as const
 
