@@ -53,7 +53,8 @@ export async function previewOf(given: RequestedChange, inputs: PreviewInputs): 
   const wish = requested.op === 'balance' ? fixedMovesOf(planned, requested.pin) : requested
   const findings = await checks(wish, inputs, moves.length)
   const membership = membershipFindings(wish, inputs.view)
-  const planWarnings = membership?.warnings ?? withoutMovesSummary(planned)
+  const planWarnings =
+    membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
   return {
     ...plan,
     wish,
@@ -105,15 +106,8 @@ function fixedMovesOf(plan: PlanView, isPinned: boolean): PlannedChange {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
 
-/** Older shardmasters send no `movesSummary`, and word that warning like this. */
-const RELEASED_SUMMARY = /^moves \d+ shards? \(/
-
-/** The preview lists the moves in a table, so the plan's summary of them would be redundant. */
-function withoutMovesSummary({ warnings, movesSummary }: PlanView): readonly string[] {
-  return warnings.filter(text =>
-    movesSummary === undefined ? !RELEASED_SUMMARY.test(text) : text !== movesSummary,
-  )
-}
+/** The plan's summary of its moves (shardmaster/plan.ts), which the preview replaces by a table. */
+const SIZE_OF_MOVE = /^moves \d+ shards? \(/
 
 /** How long a page waits for the plan. */
 const PLAN_MS = 2_000

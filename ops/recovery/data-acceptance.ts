@@ -5,6 +5,7 @@
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
+import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { leaderOf, nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
@@ -13,7 +14,6 @@ import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 import { reopenHint } from './recovery-text.ts'
 import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
-import { isTransient } from './transient.ts'
 
 type Target = {
   readonly gid: number
@@ -125,16 +125,16 @@ async function accept(
   const reason = options.reason ? `${what}: ${options.reason}` : what
   const decide = () =>
     access.shardmasters.recovery.acceptData(gid, formation, reason).catch((error: unknown) => {
-      if (error instanceof ShardglassError && error.status === 409) return error
+      if (error instanceof ShardglassError && error.status === 409) return error.detail
       throw error
     })
   // Replicas that have just stopped count as alive for a few seconds.
   const decision = await poll(
     decide,
-    result => !(result instanceof ShardglassError && isTransient(result)),
+    result => typeof result !== 'string' || !isTransientRejection(result),
     2 * GROUP_SILENT_MS,
   )
-  if (decision instanceof ShardglassError) return { type: 'refused', detail: decision.detail }
+  if (typeof decision === 'string') return { type: 'refused', detail: decision }
   options.onDecided?.()
   const hasAdopted = async () => {
     const leader = leaderOf(String(gid), await nodeViews(urls, access.token))

@@ -9,6 +9,7 @@ import { failure } from '../../server/client/connections.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
+import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
@@ -19,7 +20,6 @@ import {
   type RecoveryRefusal,
   type Survivor,
 } from './recovery-preview.ts'
-import { isTransient } from './transient.ts'
 
 export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
 
@@ -154,27 +154,26 @@ function pendingAt(status: NodeStatus | null): readonly number[] {
  * Sends the recovery request; null if it was granted. A group that has just failed counts as alive
  * for a few seconds, so that rejection is retried.
  */
-async function post(
+function post(
   token: string,
   { url, formation }: Survivor,
   query: string,
 ): Promise<RecoveryRefusal | null> {
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}${query}`
   const isWrite = !query.startsWith('&dryRun')
-  const attempt = async () => {
+  const attempt = async (): Promise<RecoveryRefusal | null> => {
     const response = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
     if (response.type === 'failed') throw failure(response, isWrite, url)
     if (response.status === 200) return null
     const error = errorOf(readProblem(response.status, response.body), response.status, isWrite)
     if (response.status >= 500) throw error
-    return error
+    return { type: 'refused', detail: error.detail }
   }
-  const error = await poll(
+  return poll(
     attempt,
-    one => one === null || !isTransient(one),
+    refusal => refusal === null || !isTransientRejection(refusal.detail),
     GROUP_SILENT_MS + 2_000,
   )
-  return error === null ? null : { type: 'refused', detail: error.detail }
 }
 
 /** Reads until `isDone` holds or `ms` have passed, and returns the last value either way. */

@@ -65,12 +65,7 @@ export type Problem = {
   readonly version: number | null
   /** For a failed condition in a transaction: the key. */
   readonly key: string | null
-  /** The server expects this rejection to pass within seconds. */
-  readonly isTransient: boolean
 }
-
-/** The error for a problem with `isTransient`. Not part of the package's exports. */
-export class TransientError extends ShardglassError {}
 
 const PREFIX = 'urn:shardglass:'
 
@@ -94,7 +89,6 @@ export function problemOf(status: number, value: unknown): Problem {
     leader: wholeNumber(fields.leader),
     version: wholeNumber(fields.version),
     key: firstText(fields.key),
-    isTransient: fields.isTransient === true,
   }
 }
 
@@ -105,8 +99,7 @@ export function problemOf(status: number, value: unknown): Problem {
 export function errorOf(problem: Problem, status: number, isWrite: boolean): ShardglassError {
   const isSilentFailure = problem.outcome === null && !isRejection(status)
   const outcome = problem.outcome ?? (isWrite && isSilentFailure ? 'unknown' : 'not_applied')
-  const Kind = problem.isTransient ? TransientError : ShardglassError
-  return new Kind({ code: problem.code, detail: problem.detail, outcome, status })
+  return new ShardglassError({ code: problem.code, detail: problem.detail, outcome, status })
 }
 
 /**

@@ -124,10 +124,7 @@ async function recover(
   const decision = await requestRecovery(request, sent => callLeader(masters, sent)).finally(() =>
     masters.close(),
   )
-  if (decision.type === 'refused') {
-    const members = decision.isTransient ? { isTransient: true } : {}
-    return problem('conflict', decision.detail, { members })
-  }
+  if (decision.type === 'refused') return problem('conflict', decision.detail)
   if (decision.type === 'unreachable') {
     if (decision.isDefinite) return problem('no-leader', UNREACHED, { outcome: 'not_applied' })
     return problem('no-leader', UNCONFIRMED, { outcome: 'unknown' })

@@ -30,8 +30,7 @@ export type RecoveryRequest = {
 export type RecoveryDecision =
   /** No ticket: a dry run, the shardmasters themselves, or a cluster below version 3. */
   | { readonly type: 'granted'; readonly ticket: RecoveryTicket | null }
-  /** `isTransient`: a retry succeeds in a few seconds if the group is really down. */
-  | { readonly type: 'refused'; readonly detail: string; readonly isTransient?: boolean }
+  | { readonly type: 'refused'; readonly detail: string }
   /** `isDefinite`: nothing was decided. */
   | { readonly type: 'unreachable'; readonly isDefinite: boolean }
 
@@ -43,14 +42,9 @@ export async function requestRecovery(
   request: RecoveryRequest,
   call: CallShardmasters,
 ): Promise<RecoveryDecision> {
+  const detail = localObjection(request)
+  if (detail !== null) return { type: 'refused', detail }
   const { status, formation, isDryRun, actor, reason, client } = request
-  if (formation !== status.formation)
-    return { type: 'refused', detail: 'the formation of its group has changed' }
-  const alive = signOfLife(request)
-  if (alive !== null) {
-    const detail = `${alive}: nothing is lost; ${RETRY_HINT}`
-    return { type: 'refused', detail, isTransient: true }
-  }
   const { gid, replica } = status
   if (gid === 0) return withoutShardmasters(status)
   const cluster = await call({ type: 'upgrade' })
@@ -68,20 +62,20 @@ export async function requestRecovery(
   if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
   return reply.detail === NEEDS_VERSION_3
     ? withoutShardmasters(status)
-    : { type: 'refused', detail: reply.detail, isTransient: reply.isTransient === true }
+    : { type: 'refused', detail: reply.detail }
 }
 
-/** The evidence that this replica has of a live majority; null if it has none. */
-function signOfLife({ status, reached }: RecoveryRequest): string | null {
+function localObjection({ status, reached, formation }: RecoveryRequest): string | null {
   const { role, leader, leaderSilentMicros, replica, members, machine } = status
+  if (formation !== status.formation) return 'the formation of its group has changed'
   // An earlier decision has fenced this log: with or without a majority, it serves nothing.
   if (isRecord(machine.recovery) && machine.recovery.isFenced === true) return null
   const reachable = new Set(role === 'stranger' ? reached : [replica, ...reached])
   if (members.filter(member => reachable.has(member.replica)).length * 2 > members.length) {
-    return 'it reaches a majority of its group'
+    return `it reaches a majority of its group: nothing is lost; ${RETRY_HINT}`
   }
   const isLed = role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
-  return isLed ? 'its group has a leader' : null
+  return isLed ? `its group has a leader: nothing is lost; ${RETRY_HINT}` : null
 }
 
 /** Where no shardmaster log can record the recovery, the operator's request alone authorizes it. */

@@ -146,8 +146,6 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
       kind: oneOf('unknown-group', 'conflict', 'bad-request'),
       detail: words,
       latest: uint,
-      // Only in replies to recovery changes, which a peer at wire version 3 never sends.
-      isTransient: optional(flag),
     }),
     conditionFailed: variant({ latest: uint }),
     requestMismatch: variant({}),

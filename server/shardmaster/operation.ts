@@ -161,8 +161,6 @@ export type ShardmasterReply =
       readonly kind: 'unknown-group' | 'conflict' | 'bad-request'
       readonly detail: string
       readonly latest: number
-      /** A recovery was rejected only because its group was alive a moment ago. */
-      readonly isTransient?: boolean
     }
   | { readonly type: 'conditionFailed'; readonly latest: number }
   | { readonly type: 'requestMismatch' }

@@ -94,19 +94,9 @@ function warningsOf(isUnchanged: boolean, inputs: WarningInputs): string[] {
     const gids = [...holders].sort((left, right) => left - right)
     warnings.push(`fetches ${shardsIn(fetched.length)} from groups that have left: ${listOf(gids)}`)
   }
-  const moved = moves.filter(isBetweenGroups)
+  const moved = moves.filter(move => move.from !== 0 && move.to !== 0)
   if (moved.length > 0) warnings.push(describeMoves(moved))
   return warnings
-}
-
-/** The warning that only summarizes the plan's moves, if the plan has one. */
-export function movesSummaryOf({ moves, warnings }: Plan): string | undefined {
-  const summary = describeMoves(moves.filter(isBetweenGroups))
-  return warnings.find(warning => warning === summary)
-}
-
-function isBetweenGroups({ from, to }: PlannedMove): boolean {
-  return from !== 0 && to !== 0
 }
 
 function whyUnchanged(change: AnyChange): string {

@@ -13,8 +13,13 @@ import { isRecoveryChange, type RecoveryChange } from './recovery-change.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
 
-/** Ends the text of a transient rejection. The shardctl of 78150234 retries by this wording. */
+/** Ends a transient rejection. Released versions of shardctl match this text, so it must not change. */
 export const RETRY_HINT = `if it has just failed, retry in ${GROUP_SILENT_MS / 1000} s`
+
+/** Whether a recovery was rejected only because its group was alive a moment ago. */
+export function isTransientRejection(detail: string): boolean {
+  return detail.endsWith(RETRY_HINT)
+}
 
 export class RecoveryGuard {
   /** Gid → the time of its last poll, µs. */
@@ -35,16 +40,16 @@ export class RecoveryGuard {
 
   /** Why the change must not be proposed now; null if it may be. */
   refusal(change: AnyChange, latest: Config, context: Context): ShardmasterReply | null {
-    if (!isRecoveryChange(change)) return null
-    if (change.op !== 'reopen' && !(change.gid > 0 && change.gid < 2 ** 31)) return null
-    const refused = { type: 'refused', kind: 'conflict', latest: latest.num } as const
-    const alive = change.op === 'reopen' ? null : this.signOfLife(change.gid, context)
-    if (alive !== null) return { ...refused, detail: `${alive}; ${RETRY_HINT}`, isTransient: true }
-    const detail = this.whyNot(change, context)
-    return detail === null ? null : { ...refused, detail }
+    const detail = isRecoveryChange(change) ? this.whyNot(change, context) : null
+    return detail === null
+      ? null
+      : { type: 'refused', kind: 'conflict', detail, latest: latest.num }
   }
 
   private whyNot(change: RecoveryChange, context: Context): string | null {
+    if (change.op !== 'reopen' && !(change.gid > 0 && change.gid < 2 ** 31)) return null
+    const alive = change.op === 'reopen' ? null : this.signOfLife(change.gid, context)
+    if (alive !== null) return `${alive}; ${RETRY_HINT}`
     if (!context.rules.current.recovers) return NEEDS_VERSION_3
     if (change.op !== 'recover' || change.replica === null) return null
     const { id } = readIncarnation(context.store, change.gid)

@@ -137,19 +137,6 @@ test('a rebalance is planned once, and applied as it was shown', async () => {
   assert.is((await rig.post('/reconfigure/apply', asked, { cookie })).status, 400)
 })
 
-test("a preview omits the plan's summary of its moves, also that of an older shardmaster", async () => {
-  for (const [summary, more] of [
-    ['any wording', { movesSummary: 'any wording' }],
-    ['moves 2 shards (size not fully known)', {}],
-  ]) {
-    const warnings = ['keep it running', summary]
-    master({ plan: async () => ({ base: 2, moves: [], groups: [], warnings, ...more }) })
-    const page = (await (await get('/reconfigure/plan?op=leave&gid=1')).text()).toLowerCase()
-    assert.match(page, 'keep it running')
-    assert.not.match(page, summary)
-  }
-})
-
 test("a group's replicas come and go by its list of addresses", async () => {
   const page = await (await get('/groups/1')).text()
   const [first = '', ...others] = urlsOf(1)

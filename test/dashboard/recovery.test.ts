@@ -5,7 +5,6 @@ import { createServer } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { errorOf, problemOf } from '../../server/client/problem.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { MASTERS, serving, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
@@ -20,8 +19,6 @@ let session: { cookie: string; csrf: string }
 let nodes = []
 let plan = PLAN
 let calls = []
-/** Problems with which the nodes reject the next recoveries. */
-let rejections = []
 
 /** Replica 0 of the group, alone in it. A forced recovery makes it the leader. */
 async function startNode(gid: number) {
@@ -34,8 +31,6 @@ async function startNode(gid: number) {
   }
   const server = createServer(({ method, url }, response) => {
     if (method === 'POST' && !url.includes('dryRun')) {
-      if (rejections.length > 0)
-        return response.writeHead(409).end(JSON.stringify(rejections.shift()))
       calls.push(url)
       Object.assign(status, { role: 'leader', formation: 'a+1' })
     }
@@ -50,7 +45,6 @@ test.before.each(async () => {
   nodes = [await startNode(0), await startNode(1)]
   plan = PLAN
   calls = []
-  rejections = []
   const config = { ...rig.cluster.config, num: 1, shards: [1], groups: { 1: [nodes[1].url] } }
   const record = async (...args) => {
     calls.push(args)
@@ -129,37 +123,6 @@ test('a group without its data begins empty', async () => {
   assert.is((await submit(page, 'recover group 1')).status, 200)
   assert.equal(calls, [[1, 'a', 'began empty: fire']])
 })
-
-for (const [name, prepare] of [
-  [
-    'a forced recovery',
-    () => Object.assign(nodes[1].status, { role: 'follower', members: statusOf(1, 0, []).members }),
-  ],
-  [
-    'accepting empty directories',
-    () => {
-      Object.assign(nodes[1].status.machine, { isDataMissing: true, config: null, shards: [] })
-      const { recovery } = shardmasters()
-      const accept = recovery.acceptData
-      recovery.acceptData = async (...args) => {
-        if (rejections.length === 0) return accept(...args)
-        throw errorOf(problemOf(409, rejections.shift()), 409, true)
-      }
-    },
-  ],
-]) {
-  test(`${name} retries transient rejections, also those of an older node, and no others`, async () => {
-    prepare()
-    const page = await html('/groups/1/recovery')
-    rejections = [
-      { detail: 'any wording', isTransient: true },
-      { detail: 'its group has a leader: nothing is lost; if it has just failed, retry in 5 s' },
-      { detail: 'a final rejection' },
-    ]
-    assert.match(await (await submit(page, 'recover group 1')).text(), 'final rejection')
-    assert.equal([rejections, calls], [[], []])
-  })
-}
 
 test('lost shards are reopened', async () => {
   rig.cluster.statuses.get(urlsOf(1)[0]).machine.shards[1].isLost = true

@@ -43,10 +43,6 @@ const OPTIONAL_PROBLEM_FIELDS = {
   version: { ...natural, description: "the key's present version; 0: it is absent" },
   key: { ...text, description: 'in a transaction, the key whose condition failed' },
   latest: { ...natural, description: 'number of the latest configuration' },
-  isTransient: {
-    type: 'boolean',
-    description: 'a recovery was rejected because its group was alive a moment ago; retry',
-  },
   config: { ...natural, description: 'configuration in which another group serves the key' },
   gid: natural,
   servers: { ...texts, description: 'base URLs of its replicas' },
@@ -319,10 +315,6 @@ const PLAN_MEMBERS = {
   groups: { type: 'array', items: object({ gid: natural, before: natural, after: natural }) },
   movesMin: natural,
   warnings: texts,
-  movesSummary: {
-    ...text,
-    description: 'the entry of warnings that only summarizes the moves; omitted if there is none',
-  },
   forecast: {
     ...object({ seconds: natural, pauseMs: natural }),
     description: 'estimated duration and longest pause of a shard; omitted if unknown',
@@ -343,7 +335,7 @@ const PLAN_MEMBERS = {
     description: 'for a balancing plan: requests per second, or bytes',
   },
 }
-const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights', 'explanation', 'heavy', 'movesSummary'])
+const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights', 'explanation', 'heavy'])
 
 const UPGRADE = object({
   rules: { ...natural, description: 'current cluster version' },

@@ -20,7 +20,6 @@ import type {
   ShardmasterRequest,
 } from '../../shardmaster/operation.ts'
 import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
-import { movesSummaryOf } from '../../shardmaster/plan.ts'
 import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -355,8 +354,7 @@ function responseOf(
       const { plan } = reply
       const moved = plan.change.op === 'moves' ? plan.change.moves : []
       const pins = exchange.query.get('pin') === 'true' ? pinnedBalance(moved, plan) : {}
-      const body = { ...plan, ...pins, movesSummary: movesSummaryOf(plan) }
-      return jsonResponse(body, ['ETag', `"config-${plan.base}"`, ...trace])
+      return jsonResponse({ ...plan, ...pins }, ['ETag', `"config-${plan.base}"`, ...trace])
     }
     case 'tokens':
       return jsonResponse(reply, trace)
@@ -395,10 +393,8 @@ type FailureReply = Exclude<
 function replyProblem(reply: FailureReply | null, isDefinite: boolean): Problem {
   if (reply === null) return rejectionProblem({ type: 'silence' }, isDefinite, DETAILS)
   switch (reply.type) {
-    case 'refused': {
-      const members = { latest: reply.latest, ...(reply.isTransient && { isTransient: true }) }
-      return problem(REFUSED_CODES[reply.kind], reply.detail, { members })
-    }
+    case 'refused':
+      return problem(REFUSED_CODES[reply.kind], reply.detail, { members: { latest: reply.latest } })
     case 'conditionFailed': {
       const headers = ['ETag', `"config-${reply.latest}"`]
       const members = { latest: reply.latest }

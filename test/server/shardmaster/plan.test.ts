@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
 import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
-import { movesSummaryOf, planChange } from '../../../server/shardmaster/plan.ts'
+import { planChange } from '../../../server/shardmaster/plan.ts'
 
 const test = suite('plan')
 
@@ -46,12 +46,6 @@ test('the plan of a leave names every move, its size and the groups that must ke
       'moves 2 shards (30 keys, 60 bytes) from group 1 to group 2',
     ],
   })
-})
-
-test('the summary of the moves is identified among the warnings', () => {
-  const leave = plan(even(), { op: 'leave', gid: 1 })
-  assert.is(movesSummaryOf(leave), 'moves 2 shards (30 keys, 60 bytes) from group 1 to group 2')
-  assert.is(movesSummaryOf(plan(even(), { op: 'move', shard: 0, gid: 1 })), undefined)
 })
 
 function warnings(...given: Parameters<typeof plan>): readonly string[] {

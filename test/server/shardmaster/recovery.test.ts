@@ -56,18 +56,6 @@ test('a new leader of the shardmasters listens before it decides', async () => {
   assert.match((await request(masters)).detail, 'new leader')
 })
 
-test('only a rejection for a sign of life is transient', async () => {
-  const silent = () => heard().pass(GROUP_SILENT_MS)
-  for (const [masters, more, isTransient] of [
-    [heard(), {}, true],
-    [silent(), { reached: [0] }, true],
-    [silent(), { formation: 'other' }, false],
-  ]) {
-    const decision = await request(masters, more)
-    assert.equal([decision.type, decision.isTransient], ['refused', isTransient])
-  }
-})
-
 test('a survivor that cannot reach the shardmasters does nothing', async () => {
   assert.equal(await request({ ask: () => null }), { type: 'unreachable', isDefinite: true })
 })

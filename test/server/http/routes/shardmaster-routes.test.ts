@@ -55,7 +55,6 @@ test('a plan changes nothing, and applies with its If-Match', async () => {
   const planned = await post(node, 'join?dryRun=true', { gid: 2, servers: ['http://127.0.0.1:1'] })
   assert.is(planned.response.status, 200)
   assert.is((planned.body.moves as unknown[]).length, 5)
-  assert.equal([planned.body.movesSummary], planned.body.warnings)
   const etag = planned.response.headers.get('etag')!
   assert.is(etag, '"config-1"')
   assert.is((await get(node, '/v1/config')).body.num, 1)
@@ -65,14 +64,6 @@ test('a plan changes nothing, and applies with its If-Match', async () => {
   const late = await post(node, 'leave', { gid: 2 }, { 'if-match': etag })
   assert.equal([late.response.status, late.body.latest, late.body.outcome], [412, 2, 'not_applied'])
   assert.is(late.response.headers.get('etag'), '"config-2"')
-})
-
-test('a recovery that is rejected for a sign of life is marked as transient', async () => {
-  const node = new ShardmasterNode()
-  await post(node, 'join', JOIN)
-  const { response, body } = await post(node, 'recover', { gid: 1, formation: 'a' })
-  assert.equal([response.status, body.isTransient], [409, true], body.detail)
-  assert.not('isTransient' in (await post(node, 'leave', { gid: 9 })).body)
 })
 
 test('a query gives the configuration of a number, or the latest', async () => {
