@@ -35,6 +35,8 @@ const SPLIT_STATUSES = new Set([400, 403, 413, 415])
 /** After this many timeouts, stop waiting for `100 Continue`: a proxy may not support it. */
 const CONTINUE_TIMEOUTS_MAX = 3
 
+const NOT_RESPONDING = 'the node is not responding to other requests'
+
 export type NodeQueueOptions = {
   readonly base: string
   readonly connections: Connections
@@ -167,7 +169,8 @@ export class NodeQueue {
     const now = performance.now()
     const silentMs = now - Math.max(startedAt, this.servedAt)
     if (!isSingle) this.opsMax = nextOpsMax(this.opsMax, calls.length, now - startedAt)
-    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs)) this.failQueued()
+    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs))
+      this.failQueued(answer.reason === 'unreachable' ? answer.cause : new Error(NOT_RESPONDING))
     return answer
   }
 
@@ -224,10 +227,9 @@ export class NodeQueue {
   }
 
   /** Fails all queued calls, so that they need not discover the dead node batch by batch. */
-  private failQueued(): void {
+  private failQueued(cause: Error): void {
     const { waiting } = this
     this.waiting = []
-    const cause = new Error('the node is not responding to other requests')
     for (const call of waiting) {
       call.answer({ type: 'failed', reason: 'unreachable', isDefinite: true, cause })
     }

@@ -176,7 +176,9 @@ async function withOneAttempt(call) {
     const error = await call({ timeoutMs })
     if (
       timeoutMs > 10_000 ||
-      !/no response|responded yet|attempt timed out|respond in time|exceeded$/.test(error.detail)
+      !/no response|not responding|responded yet|attempt timed out|respond in time|exceeded$/.test(
+        error.detail,
+      )
     )
       return error
   }
