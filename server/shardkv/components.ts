@@ -14,15 +14,15 @@ type Hook = (context: Context) => void
 export type Component = {
   /** Rebuilds what is kept in memory: at startup, and after a snapshot was installed. */
   readonly load?: (store: StoreReader) => void
-  /** Leadership was gained or lost: drops the work in flight. */
+  /** Runs when leadership is gained or lost, to drop the work in flight. */
   readonly reset?: Hook
   /** Runs when all components have been reset. */
   readonly afterReset?: Hook
-  /** Commands were applied. Runs on every replica. */
+  /** Runs on every replica after commands were applied. */
   readonly onApplied?: Hook
   /** Follows `onApplied`, on the leader only. */
   readonly onAppliedAsLeader?: Hook
-  /** Time has passed. Runs on every replica. */
+  /** Runs on every replica when time has passed. */
   readonly tick?: Hook
   /** Follows `tick`, on the leader only. */
   readonly tickAsLeader?: Hook
@@ -30,18 +30,21 @@ export type Component = {
   readonly wakeAt?: () => number
 }
 
-/** For work that a leader continues both after an apply and on a tick. */
+/** A component whose `hook` runs on the leader, both after an apply and on a tick. */
 export function leaderWork(hook: Hook): Component {
   return { onAppliedAsLeader: hook, tickAsLeader: hook }
 }
 
-/** For waiting requests, which an apply, a timeout or a change of leadership may end. */
+/**
+ * A component whose `hook` runs after an apply, on a tick and after a change of leadership. Any of
+ * these may end a waiting request.
+ */
 export function onEveryEvent(hook: Hook): Component {
   return { afterReset: hook, onApplied: hook, tick: hook }
 }
 
 export class Components {
-  /** Collected once, so that a step does not visit components that lack the hook. */
+  /** The hooks by name, collected once so that a step skips the components that lack a hook. */
   private readonly hooks
 
   constructor(components: readonly Component[]) {

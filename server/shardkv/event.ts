@@ -9,8 +9,8 @@ import type { RecoveryEvent } from './recovery/event.ts'
 import type { Change, ShardState } from './shard.ts'
 
 /**
- * `timeout`: the transaction did not get its locks in time, or a disk was full. `abandoned`: a
- * participant found the transaction stalled.
+ * Why a transaction aborted. `timeout` means that it did not get its locks in time, or that a disk
+ * was full. `abandoned` means that a participant found it stalled.
  */
 export const ABORT_REASONS = ['check-failed', 'not-a-number', 'timeout', 'abandoned'] as const
 export type AbortReason = (typeof ABORT_REASONS)[number]
@@ -43,7 +43,7 @@ export type ShardkvEvent =
   | { readonly type: 'dataMissing'; readonly isEmpty: boolean }
   /** This group has finished all moves of the configuration. */
   | { readonly type: 'configSettled'; readonly config: number; readonly isLeader: boolean }
-  /** The source must hand the shard over, and serves it during the copy. From cluster version 1. */
+  /** The source has begun a move, and keeps serving the shard (from cluster version 1 on). */
   | {
       readonly type: 'handoffPlanned'
       readonly config: number
@@ -78,8 +78,8 @@ export type ShardkvEvent =
       readonly isLeader: boolean
     }
   /**
-   * `out`: the source's leader sent a chunk. `in`: the destination applied one. `peer`: the other
-   * group.
+   * A chunk of a shard was sent by the source's leader (`out`), or applied by the destination
+   * (`in`). `peer` is the other group.
    */
   | {
       readonly type: 'handoffChunk'
@@ -126,7 +126,7 @@ export type ShardkvEvent =
       readonly isEqual: boolean
       readonly checksums: { readonly source: number; readonly destination: number }
     }
-  /** The source has ruled the move out, or a destination has stopped waiting for it. */
+  /** The source has cancelled the move, or a destination has stopped waiting for it. */
   | {
       readonly type: 'handoffCancelled'
       readonly config: number
@@ -139,6 +139,7 @@ export type ShardkvEvent =
     }
   /** On the source's leader: the destination has confirmed that it installed the shard. */
   | { readonly type: 'handoffAcknowledged'; readonly config: number; readonly shard: number }
+  /** The source has given the shard up, and may delete its data. */
   | {
       readonly type: 'handoffReleased'
       readonly config: number
@@ -148,6 +149,7 @@ export type ShardkvEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
+  /** The source has deleted the last of a released shard's data. */
   | {
       readonly type: 'shardSwept'
       readonly config: number
@@ -156,7 +158,9 @@ export type ShardkvEvent =
       readonly loggedMs: number
       readonly isLeader: boolean
     }
+  /** A retried write got the reply that its session had kept. */
   | { readonly type: 'requestRepeated'; readonly shard: number }
+  /** Idle sessions have dropped their stored replies. */
   | { readonly type: 'sessionsRetired'; readonly shard: number; readonly count: number }
   /** On the coordinator's leader: a transaction with participants in other shards has begun. */
   | ({ readonly type: 'atomicBegun' } & RequestName)

@@ -22,15 +22,15 @@ export const GROUPS_KEY = 'g'
 export const PREVIOUS_OWNERS_KEY = 'p'
 /** A checksum of the outcomes of all writes: kv/outcomes.ts. */
 export const OUTCOMES_KEY = 'o'
-/** The epoch and the last recovery: recovery/state.ts. */
+/** The group's recovery state: recovery/state.ts. */
 export const RECOVERY_KEY = 'v'
 /** The group's clock for TTLs: kv/group-time.ts. */
 export const TIME_KEY = 't'
 /** How far a restore has been loaded: restore/position.ts. */
 export const RESTORE_KEY = 'l'
-/** Shard records: phase, counters. */
+/** The range of the shard records, which hold each shard's phase and counters. */
 export const SHARD_RECORDS: StoreRange = prefixRange('h')
-/** Data and sessions of all shards. */
+/** The range of all shards' contents: data, sessions, TTL indexes, locks and decisions. */
 export const SHARDS: StoreRange = prefixRange('k')
 
 const DATA = 'd'
@@ -216,7 +216,7 @@ const CONTINUATION = 128
 /** The longest varint: 2^53 fits into eight groups of seven bits. */
 const HEAD_BYTES_MAX = 8
 
-/** Does not copy the value: most callers need only its length. */
+/** Decodes a stored value without copying its bytes, since most callers need only the length. */
 export function decodeVersioned(stored: StoreValue): Versioned {
   if (stored instanceof Versioned) return stored
   const bytes = asBytes(stored)

@@ -69,8 +69,8 @@ export type ShardkvMachineOptions = {
   readonly shardmasters: number
   readonly settings?: ShardkvSettings
   /**
-   * The group may start empty although another incarnation is on record. `once`: by
-   * `--begin-empty`.
+   * Whether the group may start empty although the shardmasters have another incarnation of it on
+   * record. `once` means that the flag `--begin-empty` allows it.
    */
   readonly mayBeginEmpty?: boolean | 'once'
 }
@@ -193,7 +193,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         wakeAt: () => sessionExpiry.wakeAt(),
       },
       { reset: () => loader.clear(), tickAsLeader: context => loader.tick(context) },
-      // An unlocked key expires first, then serves the waiting requests, then the next transaction.
+      // The order of the next entries matters: when a key is unlocked, it first expires if it is
+      // due, then the waiting requests get it, and only then the next transaction.
       {
         ...leaderWork(context => dueKeys.tick(context)),
         load: () => dueKeys.load(),
@@ -241,7 +242,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   onRequest(id: number, request: ShardkvRequest, context: Context): void {
     const { missing } = this.configs
-    // Below version 3 a recovery may have replaced this log, and clients must try other replicas.
+    // Report the missing data. Below cluster version 3, only an empty group does so: a recovery may
+    // have replaced this log, and clients must then try the other replicas.
     if (missing.isMissing && (missing.isEmpty || context.rules.current.recovers)) {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })

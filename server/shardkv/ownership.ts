@@ -1,4 +1,4 @@
-// The shards for which a group would run a request now, for the audit.
+// Lists the shards that a group serves now, so that the audit can detect a shard served twice.
 
 import { AUDITED_SHARDS_MAX, type Ownership } from '../base/ownership.ts'
 import { ownershipAt } from '../shardmaster/config-digest.ts'

@@ -20,7 +20,7 @@ export function partOfGroup(state: GroupState, store: StoreReader, request: Part
   return { ...partOf(dataAfter(state, store, request.after), seed), turns }
 }
 
-/** Covers the shards with `shard % of === turn`. The result does not depend on their order. */
+/** A checksum of the records of the shards with `shard % of === turn`, in any order. */
 function checksumOfRecords(
   { config, shards, outcomes }: GroupState,
   turn: number,
@@ -64,7 +64,8 @@ function* rangesAfter({ config, shards }: GroupState, after: ByteString): Genera
 }
 
 /**
- * Yields entries up to the first session, and returns the key after that shard; null at the end.
+ * Yields the range's entries up to the first session. Returns the key at which the next shard
+ * begins, or null at the end of the range.
  */
 function* dataIn(store: StoreReader, range: StoreRange): Generator<StoreEntry, ByteString | null> {
   for (const entry of store.range(range)) {

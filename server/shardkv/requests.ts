@@ -112,8 +112,9 @@ export class Requests {
   }
 
   /**
-   * Only from cluster version 3 on. Below that, `handle` must first reject writes that an older
-   * release could not read.
+   * The redirect for a get or write that belongs to another group or leader; null if there is none.
+   * Below cluster version 3 it is always null, because `handle` must first reject writes that an
+   * older release could not read.
    */
   redirect(request: ShardkvRequest, context: Context): RefusedReply | null {
     if (request.type !== 'get' && request.type !== 'write') return null
@@ -126,7 +127,7 @@ export class Requests {
     return isStale ? null : { type: 'notLeader', leader }
   }
 
-  /** Labels enter the log from cluster version 3 on. */
+  /** The request as it is logged. Its session label is kept only from cluster version 3 on. */
   private asLogged(request: ShardkvRequest, { rules }: Context): ShardkvRequest {
     const client = labelledOf(request)
     if (client === null) return request
@@ -134,7 +135,7 @@ export class Requests {
     return isKept ? unlabelled(request, client) : unlabelled(request)
   }
 
-  /** The transaction's lowest shard is its coordinator. */
+  /** Starts a transaction, if this replica leads the group of its coordinator, the lowest shard. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.dependencies
     if (!isTransactionSupported(request, context))
@@ -159,8 +160,9 @@ export class Requests {
   }
 
   /**
-   * False if the write does not wait. A waiting write is proposed when its locks are released,
-   * ahead of the next transaction, and is checked again when it is applied.
+   * Parks a write whose keys are locked; returns false if the write does not wait. A parked write
+   * is proposed when the locks are released, ahead of the next transaction, and is checked again
+   * when it is applied.
    */
   private waitsForLocks(id: number, request: WritingRequest, context: Context): boolean {
     const resume = (later: Context) => {
@@ -199,8 +201,8 @@ export class Requests {
   }
 
   /**
-   * If any key is served here, the whole request goes ahead. Each key is checked again when it
-   * runs.
+   * Handles a request on several keys. If any key is served here, the whole request goes ahead, and
+   * each key is checked again when it runs.
    */
   private onMany(id: number, many: MultiKeyRequest, context: Context): void {
     const taken = this.isForHere(many, context) ? this.submitMany(id, many, context) : 'refused'
@@ -276,7 +278,7 @@ export class Requests {
     }
   }
 
-  /** A follower can answer the retry of a write that has already run, without a leader. */
+  /** The stored reply to a write that has already run, or null. Even a follower can return it. */
   private storedReply(request: KeyRequest, context: Context): KeyReply | null {
     const { state, sessions } = this.dependencies
     const shard = state.shardOfKey(request.key)
@@ -284,14 +286,20 @@ export class Requests {
     return storedReply(request, shard, { sessions, store: context.store }, context.rules.current)
   }
 
-  /** Only the leader reports `shardMoving`: a follower may have missed the shard's arrival. */
+  /**
+   * The rejection to send. A follower replaces `shardMoving` by `notLeader`, since it may have
+   * missed the shard's arrival.
+   */
   private refuse(refusal: RefusedReply, request: KeyRequest, context: Context): RefusedReply {
     const isStale = request.type === 'get' && request.consistency === 'stale'
     const onlyLeaderKnows = refusal.type === 'shardMoving' && !isStale
     return onlyLeaderKnows && !context.isLeader ? notLeader(context) : refusal
   }
 
-  /** The gateway resends the deletes of a refused batch on their own. */
+  /**
+   * The reply for one key of a request that full disks kept out of the log. A write that adds no
+   * data, such as a delete, gets `overloaded`, and the gateway resends it on its own.
+   */
   private replyWhenFull(request: KeyRequest, context: Context): KeyReply {
     const refusal = this.refusalOf(request, context)
     if (refusal !== null) return refusal

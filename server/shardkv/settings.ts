@@ -3,7 +3,7 @@
 
 import * as limits from '../base/limits.ts'
 
-/** base/limits.ts explains each default. */
+/** The settings. base/limits.ts explains each one beside its default. */
 export type ShardkvSettings = {
   readonly handoffChunkBytes: number
   readonly handoffsParallel: number

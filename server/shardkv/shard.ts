@@ -35,7 +35,10 @@ export type Phase = (typeof PHASES)[number]
 /** Stored in the upper half of the phase's byte. */
 const CANCELLATIONS = ['no', 'automatic', 'requested'] as const
 
-/** Writes update the counts and the version in place: a new record for each write was costly. */
+/**
+ * A shard's record. Writes update the counts and the version in place, because allocating a new
+ * record for each write is costly.
+ */
 export type ShardState = ShardCounts & {
   readonly phase: Phase
   /** The configuration that caused this phase; if absent, the last one that affected the shard. */
@@ -45,15 +48,18 @@ export type ShardState = ShardCounts & {
    * the shard is not moving, or has no destination yet.
    */
   readonly gid: number
-  /** The source has ruled out the move to `gid`, and waits for a configuration to record that. */
+  /**
+   * Whether the source has cancelled the move to `gid`, and why. The value stays until a
+   * configuration records the cancellation.
+   */
   readonly cancelled: (typeof CANCELLATIONS)[number]
-  /** awaited: the last key received so far, relative to the shard; '' before the first. */
+  /** While the shard is awaited: the last key received, without the shard's prefix; '' for none. */
   readonly cursor: ByteString
   /**
    * Identifies a copy on both sides: the slot of the source's log in which it began; 0: no copy.
    */
   readonly copy: number
-  /** awaited: the copy includes the source's changes up to this number (handoff/changes.ts). */
+  /** While the shard is awaited: the number of the last change received (handoff/changes.ts). */
   readonly upTo: number
   /** The newest configuration in which this group installed the shard; 0: never. */
   readonly installed: number
@@ -64,7 +70,8 @@ export type ShardState = ShardCounts & {
   /** The shard's clock minus the group's, in ms. A shard keeps its clock when it moves. */
   readonly timeOffset: number
   /**
-   * Not served, because the lost end of this group's log may have handed the shard over: recovery/.
+   * The shard is not served, because log entries that a forced recovery lost may have handed it
+   * over (recovery/).
    */
   readonly isSuspended: boolean
   /** The data is gone. The shard moves like any other, but requests fail until it is reopened. */
@@ -107,7 +114,7 @@ export function changeOf(self: number, shard: number, before: Config, after: Con
   return holder === 0 ? 'begin' : 'await'
 }
 
-/** Whether the shard is where the change can start from; otherwise the configuration must wait. */
+/** Whether the shard's phase allows the change to start; otherwise the configuration must wait. */
 export function isReadyFor(state: ShardState, change: Change): boolean {
   switch (change) {
     case 'none':
@@ -172,6 +179,7 @@ export function isStranded(state: ShardState): boolean {
   return state.phase === 'leaving' && state.gid === 0
 }
 
+/** The shard's record after the change. With `isServedOn`, a leaving shard is not frozen yet. */
 export function change(
   state: ShardState,
   change: Change,
@@ -260,7 +268,7 @@ export function decodeShard(bytes: Uint8Array): ShardState {
   return { ...state, ...copied, ...later, ...flagged }
 }
 
-/** Older records end before these fields. */
+/** Reads the fields for sampled counts, with defaults for older records that end before them. */
 function readCounting(
   reader: ByteReader,
 ): Pick<ShardState, 'counting' | 'sampledKeys' | 'sampledBytes' | 'sample'> {

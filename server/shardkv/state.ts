@@ -45,7 +45,7 @@ export class GroupState {
   config: Config | null = null
   /** gid → base URLs, for every group ever in a configuration: some still hand shards over. */
   readonly servers = new Map<number, readonly string[]>()
-  /** Only shards that this group has or once had. */
+  /** The records of the shards that this group has or once had. */
   readonly shards = new Map<number, ShardState>()
   /**
    * The shards for which `isMoving` holds. Moves of older configurations come first, because their
@@ -116,7 +116,7 @@ export class GroupState {
     return this.shards.get(shard) ?? ABSENT
   }
 
-  /** The record reaches the store with the next `writeDirty`. */
+  /** Replaces the shard's record. It reaches the store with the next `writeDirty`. */
   setShard(shard: number, state: ShardState): void {
     this.journal.onShard(shard, this.shard(shard), state)
     this.index(shard, isWhole(state) ? this.admitted(shard, state) : state)
@@ -124,8 +124,9 @@ export class GroupState {
   }
 
   /**
-   * Raises a whole shard's version to the epoch. Suspends the shard if the group is fenced, or if
-   * the shard arrives by a replayed configuration.
+   * Adjusts the record of a shard whose data is all here, after a recovery. Raises its version to
+   * the recovery's floor (`epoch`). Suspends the shard if a recovery has replaced this log
+   * (`isFenced`), or if the shard arrives while `isReplaying`.
    */
   private admitted(shard: number, state: ShardState): ShardState {
     const { epoch, isFenced } = this.recovery
@@ -134,12 +135,15 @@ export class GroupState {
     return isInDoubt ? { ...raised, isSuspended: true } : raised
   }
 
-  /** The group was recovered, and the lost end of its log may have adopted later configurations. */
+  /**
+   * Whether the group is catching up on the configurations from before its forced recovery. The log
+   * entries that were lost may have adopted them already.
+   */
   get isReplaying(): boolean {
     return (this.config?.num ?? 0) < this.recovery.config
   }
 
-  /** All shards here, and all that arrive later, continue above this version. */
+  /** Raises the floor for key versions, for all shards here and all that arrive later. */
   raiseEpoch(epoch: number): void {
     if (epoch <= this.recovery.epoch) return
     this.recovery = { ...this.recovery, epoch }
@@ -209,7 +213,7 @@ export class GroupState {
     return this.time.at(micros) + this.shard(shard).timeOffset
   }
 
-  /** The store may hold a part of a backup, so all clients are refused. */
+  /** Whether the store may hold only part of a backup, in which case all clients are refused. */
   get isRestoring(): boolean {
     return isRestoring(this.config) || this.isDiscardingRestore
   }

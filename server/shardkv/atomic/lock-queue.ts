@@ -16,7 +16,10 @@ import { type AnyTask, isSameTxn, partsOf, type TaskOf, type TaskResult, type Tx
 type Context = Pick<MachineContext<never>, 'now' | 'store'>
 type Keys = { readonly shard: number; readonly keys: readonly ByteString[] }
 
-/** `requester` is the coordinator's leader; null if the coordinator is in this group. */
+/**
+ * A task that waits for its keys. `requester` is the coordinator's leader, which gets the result;
+ * null if the coordinator is in this group.
+ */
 export type Waiter = {
   readonly task: TaskOf<'hold' | 'decide'>
   readonly requester: Address | null
@@ -29,22 +32,30 @@ type Claim = {
   readonly parts: readonly Keys[]
   /** How many of `parts` the claim has queued for. */
   joined: number
+  /** The task that waits to be proposed; null for a reservation, and once it is proposed. */
   waiter: Waiter | null
   /** When the claim lapses, µs; `PROPOSED` once its task is in the log's queue. */
   expiresAt: number
 }
 
-/** Covers the coordinator's wait for its other reservations, and the transfer of the values. */
+/**
+ * How long a reservation lasts. The time must cover the coordinator's wait for its other
+ * reservations, and the transfer of the values.
+ */
 const RESERVATION_MICROS = 1_000_000
-/** A live coordinator retries far more often. A dead one's claim must lapse, not be granted. */
+/**
+ * How long a waiting claim lasts without a retry. A live coordinator retries far more often; the
+ * claim of a dead one must lapse instead of being granted.
+ */
 const WAITER_MICROS = 500_000
 const PROPOSED = Number.POSITIVE_INFINITY
 const SWEEP_MICROS = 50_000
 
 export class LockQueue {
   private readonly state: GroupState
+  /** The locks that are in the store. */
   private readonly held: LockTable
-  /** In order of arrival, as is each queue. */
+  /** The claims by name. This map and each key's queue are in order of arrival. */
   private readonly claims = new Map<string, Claim>()
   private readonly queues = new Map<ByteString, Set<Claim>>()
   private sweepAt = 0
@@ -77,7 +88,8 @@ export class LockQueue {
   }
 
   /**
-   * Returns true if the task must be proposed now. Otherwise `takeReady` returns it in its turn.
+   * Queues the task for its keys. Returns true if the keys are free and the task must be proposed
+   * now. Otherwise `takeReady` returns the task when its turn comes.
    */
   admit(waiter: Waiter, context: Context): boolean {
     const { task } = waiter
@@ -100,7 +112,7 @@ export class LockQueue {
     return ready
   }
 
-  /** Gives up a reservation or a wait. Too late once the task is proposed. */
+  /** Gives up the task's reservation or wait. Has no effect once the task is proposed. */
   withdraw(task: AnyTask): void {
     const claim = this.find(task)
     if (claim !== undefined && claim.expiresAt !== PROPOSED) this.remove(claim)
@@ -140,7 +152,7 @@ export class LockQueue {
   }
 
   private isFirst(claim: Claim, part: Keys, context: Context): boolean {
-    // The command will report that the shard has left.
+    // Do not wait in a shard that has left: applying the command will report the move.
     if (!isServed(this.state.shard(part.shard))) return true
     // A retry must not queue behind transactions that wait for its own locks.
     if (this.isLockedBy(claim.txn, part, context)) return true
@@ -150,7 +162,7 @@ export class LockQueue {
     })
   }
 
-  /** Checks one key only, since a transaction locks all its keys in a shard at once. */
+  /** Whether `txn` has locked the keys. One key tells, since a shard's keys are locked at once. */
   private isLockedBy(txn: Txn, { shard, keys: [key = ''] }: Keys, { store }: Context): boolean {
     const lock = this.held.of(shard, key, store)
     return lock !== null && isSameTxn(lock.txn, txn)

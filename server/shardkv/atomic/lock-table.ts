@@ -26,6 +26,7 @@ export function blocksRead({ item, slot }: Lock, asOf: number): boolean {
   return item.write !== null && slot <= asOf
 }
 
+/** One shard's locks. `installed` is the configuration in which the shard last arrived here. */
 type ShardLocks = { readonly installed: number; readonly keys: Map<ByteString, Lock> }
 type Ranges = Pick<StoreReader, 'range'>
 

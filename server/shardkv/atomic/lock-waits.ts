@@ -11,7 +11,10 @@ type Context = MachineContext<ShardkvReply>
 type Wait = {
   readonly waiter: 'read' | 'write'
   readonly locks: readonly Lock[]
-  /** The request has other keys too, which a stuck transaction must not slow down. */
+  /**
+   * The request is a batch. A batch does not wait for long-held locks, so that a stuck transaction
+   * does not slow down its other keys.
+   */
   readonly isBatch: boolean
   /** Called once: when the locks are gone, the wait times out, or the leadership ends. */
   readonly resume: (context: Context) => void
@@ -36,7 +39,9 @@ export class LockWaits {
     return first?.until ?? Number.POSITIVE_INFINITY
   }
 
-  /** Returns false if the request does not wait; `resume` is then never called. */
+  /**
+   * Parks the request. Returns false if it need not or cannot wait; `resume` is then not called.
+   */
   add(wait: Wait, { now: { micros } }: Context): boolean {
     for (const lock of wait.locks) if (!this.metAt.has(lock)) this.metAt.set(lock, micros)
     const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000

@@ -51,7 +51,7 @@ const result = union<TaskResult, 'type'>('type', {
   notLeader: variant({ leader }),
 })
 
-/** A task's name (`nameOf`) is a client's name and a few numbers. */
+/** The limit on a task's name (`nameOf`), which consists of a client's name and a few numbers. */
 const NAME_LENGTH_MAX = 200
 
 export const ATOMIC_MESSAGES = {

@@ -26,8 +26,8 @@ type Round = {
 }
 
 /**
- * A shard that has not responded after this long counts as contended: it may be moving, or have no
- * leader.
+ * The timeout of a reservation. A shard that has not responded by then counts as contended: it may
+ * be moving, or have no leader.
  */
 const RESERVE_MICROS = 400_000
 /**
@@ -44,7 +44,9 @@ export class Prepare {
   private readonly tasks: TaskDispatcher
   /** The shards in which this transaction may hold locks. */
   private readonly requested = new Set<number>()
+  /** The current round's tasks that have no result yet. */
   private readonly pending = new Set<AnyTask>()
+  /** The most shards that the next round tries. */
   private width = Number.POSITIVE_INFINITY
 
   constructor(txn: Txn, tasks: TaskDispatcher) {
@@ -104,7 +106,7 @@ export class Prepare {
       if (outcomes[index] === 'held') this.requested.add(shard)
       if (outcomes[index] === 'reserved' && index >= count) this.withdraw(shard, context)
     }
-    // An earlier leader's attempt may have locked lower shards and not this one.
+    // If an earlier leader's attempt has locked lower shards, waiting would break the lock order.
     const waitsUntil = outcomes.includes('held', count) ? NO_WAIT : round.waitsUntil
     this.width = Math.max(WIDTH_MIN, 2 * count)
     this.lock({ ...round, parts: round.parts.slice(0, count), waitsUntil }, context)

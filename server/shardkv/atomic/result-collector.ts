@@ -21,6 +21,7 @@ type Committed = {
   readonly ids: readonly number[]
 }
 
+/** The response to one transaction, while its `pending` participants have yet to report. */
 type Collection = {
   readonly name: string
   readonly ids: number[]
@@ -70,15 +71,18 @@ export class ResultCollector {
     }
   }
 
-  /** Needs no timer of its own: the retries of the pending tasks wake the replica. */
+  /**
+   * Ends the collections that are overdue. No timer is needed, because the retries of the pending
+   * tasks wake the replica.
+   */
   tick(context: Context): void {
     for (const collection of this.collections.values()) {
-      if (context.now.micros < collection.until) return // oldest first
+      if (context.now.micros < collection.until) return // all later collections are newer
       this.end(collection, { type: 'unknown' }, context)
     }
   }
 
-  /** The leadership has ended: a retry at the next leader collects the results again. */
+  /** Ends all collections with the leadership. A retry at the next leader collects them again. */
   clear(context: Context): void {
     for (const one of this.collections.values()) this.end(one, { type: 'unknown' }, context)
   }

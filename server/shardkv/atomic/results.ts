@@ -15,12 +15,15 @@ export type WriteResult = {
 
 const NONE = new Uint8Array(0)
 
-/** An empty list encodes as no bytes, so a reply without results matches cluster version 2. */
+/**
+ * Encodes the results. An empty list takes no bytes, so that a reply without results is the same as
+ * at cluster version 2.
+ */
 export function encodeResults(results: readonly WriteResult[]): Uint8Array {
   if (results.length === 0) return NONE
   const writer = new ByteWriter().uint(results.length)
   for (const { index, version, sum } of results) writer.uint(index).uint(version).bytes(sum)
-  // A copy: a session must not keep the writer's buffer alive.
+  // Copy the bytes, so that a session does not keep the writer's whole buffer alive.
   return new Uint8Array(writer.done())
 }
 

@@ -1,6 +1,7 @@
 // Applies the tasks of two-phase commit (task.ts) to a shard, on every replica. Each task is one
-// command in the log of the group that serves the shard. Only its holder can change a locked key.
-// Other writes wait, and so do reads if the holder will write the key.
+// command in the log of the group that serves the shard. A locked key can be changed only by the
+// transaction that holds the lock. Other writes wait, and so do reads if that transaction will
+// write the key.
 
 import { unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -128,6 +129,7 @@ export class TaskApplier {
     return isServed(record) && !record.isLost
   }
 
+  /** Prepares a participant: checks the items' conditions, and locks their keys. */
   private hold(
     { txn, shard, items }: TaskOf<'hold'>,
     applying: Applying,
@@ -152,6 +154,7 @@ export class TaskApplier {
     return { type: 'held' }
   }
 
+  /** Commits or aborts on the coordinator, and stores the decision for the participants. */
   private decide(
     { txn, items, others, failure }: TaskOf<'decide'>,
     applying: Applying,
@@ -238,6 +241,7 @@ export class TaskApplier {
     return FINISHED
   }
 
+  /** Returns the decision to a participant that queries it; aborts if there is no decision yet. */
   private settle(
     { txn, shard }: TaskOf<'settle'>,
     applying: Applying,
@@ -269,7 +273,7 @@ export class TaskApplier {
   private report({ txn, shard }: TaskOf<'report'>, applying: Applying): TaskResult {
     const known = this.lookUp(shard, txn, applying)
     if (known.type === 'repeated') return { type: 'decided', reply: known.reply }
-    // A new request means that the commit has not been applied here yet.
+    // If the session does not know the request, the commit has not been applied here yet.
     return known.type === 'new' ? BUSY : refused(known.type)
   }
 
@@ -293,7 +297,7 @@ export class TaskApplier {
     }
   }
 
-  /** Runs `failureOf`, and counts each key as load on its shard. */
+  /** Returns the first failure among the items, or null. Counts each key as load on its shard. */
   private check(
     items: readonly Item[],
     applying: Applying,
@@ -319,7 +323,8 @@ export class TaskApplier {
       if (!isMet(condition, current)) {
         return { type: 'checkFailed', version: current?.version ?? 0, key, slot }
       }
-      // Checked here only: a lock from before the upgrade is already promised to commit.
+      // Reject an add that would round the stored integer. `write` does not repeat this check,
+      // because a lock taken before the upgrade to exact adds must still commit.
       const isRounded =
         write !== null && applied.rules.addsExactly && roundsValue(write.op, current)
       if (isRounded) return { type: 'notNumber', slot }
@@ -334,7 +339,7 @@ export class TaskApplier {
     return stored === undefined ? null : decodeVersioned(stored)
   }
 
-  /** Returns the item's result, if it requests one. */
+  /** Applies the item's write. Returns its result if the item requests one, and else nothing. */
   private run(shard: number, item: Item, applying: Applying): readonly WriteResult[] {
     const written = this.write(shard, item, applying)
     return item.resultIndex === undefined ? [] : [{ index: item.resultIndex, ...written }]
@@ -355,7 +360,8 @@ export class TaskApplier {
     const dueAt = ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs
     if (ttlMs > 0) dueKeys.note(shard, state.time.latest + ttlMs)
     const next = valueAfter(contentOf(write), version, current, dueAt)
-    if (next === 'notNumber') return UNWRITTEN // checked earlier, and locked since
+    // cannot happen: the add was checked, and its key has been locked since
+    if (next === 'notNumber') return UNWRITTEN
     const changed: ByteString[] = []
     const target = { shard, applied, transaction, recent, changed }
     replace(target, record, key, { current, next, version })

@@ -1,6 +1,6 @@
-// Sends each task to the group that serves its shard, which may be this one, and retries until it
-// has a result. Also receives the tasks of other groups, and passes them to task-runner.ts. Runs on
-// the leader; its state is lost with the leadership.
+// Sends each transaction task (task.ts) to the group that serves its shard, which may be this one,
+// and retries until the task has a result. Also receives the tasks of other groups, and passes them
+// to task-runner.ts. The dispatcher runs on the leader, and its state is lost with the leadership.
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -33,6 +33,7 @@ type PendingTask = Required<Deadlines> & {
   source: number | null
   /** The round-robin position among the group's replicas, used when no leader is known. */
   rotation: number
+  /** How long to wait for the next response, µs. It doubles with each unanswered attempt. */
   timeout: number
   /** How many `elsewhere` responses the task has had. */
   redirects: number
@@ -55,7 +56,8 @@ const TIMEOUT_MICROS_MAX = 800 * MS
 /** After this many redirects, try another group: lagging groups may only name each other. */
 const REDIRECTS_MAX = 8
 /**
- * A participant may abort a transaction that makes no progress for this long (three slow syncs).
+ * A participant's query (`settle`) may abort a transaction that has made no progress for this long,
+ * which is about the time of three slow disk syncs.
  */
 const STALLED_MICROS = 750 * MS
 
@@ -165,7 +167,7 @@ export class TaskDispatcher {
   private runHere(name: string, pending: PendingTask, context: Context): void {
     pending.gid = null
     pending.nextAt = Number.POSITIVE_INFINITY
-    // Without a queue, only a retry finds a released key.
+    // At cluster versions without lock queues, only a retry finds a released key: do not back off.
     if (!context.rules.current.queuesLocks) pending.pause = BUSY_MICROS
     const result = this.run(pending.task, null, context)
     if (result !== null) this.onResult(name, result, context)
@@ -311,7 +313,10 @@ function txnName({ client, number }: Txn): string {
   return `${client}/${number}`
 }
 
-/** The next replica in round-robin order, since stale hints could alternate between two forever. */
+/**
+ * The next replica in round-robin order. Following leader hints alone is not enough, since stale
+ * hints could alternate between two replicas forever.
+ */
 function nextReplica(pending: PendingTask, count: number): number {
   pending.rotation += (pending.rotation + 1) % count === pending.replica ? 2 : 1
   return pending.rotation % count

@@ -1,6 +1,7 @@
-// Runs tasks on the leader of the group that serves their shard, for local and remote coordinators.
-// It holds back a task that would have no effect yet, proposes every other task once, and responds
-// when the task is applied. Its state is in memory only.
+// Runs tasks, the steps of two-phase commit (task.ts), on the leader of the group that serves their
+// shard, for local and remote coordinators. The runner holds back a task whose keys are not free,
+// proposes every other task once, and responds when the task is applied. Its state is in memory
+// only.
 
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -29,6 +30,7 @@ export class TaskRunner {
   private readonly waits = new TransactionWaits()
   /** The proposed tasks by name, each with the remote leaders that wait for its result. */
   private readonly proposed = new Map<string, Address[]>()
+  /** The results of the tasks that were applied since the last `onApplied`. */
   private outcomes: Outcome[] = []
 
   constructor(state: GroupState, applier: TaskApplier, held: LockTable) {
@@ -57,18 +59,19 @@ export class TaskRunner {
       this.queue.withdraw(task)
       return { type: 'finished' }
     }
-    if (!admitsTask(task, context)) return noSpace(context)
+    if (!admitsTask(task, context)) return diskFullResult(context)
     const name = nameOf(task)
     if (!this.proposed.has(name) && this.mustWait(task, requester, context)) return BUSY
     this.propose(name, task, requester, context)
     return null
   }
 
+  /** Queues the task for its keys if it needs any. Returns true if it cannot be proposed yet. */
   private mustWait(task: Task, requester: Address | null, context: Context): boolean {
     const { rules, store } = context
     // The coordinator's group may upgrade first. Until this group has, its replicas may not be able
     // to decode the task.
-    if (!rules.current.extendsWrites && isExtended(task)) return true
+    if (!rules.current.extendsWrites && needsVersion3(task)) return true
     if (task.type !== 'hold' && task.type !== 'decide') return false
     if (task.type === 'decide' && task.failure !== null) {
       this.queue.withdraw(task) // an abort needs no keys
@@ -131,13 +134,14 @@ export class TaskRunner {
 }
 
 /**
- * An older coordinator does not abort on `refused`, but gives up on a participant that stays busy.
+ * The result of a task that a full disk keeps out of the log. Below cluster version 3 it is `busy`:
+ * an older coordinator does not abort on `refused`, but gives up on a participant that stays busy.
  */
-function noSpace(context: Context): TaskResult {
+function diskFullResult(context: Context): TaskResult {
   const reply = diskFullReply(context)
   return reply.type === 'diskFull' ? { type: 'refused', reply } : BUSY
 }
 
-function isExtended(task: Task): boolean {
+function needsVersion3(task: Task): boolean {
   return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
 }

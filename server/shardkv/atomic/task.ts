@@ -49,7 +49,10 @@ export type Task = {
   | { readonly type: 'report' }
 )
 
-/** Tasks that run in the leader's memory and are never logged (lock-queue.ts). From version 3. */
+/**
+ * Tasks that run in the leader's memory and are never logged (lock-queue.ts). They exist from
+ * cluster version 3 on.
+ */
 type QueueTask = { readonly txn: Txn; readonly shard: number } & (
   | { readonly type: 'reserve'; readonly keys: readonly ByteString[] }
   | { readonly type: 'withdraw' }
@@ -80,8 +83,8 @@ export type TaskResult =
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
 /**
- * Matches a task with its duplicates and its result. The fingerprint distinguishes transactions
- * that reuse a request number.
+ * The task's name, which matches it with its duplicates and its result. The fingerprint
+ * distinguishes transactions that reuse a request number.
  */
 export function nameOf({ type, txn, shard }: AnyTask): string {
   return `${type} ${shard} ${txn.client}/${txn.number} ${txn.fingerprint}`
@@ -204,7 +207,7 @@ function readItems(reader: ByteReader): readonly Item[] {
   return Array.from({ length: reader.uint() }, () => readItem(reader))
 }
 
-/** The operation's code is 0 for an item that only checks its key. */
+/** Encodes one item. The operation's code is 0 for an item that only checks its key. */
 function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: Item): void {
   writer.byteString(key).u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)

@@ -12,7 +12,9 @@ type Wait = {
   readonly txn: Txn
   readonly lock: Lock
   readonly since: number
+  /** When the task was last checked, µs. */
   checkedAt: number
+  /** Whether the last check still found a lock. */
   isBlocked: boolean
 }
 
@@ -49,7 +51,7 @@ export class TransactionWaits {
     }
   }
 
-  /** The task was applied without meeting a lock, or is no longer retried. */
+  /** Ends the task's wait and emits `lockWaited`: the task was applied, or is no longer retried. */
   end(name: string, context: Context): void {
     const wait = this.waits.get(name)
     if (wait === undefined) return

@@ -265,7 +265,7 @@ export class Transactions {
     if (finished.length > 0) propose(encodeCommand({ type: 'forget', finished }), null)
   }
 
-  /** Runs the work that is due. Only on a leader. */
+  /** Runs the work that is due. Called only on the leader. */
   tick(context: Context): void {
     this.tasks.tick(context)
     const { micros } = context.now

@@ -1,7 +1,7 @@
-// A group's part in backups. A backup is consistent as of one instant, its cut. For a cut, the
-// backup process logs a fence in every group, waits for all of them, and then logs a release in
-// each. If no group applied anything else in between, there was an instant at which all groups had
-// the state that their releases report.
+// Serves the requests of a backup process in one group. A backup is consistent as of one instant,
+// its cut. For a cut, the backup process logs a `fence` command in every group, waits for all of
+// them, and then logs a `release` in each. If no group applied anything else in between, there was
+// an instant at which all groups had the state that their releases report.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
@@ -63,7 +63,7 @@ export class Backups {
     if (result !== null) context.reply(id, { type: 'backup', result })
   }
 
-  /** Null: the response follows when the command is applied. */
+  /** Runs or proposes a step. Returns null if the response follows when its command is applied. */
   private handle(id: number, { gid, step }: BackupRequest, context: Context): BackupResult | null {
     if (gid !== this.state.gid) return { type: 'redirect', leader: null }
     if (step.op === 'read') return this.read(step, context)
@@ -125,7 +125,8 @@ export class Backups {
   }
 
   /**
-   * Any replica may serve a read: whatever it has applied is decided, and the page names the slot.
+   * Reads a page of changes and keys. Any replica may do so: whatever it has applied is decided,
+   * and the page names its slot.
    */
   private read(step: ReadStep, context: Context): BackupResult {
     const { state } = this

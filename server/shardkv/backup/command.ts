@@ -7,7 +7,7 @@ const OPS = ['track', 'fence', 'release'] as const
 export type BackupCommand = {
   readonly type: 'backup'
   readonly op: (typeof OPS)[number]
-  /** Of a release: the slot of its fence. Otherwise 0. */
+  /** For a `release`, the slot of the matching `fence`; otherwise 0. */
   readonly fenceSlot: number
 }
 

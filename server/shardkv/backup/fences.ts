@@ -1,21 +1,22 @@
-// The pause of a cut: between fence and release, the leader holds back all other proposals. The
-// pause also ends on a timeout and with the leadership. Safety does not depend on the pause, since
-// the release checks in the log that the group applied nothing else.
+// Pauses a group for a backup's cut: between the `fence` and `release` commands (backups.ts), the
+// leader holds back all other proposals. The pause also ends on a timeout and with the leadership.
+// Safety does not depend on the pause, since the release checks in the log that the group applied
+// nothing else.
 
 import type { MachineContext } from '../../base/machine.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'pauseProposals'>
 
-/** Ended cuts to remember, so that a fence which arrives after its release starts no pause. */
+/** How many ended cuts are remembered, so that a fence that arrives late starts no pause. */
 const ENDED_MAX = 64
 
 export class Fences {
-  /** µs; Infinity while nothing is paused. */
+  /** When the pause times out, µs; Infinity while nothing is paused. */
   endsAt = Number.POSITIVE_INFINITY
   private readonly open = new Set<string>()
   private readonly ended: string[] = []
 
-  /** Concurrent backups share a pause, and cannot extend it. */
+  /** Pauses proposals for the cut. Concurrent backups share one pause, and cannot extend it. */
   raise(cut: string, pauseMs: number, context: Context): void {
     if (this.ended.includes(cut)) return
     if (this.open.size === 0) this.endsAt = context.now.micros + pauseMs * 1000

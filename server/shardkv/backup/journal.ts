@@ -1,13 +1,13 @@
-// A group's changes in log order, kept in memory by every replica while a backup runs. Unlike the
-// watch history (watch/recent.ts), the journal has expiry times, touches and handoffs, and one
-// position covers any number of shards.
+// The journal holds a group's changes in log order. Every replica keeps it in memory while a backup
+// runs. Unlike the watch history (watch/recent.ts), the journal includes expiry times, TTL renewals
+// (`touch`) and handoffs, and one position in it covers all of the group's shards.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { Versioned } from '../keyspace.ts'
 import { isAwaited, isServed, type ShardState } from '../shard.ts'
 import { isBefore, type Position } from './protocol.ts'
 
-/** `version` is the shard's after the record, except that a touch has the key's. */
+/** One change. `version` is the shard's version after it; for a `touch`, the key's version. */
 export type JournalRecord = Position & { readonly shard: number; readonly version: number } & (
     | {
         readonly type: 'put' | 'touch'
@@ -24,14 +24,14 @@ export type JournalRecord = Position & { readonly shard: number; readonly versio
 
 const TYPES = ['put', 'touch', 'delete', 'frozen', 'installed'] as const
 
-/** A backup that falls further behind scans the group's shards again. */
+/** The journal's size limit. A backup that falls further behind scans the shards again. */
 const JOURNAL_BYTES = 64 * 1024 * 1024
 /**
  * The journal ends this long after the last backup command, and keeps records at least as long if
  * they fit.
  */
 const KEEP_MICROS = 60_000_000
-/** Just below a size at which a writer's buffer doubles. */
+/** The size at which a chunk is sealed: just below a size at which a writer's buffer doubles. */
 const CHUNK_BYTES = 60 * 1024
 const CHUNK_OVERHEAD_BYTES = 256
 
@@ -44,16 +44,19 @@ type Chunk = {
 }
 
 export class Journal {
-  /** µs; Infinity while there is no journal. */
+  /** When the journal ends unless it is renewed, µs; Infinity while there is no journal. */
   endsAt = Number.POSITIVE_INFINITY
   private readonly log: { readonly slot: number }
   private readonly bytesMax: number
-  /** No record from here on is missing; null while there is no journal. */
+  /** The position from which the journal is complete; null while there is no journal. */
   private start: Position | null = null
   private chunks: Chunk[] = []
+  /** The chunk that is being written. */
   private open: ByteWriter | null = null
   private size = 0
+  /** The slot of the last record. */
   private slot = 0
+  /** The last record's index within its slot. */
   private index = 0
 
   /** `log.slot` is the slot that is being applied. */
@@ -62,7 +65,7 @@ export class Journal {
     this.bytesMax = bytesMax
   }
 
-  /** A new journal is complete from the next slot on. */
+  /** Starts the journal, or extends its life. A new journal is complete from the next slot on. */
   renew(micros: number): void {
     this.start ??= { slot: this.log.slot + 1, index: 0 }
     this.endsAt = micros + KEEP_MICROS
@@ -93,7 +96,10 @@ export class Journal {
     this.begin('installed', shard, after.version)?.uint(after.installed).uint(source)
   }
 
-  /** Whole chunks, from the one that contains the position. Null: records are missing. */
+  /**
+   * Returns whole chunks, beginning with the one that contains `from`, and whether they reach the
+   * journal's end. Returns null if the journal does not reach back to `from`.
+   */
   read(from: Position, bytesMax: number): { changes: Uint8Array[]; isAll: boolean } | null {
     this.seal()
     if (this.start === null || isBefore(from, this.start)) return null

@@ -1,5 +1,6 @@
-// The transactions in progress at a cut. A commit is acknowledged before the participants apply it,
-// so a backup must match the locked writes of every group with the decisions of every coordinator.
+// Collects the transactions that are in progress at a backup's cut. A commit is acknowledged before
+// the participants apply it, so a backup must match the locked writes of every group with the
+// decisions of every coordinator.
 
 import type { StoreReader } from '../../base/store.ts'
 import { decodeDecision, decodeLock, type StoredLock, type Txn } from '../atomic/task.ts'
@@ -44,7 +45,7 @@ function nameOf({ client, number, fingerprint }: Txn): string {
   return `${client}/${number}/${fingerprint}`
 }
 
-/** Null if the key is only checked. */
+/** What the locked key becomes if its transaction commits; null if the lock writes nothing. */
 function outcomeOf(
   { txn, item: { key, write } }: StoredLock,
   { shard, time }: { readonly shard: number; readonly time: number },

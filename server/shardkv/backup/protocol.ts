@@ -20,8 +20,8 @@ import {
 
 export const BACKUP_PATH = '/v1/backup/step'
 /**
- * A fence ends by itself after this long at most, which leaves its writes time to finish within a
- * second.
+ * The longest time for which a fence pauses a group's writes (fences.ts). The paused writes can
+ * then still finish within a second.
  */
 export const FENCE_MS_MAX = 800
 /**
@@ -32,8 +32,8 @@ export const PAGE_BYTES_MAX = 4 * 1024 * 1024
 export const PAGE_SHARDS_MAX = 1_024
 
 /**
- * In a group's journal: the `index`th record that applying `slot` produced. The same on every
- * replica.
+ * A position in a group's journal of changes (journal.ts): the `index`th record that applying
+ * `slot` produced. Positions are the same on every replica.
  */
 export type Position = { readonly slot: number; readonly index: number }
 
@@ -47,8 +47,9 @@ export type BackupStep =
    * quorum.
    */
   | { readonly op: 'track' }
+  /** Pauses the group's writes for the cut, for at most `pauseMs`. */
   | { readonly op: 'fence'; readonly cut: string; readonly pauseMs: number }
-  /** `slot`: the slot of the fence; 0 abandons the cut. */
+  /** Ends the pause. `slot` is the slot of the fence; 0 abandons the cut. */
   | { readonly op: 'release'; readonly cut: string; readonly slot: number }
   | ReadStep
 
@@ -59,7 +60,7 @@ export type ReadStep = {
   readonly op: 'read'
   readonly epoch: string
   readonly from: Position
-  /** A replica that has not applied this slot refuses. */
+  /** The slot that a replica must have applied to serve the request. */
   readonly slotMin: number
   readonly changeBytes: number
   /** Pairs of a shard and the first key to scan. */
@@ -74,13 +75,16 @@ export type BackupRequest = {
 }
 
 export type GroupReport = {
-  /** Positions of different epochs cannot be compared: the group's log went back or began again. */
+  /**
+   * Identifies the history of the group's log, and changes when the log is rolled back or begins
+   * again. Positions of different epochs cannot be compared.
+   */
   readonly epoch: string
   readonly slot: number
   readonly config: number
   /** The number of shards in the whole cluster. */
   readonly shardCount: number
-  /** See shard-table.ts. */
+  /** The status of the group's shards, as encoded by shard-table.ts. */
   readonly shards: Uint8Array
   /** gid and URLs of this group, and of those that it exchanges shards with. */
   readonly peers: readonly (readonly [number, readonly string[]])[]
@@ -97,12 +101,12 @@ export type LockedWrite = {
 
 export type ScannedPart = {
   readonly shard: number
-  /** As in the shard's record. */
+  /** The configuration in which the group last installed the shard. */
   readonly installed: number
   readonly version: number
   /** The configuration of the move that has frozen the shard; 0 while it is served. */
   readonly frozenFor: number
-  /** See scan.ts. */
+  /** The scanned keys and values, as encoded by scan.ts. */
   readonly entries: Uint8Array
   /** Where the scan continues; null at the end of the shard. */
   readonly next: ByteString | null
@@ -112,8 +116,8 @@ export type BackupResult =
   | { readonly type: 'tracked'; readonly report: GroupReport }
   | { readonly type: 'fenced'; readonly slot: number }
   /**
-   * The group has not changed since the fence. `committed`: transactions that participants may not
-   * have applied.
+   * The group has not changed since the fence. `committed` names the committed transactions that
+   * participants may not have applied yet.
    */
   | {
       readonly type: 'released'
@@ -126,8 +130,8 @@ export type BackupResult =
       /** Journal records; the first may lie before the requested position. */
       readonly changes: readonly Uint8Array[]
       /**
-       * The changes are complete up to this slot, at which the parts were read; null: there are
-       * more.
+       * The slot up to which `changes` is complete, and at which `parts` was read; null if more
+       * changes follow.
        */
       readonly slot: number | null
       readonly parts: readonly ScannedPart[]
@@ -138,7 +142,7 @@ export type BackupResult =
   | { readonly type: 'gap' }
   /** Another replica may serve the request. */
   | { readonly type: 'redirect'; readonly leader: number | null }
-  /** `reason` continues a sentence that begins with the group. */
+  /** The group cannot do the step. `reason` is a phrase for messages, such as "is overloaded". */
   | { readonly type: 'refused'; readonly reason: string }
 
 export type BackupReply = { readonly type: 'backup'; readonly result: BackupResult }
@@ -151,7 +155,7 @@ const key = byteString(KEY_BYTES_MAX)
 const cut = text(64)
 const words = text(MESSAGE_TEXT_MAX)
 const pageBytes = integer(1, PAGE_BYTES_MAX)
-/** Bounded by the size of the response. */
+/** A list without a length limit of its own: the size of the response bounds it. */
 const many = <T>(inner: Schema<T>) => list(inner, Number.MAX_SAFE_INTEGER)
 
 export const backupStep = union<BackupStep, 'op'>('op', {

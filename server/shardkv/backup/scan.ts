@@ -1,5 +1,5 @@
-// One page of a backup's scan. It is read in a single step, so no store snapshot stays open between
-// pages.
+// Reads one page of keys for a backup. A page is read in a single step, so no store snapshot stays
+// open between pages.
 
 import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
 import { prefixRange, type StoreReader } from '../../base/store.ts'

@@ -16,7 +16,7 @@ export type ShardRow = {
   readonly version: number
   /** The shard's clock, by which its keys expire, ms. */
   readonly time: number
-  /** An estimate for large shards. */
+  /** The number of keys; an estimate if the shard is large. */
   readonly keys: number
 }
 

@@ -16,11 +16,15 @@ declare module '../../base/contract.ts' {
   }
 }
 
-/** The state expires after several polls, because the message that withdraws it may be lost. */
+/**
+ * How long the data counts as missing without a new notice: several polls. The flag expires because
+ * the message that withdraws it may be lost.
+ */
 const KEEP_MICROS = 6_000_000
 const NEVER = Number.POSITIVE_INFINITY
 
 export class MissingData {
+  /** When the flag expires, µs; Infinity while the data is not missing. */
   wakeAt = NEVER
   private readonly state: GroupState
 
@@ -36,12 +40,12 @@ export class MissingData {
     return (this.state.config?.num ?? 0) === 0
   }
 
-  /** For operators and clients; null if nothing is missing. */
+  /** A description of the problem for operators and clients; null if nothing is missing. */
   get problem(): string | null {
     return this.isMissing ? missingDataText(this.state.gid, this.isEmpty) : null
   }
 
-  /** On the leader, after each response of a shardmaster. */
+  /** Sets the flag and sends it to the followers. The leader calls this after each poll. */
   announce(isMissing: boolean, context: Context): void {
     if (!isMissing && !this.isMissing) return
     this.set(isMissing, context)

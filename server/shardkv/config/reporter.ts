@@ -1,7 +1,8 @@
 // Reports the group's configurations and shards to shardmasters that are rebuilding their state
-// (shardmaster/rebuild/). A leader reports when it is surveyed. A leaderless group does not poll
-// and so cannot be surveyed. Its replicas report on their own, or the loss of both majorities at
-// once could not be repaired.
+// (shardmaster/rebuild/). A leader reports when they answer its configuration poll with a `survey`
+// message. A leaderless group does not poll, and so gets no survey. Its replicas report on their
+// own; otherwise a cluster that lost the majority of both the group and the shardmasters could not
+// be repaired.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
@@ -23,16 +24,17 @@ export class Reporter {
   private readonly newest: () => Config | null
   private isSurveyed = false
   private wasLeaderless = false
+  /** The highest configuration number that a survey has asked this group to reserve. */
   private wanted: Reservation | null = null
   private sentAt = Number.NEGATIVE_INFINITY
 
-  /** `newest`: the newest configuration that was received, adopted or not. */
+  /** `newest` returns the newest configuration that was received, adopted or not. */
   constructor(state: GroupState, newest: () => Config | null) {
     this.state = state
     this.newest = newest
   }
 
-  /** Only on a leader. */
+  /** Schedules a report in response to a survey. Called only on the leader. */
   onSurvey(reservation: Reservation | null): void {
     this.isSurveyed = true
     if ((reservation?.num ?? 0) > (this.wanted?.num ?? 0)) this.wanted = reservation

@@ -1,4 +1,4 @@
-// Chooses in turn the shardmaster that a group contacts. The ids come from the adopted
+// Chooses the shardmaster that a group contacts, round-robin. The ids come from the adopted
 // configuration, or else from the number of shardmasters that the process was started with.
 
 import type { Address } from '../../base/contract.ts'

@@ -1,6 +1,7 @@
-// On a group's leader: polls the shardmasters for new configurations, buffers them, and proposes
-// the next one as soon as the shards that it affects are ready (`canAdopt`). Configurations are
-// adopted in order. Only a group's first configuration and a rebuilt history may skip numbers.
+// Follows the cluster's configurations, on a group's leader. The tracker polls the shardmasters for
+// new configurations, buffers them, and proposes the next one as soon as the shards that it affects
+// are ready (`canAdopt`). Configurations are adopted in order. Only a group's first configuration,
+// and one that the shardmasters have rebuilt after losing their state, may skip numbers.
 
 import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
@@ -42,6 +43,7 @@ export class ConfigTracker {
   private readonly sources: PollSources
   /** Configurations that were received and not adopted yet, by number. */
   private readonly received = new Map<number, Config>()
+  /** The unanswered poll: it asks for the configurations after `after`, and was sent at `at`. */
   private openPoll: { readonly after: number; readonly at: number } | null = null
   /**
    * The newest configuration that this leader has proposed; −1 for none, since 0 is a valid number.
@@ -50,8 +52,9 @@ export class ConfigTracker {
   /** Consecutive polls that brought no configuration. */
   private quietPolls = 0
   private wake = Number.POSITIVE_INFINITY
-  /** Time of the last response, or else of the first poll, in µs. `checkedAt` is the last tick. */
+  /** The time of the last response, or else of the first poll, in µs. */
   private contactAt: number | null = null
+  /** The time of the last tick, in µs. */
   private checkedAt = 0
 
   /**
@@ -61,8 +64,12 @@ export class ConfigTracker {
   /** A recovery has replaced this group's log by another. */
   isSuperseded = false
   readonly missing: MissingData
+  /** Whether the group may start without its earlier data; `once` is set by `--begin-empty`. */
   private readonly mayBeginEmpty: boolean | 'once'
-  /** The decision to start this group empty is in a configuration up to this number. */
+  /**
+   * If the group's data was declared lost: the number of a configuration at or before which the
+   * shardmasters decided to start the group empty. Otherwise −1.
+   */
   private decidedBy = -1
 
   constructor(
@@ -102,7 +109,7 @@ export class ConfigTracker {
     return this.contactAt === null ? 0 : this.checkedAt - this.contactAt
   }
 
-  /** Only on a leader. */
+  /** Proposes the next configuration and polls, when due. Called only on the leader. */
   tick(context: MachineContext<ShardkvReply>): void {
     this.wake = Number.POSITIVE_INFINITY
     const isCancelling = this.cancellations.tick(this.received, context)
@@ -142,8 +149,9 @@ export class ConfigTracker {
   }
 
   /**
-   * An empty group logs the decision to recover it before it adopts any configuration. The decision
-   * raises its key versions and suspends the shards of replayed configurations.
+   * Whether an empty group must wait before it adopts any configuration. It first has to log the
+   * shardmasters' decision to recover it, which raises its key versions and suspends the shards of
+   * replayed configurations.
    */
   private awaitsDecision({ life }: MachineContext<ShardkvReply>): boolean {
     if (this.state.config !== null) return false
@@ -213,9 +221,10 @@ export class ConfigTracker {
   }
 
   /**
-   * Short at startup and after a change, when another change is likely. Long in a quiet cluster,
-   * since each poll wakes two processes. The timeout grows by 1 ms per group, so that thousands of
-   * groups do not overload the shardmasters.
+   * How long to wait before repeating a poll. The timeout is short at startup and after a change,
+   * when another change is likely. It is long in a quiet cluster, since each poll wakes two
+   * processes. It grows by 1 ms per group, so that thousands of groups do not overload the
+   * shardmasters.
    */
   private get pollTimeoutMicros(): number {
     const groups = Object.keys(this.state.config?.groups ?? {}).length
@@ -236,8 +245,8 @@ export class ConfigTracker {
   }
 
   /**
-   * Leaves the poll open, so that it is repeated: an operator may restore the group's data or allow
-   * an empty start.
+   * Handles a response that names another incarnation of this group. The poll stays open and is
+   * repeated, since an operator may restore the group's data or allow an empty start.
    */
   private onDataMismatch(context: MachineContext<ShardkvReply>): void {
     this.contactAt = context.now.micros

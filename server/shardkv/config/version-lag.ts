@@ -17,6 +17,7 @@ export class VersionLag {
     const { number } = rules.current
     // Every group starts at version 0, and only its leader hears from the shardmasters.
     const isNew = number === 0 && now.micros < this.configuredAt + VERSION_CATCH_UP_MS * 1000
+    // A member's `marked` is the cluster version that its log already requires.
     const isUpgrading = rules.members().some(({ marked }) => marked > number)
     return isNew || isUpgrading ? { type: 'olderRules', isPending: true } : { type: 'olderRules' }
   }

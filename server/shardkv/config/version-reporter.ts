@@ -1,5 +1,5 @@
-// On a group's leader: reports to the shardmasters which cluster versions the group's members
-// support. The response names the version that the group must adopt (shardmaster/upgrade.ts).
+// Reports to the shardmasters which cluster versions a group's members support. Runs on the group's
+// leader. The response names the version that the group must adopt (shardmaster/upgrade.ts).
 
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -19,8 +19,8 @@ export class VersionReporter {
   }
 
   /**
-   * Reports on the next tick, since the version may have changed. `responsive`: a shardmaster that
-   * is known to be up.
+   * Schedules a report for the next tick, since the version may have changed. The report goes to
+   * `responsive`, a shardmaster that is known to be up, if one is given.
    */
   reportSoon(responsive: Address | null = null): void {
     this.responsive = responsive
@@ -28,8 +28,8 @@ export class VersionReporter {
   }
 
   /**
-   * Runs on the leader, and returns the time of the next report, in µs. The interval grows by 1 ms
-   * per group, so that thousands of groups do not overload the shardmasters.
+   * Sends a report if one is due, and returns the time of the next, in µs. The interval grows by 1
+   * ms per group, so that thousands of groups do not overload the shardmasters.
    */
   tick({ now, rules, self, send }: MachineContext<ShardkvReply>): number {
     if (now.micros < this.reportAt) return this.reportAt

@@ -7,7 +7,7 @@ import { ShardChecksum } from './shard-checksum.ts'
 
 type Arrival = { readonly config: number; readonly sum: ShardChecksum }
 
-/** Only the newest checksums are kept; older ones were requested long ago. */
+/** How many checksums are kept. The oldest is dropped, since it was requested long ago. */
 const ARRIVALS_MAX = 1_000
 
 export class ArrivalChecksums {

@@ -1,7 +1,7 @@
-// Cancels moves, on the source's leader. The source first rules out the handoff in its own log, and
-// then reports that to the shardmasters until a configuration records it (shardmaster/cancel.ts).
-// It acts on all known configurations, adopted or not, because the move itself may block their
-// adoption.
+// Cancels moves, on the source's leader. The source first logs a `cancel` command, after which it
+// never hands the shard over in that move. It then reports the cancellation to the shardmasters
+// until a configuration records it (shardmaster/cancel.ts). The source acts on all known
+// configurations, adopted or not, because the move itself may block their adoption.
 
 import { CANCEL_SHARDS_MAX, CONFIG_POLL_REPEAT_MS, HANDOFF_STALL_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -34,6 +34,7 @@ export class Cancellations {
   private readonly rejected = new Map<number, number>()
   /** How many `cancel` commands are proposed and not yet applied. */
   private queued = 0
+  /** The last report: the newest configuration known then, and its time in µs. */
   private reported = { base: -1, at: 0 }
 
   constructor(state: GroupState) {
@@ -83,7 +84,7 @@ export class Cancellations {
   private due(adopted: Config, later: readonly Config[], micros: number): readonly Cancel[] {
     const sending = [...this.state.moving].filter(shard => isSending(this.state.shard(shard)))
     const stalled = this.stalled(new Set(sending.map(shard => this.state.shard(shard).gid)), micros)
-    // Skip requests from before a forced recovery: the lost end of the log has acted on them.
+    // Skip requests from before a forced recovery: the log entries that were lost acted on them.
     const requests = requestsIn(later.filter(({ num }) => num > this.state.recovery.config))
     const recorded = voidedIn(adopted.num, later)
     if (stalled.size + requests.length + recorded.size === 0) return []

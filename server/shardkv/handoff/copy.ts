@@ -32,7 +32,7 @@ export function readCopyChunk(
 ): CopyChunk {
   const { shard, copy, at } = request
   const { store, changes } = inputs
-  // Open the range first: that makes the store write out its deferred state.
+  // Open the range before the reads below, because that makes the store apply its deferred writes.
   const unsent = store.range(shardRangeAfter(shard, at.cursor))[Symbol.iterator]()
   const chunk = new ChunkBuilder()
   let { upTo } = at

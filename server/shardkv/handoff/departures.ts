@@ -19,6 +19,7 @@ type Departure = {
   readonly sum: ShardChecksum
   /** The last key included in `sum`; null once the checksum is complete. */
   after: ByteString | null
+  /** When the next step of the check is due, µs. */
   nextAt: number
   /** When the destination was first queried, µs; null until then. */
   queriedAt: number | null

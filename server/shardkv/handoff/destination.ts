@@ -46,7 +46,10 @@ type IncomingChunk = {
   readonly transaction: StoreTransaction
 }
 
-/** No log has this many slots, so such a copy number comes from a recovered group (moves.ts). */
+/**
+ * Copy numbers from here on come from a source that went through a forced recovery (`beginCopy` in
+ * moves.ts). Other copy numbers are slots, and no log has this many.
+ */
 const RECOVERED_COPY_MIN = 2 ** 40
 
 type Requester = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
@@ -57,6 +60,7 @@ export class HandoffDestination {
   private readonly throttle: Throttle
   /** For each shard with a command in the log's queue: the sender that awaits the response. */
   private readonly requesters = new Map<number, Requester>()
+  /** The shards whose commands were applied since the last `onApplied`. */
   private readonly applied = new Set<number>()
 
   constructor(state: GroupState, arrivals: ArrivalChecksums, throttle: Throttle) {
@@ -114,7 +118,7 @@ export class HandoffDestination {
       )
     }
     if (!isAt(state, chunk.at)) return respond(from, chunk, this.resultOf(state, context), context)
-    // From a deposed leader: the chunk would undo changes that no later chunk would resend.
+    // Ignore a deposed leader's chunk: it would undo changes that no later chunk would resend.
     if (chunk.next.upTo < chunk.at.upTo) return
     const total = this.withTime(chunk.total, context)
     this.proposeAndRespond(from, chunk, { ...chunk, type: 'storeCopyChunk', total }, context)
@@ -143,7 +147,7 @@ export class HandoffDestination {
     }
     const isAwaited = state.phase === 'awaited' && state.gid === from.gid
     if (isAwaited && state.config === config) return null
-    // A group that joined again and started empty has skipped the configurations before that.
+    // The move is unexpected if this group rejoined empty, and so skipped the move's configuration.
     const isUnexpected = needed > 0 && notReady.config >= config && state.config !== config
     return isUnexpected ? { ...notReady, isUnexpected } : notReady
   }
@@ -205,7 +209,9 @@ export class HandoffDestination {
     })
   }
 
-  /** Only the leader computes a checksum, since only the leader is asked for it. */
+  /**
+   * The checksum to add the chunk to; null on a follower, since only the leader is asked for it.
+   */
   private checksumFor(
     shard: number,
     { config, cursor }: ShardState,
@@ -277,7 +283,7 @@ export class HandoffDestination {
     event({ type: 'handoffChunk', config, shard, direction: 'in', peer, ...size, isLeader })
   }
 
-  /** The shard is complete: this group serves it from this slot on. */
+  /** Installs the complete shard: this group serves it from this slot on. */
   private install(
     shard: number,
     whole: ShardState,

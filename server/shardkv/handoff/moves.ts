@@ -84,6 +84,7 @@ export class Moves {
     context.event({ type: 'configAdopted', config, digest, slot, loggedMs, gained, lost, isLeader })
   }
 
+  /** Adopts a configuration that the shardmasters rebuilt after losing their state: rebase.ts. */
   private adoptRebuilt(
     next: Config,
     applied: Applied,
@@ -200,7 +201,8 @@ export class Moves {
     const isFirstCopy = state.phase === 'serving' && isSending(state)
     if (state.config !== config || !(isRestart || isFirstCopy)) return
     const phase = isFirstCopy ? 'copying' : state.phase
-    // A recovered log reuses slot numbers, so add the epoch to outrank copies from before.
+    // A recovered log reuses slot numbers. Adding the recovery's epoch, a large number, ranks this
+    // copy above all copies from before the recovery.
     const { recovery } = this.state
     const copy = recovery.config > 0 ? recovery.epoch + slot : slot
     this.state.setShard(shard, { ...state, phase, copy })
@@ -237,7 +239,7 @@ export class Moves {
     const { isLeader } = context
     const { slot, wallMs: loggedMs } = applied
     context.event({ type: 'handoffReleased', config, shard, to, slot, loggedMs, isLeader })
-    // A rebuild may have assigned it to this group meanwhile.
+    // A rebuilt configuration (rebase.ts) may have assigned the shard to this group meanwhile.
     this.rebase(shard, applied, context)
   }
 

@@ -1,7 +1,7 @@
-// Estimates how fast this group hands off shards, for the forecasts of plans
-// (shardmaster/forecast.ts). Copies are throttled while there are clients, so busy and idle rates
-// are averaged separately. Until a shard has moved, the busy rate is derived from the group's
-// round-trip time for a slot.
+// Estimates how fast this group hands off shards, so that the shardmasters can forecast how long a
+// rebalancing will take (shardmaster/forecast.ts). Copies are throttled while there are clients, so
+// busy and idle rates are averaged separately. Until a shard has moved, the busy rate is derived
+// from the group's round-trip time for a slot.
 
 import { COPY_PART_BYTES, USUAL_PACES } from '../../base/limits.ts'
 import type { Pace } from '../wire/message.ts'
@@ -12,7 +12,8 @@ type Load = keyof typeof USUAL_PACES
 /** Reading, sending, deciding and applying a chunk takes about this many round trips. */
 const ROUND_TRIPS_PER_CHUNK = 4
 /**
- * The time from the freeze to the destination's response, in chunk times: one slot on each side.
+ * How long a shard is frozen, as a multiple of one chunk's time. The source and the destination
+ * each have to log one slot.
  */
 const CHUNKS_PER_PAUSE = 2
 /** The weight of one sample in the mean round trip. A sample reflects only the last few slots. */

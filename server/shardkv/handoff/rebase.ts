@@ -12,6 +12,7 @@ import type { Reservation } from '../../shardmaster/rebuild/messages.ts'
 import { ABSENT, isFrozenForHandoff, isSending, isWhole, type ShardState } from '../shard.ts'
 
 export type RebaseStep =
+  /** Reserves a configuration number for the shardmasters' rebuild. */
   | ({ readonly type: 'reserve' } & Reservation)
   /** The destination has reached configuration `reached` without installing the frozen shard. */
   | ({ readonly type: 'reclaim'; readonly reached: number } & Move)
@@ -26,7 +27,9 @@ const STEPS = ['reserve', 'reclaim', 'source'] as const
 
 /** What a group stores about rebuilds. */
 export class Rebase {
+  /** The highest configuration number that was reserved for a rebuild, and by whom. */
   reservation: Reservation | null = null
+  /** The last rebuilt configuration that was adopted. */
   private base: Config | null = null
   private readonly gid: number
 
@@ -34,7 +37,7 @@ export class Rebase {
     this.gid = gid
   }
 
-  /** The last rebuilt configuration that was adopted; 0 if none was. */
+  /** The number of the last rebuilt configuration that was adopted; 0 if none was. */
   get num(): number {
     return this.base?.num ?? 0
   }
@@ -62,7 +65,7 @@ export class Rebase {
   recordOf(shard: number, record: ShardState): ShardState {
     if (record.config >= this.num) return record
     if (isFrozenForHandoff(record) && record.cancelled === 'no') return record
-    // The lost end of a recovered log may have frozen the shard.
+    // After a forced recovery, treat the shard as frozen: a lost log entry may have frozen it.
     if (record.isSuspended && isSending(record)) return { ...record, phase: 'leaving' }
     if (isWhole(record)) return this.recordAsHolder(shard, record)
     const { phase, installed } = record

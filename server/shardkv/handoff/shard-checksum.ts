@@ -13,7 +13,7 @@ const SPREAD = 0x9e3779b1
 export class ShardChecksum {
   value = 0
 
-  /** `key` is relative to the shard. */
+  /** Adds one entry. `key` is the store key without the shard's prefix. */
   add(key: ByteString, value: Uint8Array): void {
     this.value = (this.value + entryHash(key, value)) >>> 0
   }
@@ -23,8 +23,8 @@ export class ShardChecksum {
   }
 
   /**
-   * Adds up to `steps` steps of entries after key `after`. Returns the last key added, or null at
-   * the end of the shard.
+   * Adds about `steps` times STEP_BYTES of the shard's entries after key `after`. Returns the last
+   * key added, or null at the end of the shard.
    */
   addFrom(store: StoreReader, shard: number, after: ByteString, steps = 1): ByteString | null {
     let bytes = 0

@@ -87,7 +87,7 @@ export class HandoffSource {
     return this.transfers.get(shard)?.hasArrived ?? false
   }
 
-  /** Starts, repeats and finishes whatever is due. Only on a leader. */
+  /** Starts, repeats and finishes the handoff steps that are due. Called only on the leader. */
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
     this.dropFinished(context)
@@ -109,7 +109,8 @@ export class HandoffSource {
       this.transfers.delete(shard)
       const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
       const replica = this.leaders.get(gid) ?? 0
-      // A suspended copy may be older than what the destination got.
+      // Skip the comparison for a shard that a forced recovery has suspended: the data here may be
+      // older than what the destination got.
       if (isCompared && !state.isSuspended)
         this.departures.begin(shard, config, { gid, replica }, context)
     }
@@ -151,7 +152,7 @@ export class HandoffSource {
     const { phase, config, copy } = state
     if (transfer.proposed === 'release') return true
     if (copy !== transfer.copy) transfer.restart(copy)
-    // frozen without a live copy
+    // The shard was frozen without a live copy, so it can be sent at once.
     if (phase === 'leaving' && copy === 0 && !state.isSuspended) return false
     if (this.isSentWhole(state)) {
       if (!transfer.isAwaited) return false
@@ -171,8 +172,8 @@ export class HandoffSource {
   }
 
   /**
-   * Whether to skip the live copy. A suspended shard needs one, since only a numbered copy replaces
-   * the chunks that the destination got before the recovery.
+   * Whether to skip the live copy. A shard that a forced recovery has suspended always gets one,
+   * since only a live copy replaces the chunks that the destination got before the recovery.
    */
   private isSentWhole({ phase, bytes, isSuspended }: ShardState): boolean {
     if (isSuspended) return false
@@ -330,7 +331,7 @@ export class HandoffSource {
         if (result.hasClients === true) this.throttle.onDestinationBusy(micros)
         const isSameCopy = result.copy === this.state.shard(shard).copy
         const position = isSameCopy ? result.place : START
-        // A duplicate response, or the response to a duplicate chunk.
+        // Ignore a duplicate response, and the response to a duplicate chunk.
         if (isSameCopy && transfer.isAt(position)) return
         this.changes.forget(shard, position.upTo)
         const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt

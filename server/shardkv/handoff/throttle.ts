@@ -9,8 +9,8 @@ export class Throttle {
   /** When a client last sent a request, or a follower was last seen straggling, µs. */
   private requestAt = Number.NEGATIVE_INFINITY
   /**
-   * When a destination last reported clients, µs. This is not reported onwards, or two groups that
-   * exchange shards would keep each other throttled.
+   * When a destination last reported that it has clients, µs. `hasClients` leaves this out, or two
+   * groups that exchange shards would keep each other throttled.
    */
   private destinationBusyAt = Number.NEGATIVE_INFINITY
 

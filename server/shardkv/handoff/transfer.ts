@@ -97,7 +97,7 @@ export class Transfer {
     return this.misses >= MISSES_MAX
   }
 
-  /** After a timeout: doubles it, and moves on to the next of the destination's `replicas`. */
+  /** Doubles the timeout, and moves on to the next of the destination's `replicas`. */
   onTimeout(replicas: number): void {
     this.timeoutMs = Math.min(2 * this.timeoutMs, HANDOFF_TIMEOUT_MS)
     this.tryNextReplica(replicas)
@@ -126,7 +126,9 @@ export class Transfer {
     this.chunkBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), max)
   }
 
-  /** The freeze is proposed. Clients will wait for the remaining chunks, so end any throttling. */
+  /**
+   * Notes that the freeze is proposed. Ends any throttling, since clients now wait for the rest.
+   */
   onFreeze(micros: number): void {
     this.freezeAt = micros
     this.nextAt = micros
@@ -149,7 +151,10 @@ export class Transfer {
     else this.replica = leader
   }
 
-  /** Tries the replicas round-robin, since stale hints could alternate between two forever. */
+  /**
+   * Moves on to the next replica, round-robin. Following leader hints alone is not enough, since
+   * stale hints could alternate between two replicas forever.
+   */
   private tryNextReplica(replicas: number): void {
     this.misses += 1
     this.rotation = (this.rotation + 1) % replicas

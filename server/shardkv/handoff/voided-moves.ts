@@ -7,7 +7,9 @@ import type { Config } from '../../shardmaster/config.ts'
 import { ABSENT, isAwaited, isOutgoing, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 
-/** The shards whose moves in configuration `num` are void, according to the `known` ones. */
+/**
+ * The shards whose moves in configuration `num` are voided by one of the `known` configurations.
+ */
 export function voidedIn(num: number, known: Iterable<Config>): ReadonlySet<number> {
   const shards = new Set<number>()
   for (const later of known) {
@@ -46,6 +48,6 @@ function dropped(record: ShardState, isDestination: boolean): ShardState | null 
   if (isWhole(record)) return { ...record, phase: 'kept' }
   if (!isAwaited(record)) return null
   if (phase === 'awaited' && cursor === '') return { ...ABSENT, config, installed }
-  // The partial copy is deleted either way: awaiting a kept shard clears it first.
+  // Both phases delete the partial copy: `releasing` now, `kept` when the shard is awaited again.
   return { ...record, phase: isDestination ? 'kept' : 'releasing' }
 }

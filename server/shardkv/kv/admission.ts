@@ -36,7 +36,10 @@ export function admitsWrite(request: WritingRequest, { space }: Context): boolea
   return !writes.some(({ write }) => addsData(write))
 }
 
-/** A transaction that has been decided is always finished. */
+/**
+ * Whether the task may be logged. Only locking and committing can be refused, so a transaction that
+ * has been decided is always finished.
+ */
 export function admitsTask(task: Task, { space }: Context): boolean {
   if (space === 'free') return true
   const mayWrite = task.type === 'hold' || (task.type === 'decide' && task.failure === null)
@@ -44,8 +47,9 @@ export function admitsTask(task: Task, { space }: Context): boolean {
 }
 
 /**
- * False for a chunk of an incoming shard that has to wait. Without a response, its source backs off
- * and keeps serving. The last chunks are admitted, because the source has frozen the shard for them.
+ * Whether to handle the message; false for a chunk of an incoming shard that has to wait for space.
+ * The source then gets no response, backs off and keeps serving. The last chunks are admitted,
+ * because the source has frozen the shard for them.
  */
 export function admitsMessage(message: Message, state: GroupState, { space }: Context): boolean {
   if (space === 'free') return true
@@ -56,7 +60,8 @@ export function admitsMessage(message: Message, state: GroupState, { space }: Co
 }
 
 /**
- * Below cluster version 3 the request may have come through a node that cannot decode `diskFull`.
+ * The rejection of a write for lack of space. Below cluster version 3 it is `overloaded`, since the
+ * request may have come through a node that cannot decode `diskFull`.
  */
 export function diskFullReply({ rules }: Context): RefusedReply {
   return { type: rules.current.number >= 3 ? 'diskFull' : 'overloaded' }

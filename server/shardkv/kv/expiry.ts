@@ -31,16 +31,15 @@ const MS = 1000
 const PAUSE_MICROS = 250 * MS
 /** The time is logged at least this often: unlogged time is lost when all replicas restart. */
 const LOG_TIME_MICROS = 10_000 * MS
-/** Bounds on the shards in one command, and on the TTL indexes that one tick scans. */
+/** The most shards in one `lapse` command. */
 const SHARDS_PER_COMMAND = 1_000
+/** The most TTL indexes that one tick scans. */
 const SCANS_PER_TICK = 32
 
 export class DueKeys {
   private readonly state: GroupState
   private readonly dependencies: Dependencies
-  /**
-   * Shard → a lower bound on its next expiry, in the group's time. Only shards with expiring keys.
-   */
+  /** For each shard with expiring keys: a lower bound on its next expiry, in the group's time. */
   private readonly firstDueAt = new Map<number, number>()
   private earliest = Number.POSITIVE_INFINITY
   private isProposed = false
@@ -60,7 +59,7 @@ export class DueKeys {
     this.clear()
   }
 
-  /** The leadership has changed. */
+  /** Resets the leader's state, on a change of leadership. */
   clear(): void {
     this.isLeading = false
     this.isProposed = false
@@ -80,15 +79,15 @@ export class DueKeys {
   }
 
   /**
-   * A lock in the shard was released. Overdue keys expire without the usual pause, before the next
-   * transaction can lock them.
+   * Called when a lock in the shard is released. Lets overdue keys expire without the usual pause,
+   * before the next transaction can lock them.
    */
   onReleased(shard: number): void {
     const first = this.firstDueAt.get(shard)
     if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
   }
 
-  /** Only on a leader. */
+  /** Proposes a `lapse` command when one is due. Called only on the leader. */
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
     if (!context.rules.current.keysExpire) return
@@ -109,7 +108,7 @@ export class DueKeys {
     this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
   }
 
-  /** Empty on a follower, which does not measure the group's time. */
+  /** The keys that are overdue. Empty on a follower, which does not measure the group's time. */
   backlog(micros: number): ExpiryBacklog {
     const backlog = { shards: 0, overdueMs: 0 }
     if (!this.isLeading) return backlog
@@ -200,7 +199,7 @@ export class DueKeys {
         replace(target, state, key, { current, next: null, version, isExpired: true })
         continue
       }
-      // A stale index entry: a blind put has replaced the value.
+      // The index entry is stale: a put has replaced the value without reading the old expiry.
       transaction.delete(at)
       changed.push(relativeKey(at))
     }

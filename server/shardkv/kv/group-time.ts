@@ -10,6 +10,7 @@ import { TIME_KEY } from '../keyspace.ts'
 export class GroupTime {
   /** The latest time in the log. */
   latest = 0
+  /** Whether the store has `latest`. */
   private isWritten = true
   /** The logged time from which this replica measures. */
   private base = 0

@@ -29,8 +29,8 @@ export function onList(
 }
 
 /**
- * Null if the request is for this group, and the group can serve. Otherwise a rejection, with the
- * addresses of group `gid` if they are known.
+ * Returns null if the request is for this group, and the group can serve. Otherwise returns a
+ * rejection, with the addresses of group `gid` if they are known.
  */
 export function refusalOf(
   { gid }: Pick<ListRequest, 'gid'>,
@@ -66,7 +66,7 @@ export function listIn(
     givers: [...others],
     ...(lost.length > 0 && { lost }),
   } as const
-  // A lost shard may hold a part of a backup that is being restored.
+  // List no keys of a lost shard: it may hold part of a backup that is being restored.
   const intact = shards.filter(shard => !lost.includes(shard))
   const merger = new RangeMerger(intact.map(shard => entriesOf(shard, request, store)))
   try {

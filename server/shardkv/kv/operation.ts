@@ -30,7 +30,7 @@ export type Condition =
   /** `If-Match: *`: the key exists, whatever its version. */
   | { readonly type: 'ifPresent' }
 
-/** At most one of the two. A put with neither removes the key's expiry. */
+/** The expiry of a put. At most one field is set; a put with neither removes the key's expiry. */
 export type Expiry = { readonly ttlMs?: number; readonly keepTtl?: boolean }
 
 /** A write has the fields that its row in base/operations.ts calls for. */
@@ -94,7 +94,7 @@ export type MultiKeyRequest =
   | {
       readonly type: 'writes'
       readonly client: string
-      /** As in RequestId. */
+      /** The session's label (replica/session-label.ts). */
       readonly label?: string
       readonly acked: number
       readonly writes: readonly NumberedWrite[]
@@ -106,13 +106,16 @@ export type ListRequest = {
   readonly gid: number
   readonly first: number
   readonly end: number
-  /** Inclusive. */
+  /** The start of the key range, inclusive. */
   readonly from: ByteString
-  /** Exclusive; '': no end. */
+  /** The end of the key range, exclusive; '' for no end. */
   readonly to: ByteString
   readonly limit: number
   readonly hasValues: boolean
-  /** On a retry, the `lockedAsOf` of this group's last response: later locks are not waited for. */
+  /**
+   * The slot after which locks are ignored. A retry sets it to the `lockedAsOf` of this group's
+   * last response, so that new transactions cannot starve the listing.
+   */
   readonly asOf?: number
 }
 
@@ -122,7 +125,7 @@ export type ChangesRequest = {
   readonly gid: number
   /** Pairs of shard and version. */
   readonly after: readonly (readonly [number, number])[]
-  /** Long poll: the response may wait until there is a change. */
+  /** Whether this is a long poll, whose response may wait until there is a change. */
   readonly isPatient: boolean
 }
 
@@ -241,7 +244,7 @@ export type LoggedWrite = RequestId & {
   readonly time: number
 }
 
-/** `time`: the group's time, which is logged only if the write has a TTL. */
+/** Encodes a write for the log. The group's `time` is included only if the write has a TTL. */
 export function writeWriteRequest(writer: ByteWriter, request: WriteRequest, time = 0): ByteWriter {
   const { write, session } = request
   return writeTtl(writeContent(writer, request, session.number, session), write, time)
@@ -262,11 +265,11 @@ export function sizeOf({ writes }: Writes): number {
   return size
 }
 
-/** Per write, beside key and value: the fingerprint, and numbers of at most eight bytes. */
+/** The most bytes that a write takes beside its key and value: the fingerprint, and numbers. */
 const WRITE_OVERHEAD_BYTES_MAX = 48
 const CLIENT_BYTES_MAX = 96
 
-/** The client's name and `acked` are encoded once, before the writes. */
+/** Encodes a batch for the log. The client's name and `acked` appear once, before the writes. */
 export function writeWrites(
   writer: ByteWriter,
   { client, acked, writes }: Writes,
@@ -291,8 +294,8 @@ export function readWrites(reader: ByteReader): readonly LoggedWrite[] {
 type ClientFields = Pick<RequestId, 'client' | 'acked'>
 
 /**
- * The fingerprint is logged, so that only the leader has to hash the value. `ownClient`: null if
- * the client's fields precede a whole batch.
+ * Encodes one write, without its TTL. The fingerprint is logged, so that only the leader has to
+ * hash the value. `ownClient` is null if the client's fields precede a whole batch.
  */
 function writeContent(
   writer: ByteWriter,
@@ -332,7 +335,7 @@ export function readPlainWrite(reader: ByteReader): LoggedWrite {
  */
 let latestClient: ByteString = ''
 
-/** `shared`: the client's fields, if they preceded a whole batch. */
+/** Decodes one write. `shared` holds the client's fields if they preceded a whole batch. */
 function readWrite(
   reader: ByteReader,
   fingerprint: number,

@@ -22,8 +22,9 @@ type Dependencies = {
   readonly waits: LockWaits
 }
 
+/** How one read treats locks, and which of its keys count as load. */
 type View = {
-  /** Locks of later slots are ignored. */
+  /** The read ignores locks that were taken after this slot. */
   readonly asOf: number
   /** Collects the locks that block the read. */
   readonly blockers?: Lock[]
@@ -58,8 +59,8 @@ export class Reads {
   }
 
   /**
-   * Responds to a confirmed read once its locks are gone. Any later state will do: it needs no
-   * second confirmation.
+   * Responds to a read once the locks that block it are gone. A quorum has already confirmed the
+   * leader for this read, so any later state may be returned without a second confirmation.
    */
   readWhenReleased(id: number, request: ReadRequest, context: Context): void {
     const { state, waits } = this.dependencies
@@ -85,7 +86,7 @@ export class Reads {
     return { ...page, shards: [], entries: [], isWhole: true, lockedAsOf: asOf }
   }
 
-  /** Keys beyond the size limit of one response get `overloaded`, and are retried singly. */
+  /** Reads several keys. Those beyond a response's size limit get `overloaded`, and are retried. */
   private readAll(keys: readonly ByteString[], context: Context, view: View): readonly KeyReply[] {
     let bytes = 0
     return keys.map(key => {
@@ -95,7 +96,10 @@ export class Reads {
     })
   }
 
-  /** Checks ownership again: the shard may have left while the read waited for confirmation. */
+  /**
+   * Reads one key. Ownership is checked again, since the shard may have left while the read waited
+   * for a quorum to confirm the leader.
+   */
   private readKey(key: ByteString, context: Context, view: View): KeyReply {
     const { state, loads, held } = this.dependencies
     const shard = state.shardOfKey(key)

@@ -18,11 +18,13 @@ export const LEGACY_SAMPLE = 16
 export const COUNTINGS = ['all', 'both', 'sample'] as const
 
 export type ShardCounts = {
-  /** `bytes` covers keys and values. Both counts are estimates if only the sample is counted. */
+  /** The number of keys; an estimate if only the sample is counted. */
   keys: number
+  /** The total size of keys and values; an estimate if only the sample is counted. */
   bytes: number
-  /** The exact counts of the sample. */
+  /** The exact number of keys in the sample. */
   sampledKeys: number
+  /** The exact size of the sample's keys and values. */
   sampledBytes: number
   counting: (typeof COUNTINGS)[number]
   /** One key in this many is sampled. */
@@ -38,12 +40,12 @@ export const NONE_COUNTED: Readonly<ShardCounts> = {
   sample: SAMPLE,
 }
 
-/** Uses bits of the hash that do not determine the key's shard. */
+/** Whether the key is sampled. Uses bits of the hash that do not determine the key's shard. */
 export function isInSample(key: ByteString, sample: number): boolean {
   return (fnv1a(key) >>> 24) % sample === 0
 }
 
-/** `before` and `after` are lengths of the value; null: the key is absent. */
+/** Counts a change of one key. `before` and `after` are value lengths, or null for no value. */
 export function countChange(
   counts: ShardCounts,
   key: ByteString,
@@ -95,7 +97,8 @@ export function matchesTotal(
   { keys, bytes, sample }: Omit<ShardTotal, 'version'>,
 ): boolean {
   if (sample === 1) return counts.keys === keys && counts.bytes === bytes
-  // Not comparable: the transfer began before sampling existed, or the source uses another rate.
+  // Accept counts that cannot be compared: the transfer began before sampling existed, or the
+  // source samples at another rate.
   if (counts.counting === 'all' || counts.sample !== sample) return true
   const here = { ...counts }
   estimate(here)

@@ -20,18 +20,23 @@ import { chooseCounting, countChange, type ShardCounts } from './shard-counts.ts
 /** The shard and store transaction that a write goes to, and the trackers to notify. */
 export type WriteTarget = {
   readonly shard: number
+  /** From `exactKeys` keys on, a shard's counts are estimated (shard-counts.ts). */
   readonly applied: { readonly rules: { readonly exactKeys: number } }
   readonly transaction: StoreTransaction
   /** The shard's clock for TTLs: group-time.ts. */
   readonly time?: number
+  /** The history of changes, for watches. */
   readonly recent?: RecentChanges
-  /** While the shard is being copied: collects the relative keys that change. */
+  /**
+   * Collects the changed store keys, without the shard's prefix, while a handoff copies the shard.
+   */
   readonly changed?: ByteString[] | null
 }
 
 type Replacement = {
-  /** Null: the key is absent before, or after, the write. */
+  /** The stored value before the write; null if the key is absent. */
   readonly current: Versioned | null
+  /** The value after the write; null deletes the key. */
   readonly next: Versioned | null
   readonly version: number
   /** The key is deleted because its TTL ran out. */
@@ -114,7 +119,7 @@ function countAll(fresh: ShardCounts, { shard, transaction }: WriteTarget): void
 }
 
 /** An operation, and the location of its operand. */
-type Content = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
+type WriteContent = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
 
 export function isMet(condition: Condition, current: Versioned | null): boolean {
   switch (condition.type) {
@@ -131,7 +136,7 @@ export function isMet(condition: Condition, current: Versioned | null): boolean 
 
 /** The key's value after the write; null: the key is deleted. A put's value is not copied. */
 export function valueAfter(
-  write: Content,
+  write: WriteContent,
   version: number,
   current: Versioned | null,
   dueAt: number,
@@ -152,14 +157,14 @@ export function valueAfter(
 }
 
 /** Whether `addedTo` would round the stored integer before it adds. */
-export function roundsValue(op: Content['op'], current: Versioned | null): boolean {
+export function roundsValue(op: WriteContent['op'], current: Versioned | null): boolean {
   if (op !== 'add' || current === null) return false
   return !Number.isSafeInteger(Number(Buffer.from(current.value).toString('latin1')))
 }
 
 /** The result of an operation that derives the new value from the previous one. */
 function computeValue(
-  op: Exclude<Content['op'], 'put' | 'delete' | 'touch'>,
+  op: Exclude<WriteContent['op'], 'put' | 'delete' | 'touch'>,
   previous: Uint8Array,
   operand: Uint8Array,
 ): number | null {
@@ -176,7 +181,8 @@ function computeValue(
 const NUMBER = /^-?\d{1,16}$/
 
 /**
- * An absent value counts as 0. Null: the value is not an integer, or the sum is not a safe integer.
+ * The sum of two decimal integers, where an empty `previous` counts as 0. Returns null if
+ * `previous` is not an integer, or the sum is not a safe integer.
  */
 export function addedTo(previous: Uint8Array, operand: Uint8Array): number | null {
   const text = Buffer.from(previous).toString('latin1') || '0'

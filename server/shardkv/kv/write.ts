@@ -33,7 +33,10 @@ export type WriteResult = {
 
 const EMPTY = new Uint8Array(0)
 
-/** The caller must have checked, in the same apply, that the shard is served. Updates `state`. */
+/**
+ * Runs the write unless its session shows that it has run, and updates `state` in place. The caller
+ * must have checked, in the same apply, that the shard is served.
+ */
 export function runWrite(
   write: LoggedWrite,
   state: ShardState,

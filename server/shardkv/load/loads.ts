@@ -1,6 +1,6 @@
-// Measures the request rate of each shard, for plans that balance load (shardmaster/balance.ts).
-// Every replica counts the requests that it applies or serves, but only the leader's rates are
-// reported. Also emits a sample of the keys, and their conflicts.
+// Measures the request rate of each shard, so that the shardmasters can balance load
+// (shardmaster/balance.ts). Every replica counts the requests that it applies or serves, but only
+// the leader's rates are reported. Also emits events for a sample of the keys, and for conflicts.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -26,15 +26,17 @@ export class Loads {
     this.sample(shard, key, false, context)
   }
 
-  /** A write, or a transaction's check. Every replica applies it, so only the leader samples it. */
+  /** Counts a write or a transaction's check. All replicas apply it, so only the leader samples. */
   onApplied(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
     this.add(shard)
     if (context.isLeader) this.sample(shard, key, isWrite, context)
   }
 
   /**
-   * A condition failed on a key at `version`. Only a version that another writer has replaced is a conflict: to find
-   * a lock taken, or a job already deleted, is a normal result that nobody retries at once.
+   * Reports a failed condition on a key at `version`, if it is a conflict: another writer has
+   * replaced the expected version. A key that exists or is absent against expectation is no
+   * conflict. That is the normal result of, say, trying a lock, and clients do not retry it at
+   * once.
    */
   onUnmet(
     shard: number,

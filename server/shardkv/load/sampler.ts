@@ -13,8 +13,8 @@ export class Sampler {
   private seen = 0
   private picked = 0
   /**
-   * A fixed pseudo-random sequence. Taking every n-th operation would see one key of a client that
-   * cycles through n.
+   * The state of a fixed pseudo-random sequence. Picking every n-th operation instead would see
+   * only one key of a client that cycles through n keys.
    */
   private sequence = 1
 

@@ -1,5 +1,7 @@
-// What the commands of a recovery do to a group's shards. reconciler.ts decides when they are
-// proposed.
+// Applies the log commands of a recovery (step.ts) to a group's shards. reconciler.ts decides when
+// they are proposed. A recovered log may lack its last entries, its "lost end". So the group's
+// shards are suspended, that is, not served, until it is certain that those entries handed none
+// over.
 
 import { unreachable } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -37,7 +39,8 @@ export function applyRecoveryStep(state: GroupState, step: RecoveryStep, to: Rep
 function suspendAll(state: GroupState): readonly number[] {
   const suspended: number[] = []
   for (const [shard, record] of state.shards) {
-    // The source has forgotten the changes that the lost end of the log acknowledged.
+    // Restart a partial copy: the lost end of the log may have acknowledged changes, which the
+    // source has since forgotten.
     if (isPartial(record)) state.setShard(shard, cleared(record))
     if (!isWhole(record)) continue
     state.setShard(shard, { ...record, isSuspended: true })
@@ -53,7 +56,7 @@ function suspendAll(state: GroupState): readonly number[] {
 export function mayResume(state: GroupState, shard: number): boolean {
   const { phase, gid, config } = state.shard(shard)
   if (state.recovery.isFenced || !state.suspended.has(shard) || phase === 'leaving') return false
-  // A rebuild renumbers moves, also those that the lost end may have finished.
+  // A rebuilt configuration renumbers moves, including those that the lost end may have finished.
   if (gid !== 0 && config === state.rebase.num) return false
   return gid === 0 || config > state.recovery.config
 }
@@ -73,7 +76,7 @@ function resume(state: GroupState, named: readonly number[], to: Reporter): void
   )
 }
 
-/** A lost shard is installed empty, so that later configurations can move it like any other. */
+/** Declares awaited shards lost. Each is installed empty, so that it can move like any other. */
 function lose(state: GroupState, handoffs: readonly Handoff[], to: Reporter): void {
   const lost: number[] = []
   for (const { shard, config } of handoffs) {
@@ -91,8 +94,9 @@ function lose(state: GroupState, handoffs: readonly Handoff[], to: Reporter): vo
 }
 
 /**
- * Applies a `reopen` configuration, unless it predates this group's recovery: then the operator
- * accepted an earlier loss, not this one.
+ * Applies a `reopen` configuration, by which an operator accepts the loss of shards and lets them
+ * serve again. One that predates this group's recovery is ignored, since it accepted an earlier
+ * loss.
  */
 export function reopenShards(state: GroupState, { num, cause }: Config, to: Reporter): void {
   if (cause.op !== 'reopen' || num < state.recovery.config) return

@@ -11,13 +11,13 @@ export const SHARD_OUTCOMES = [
 export type ShardOutcome = (typeof SHARD_OUTCOMES)[number]
 
 /**
- * `aborted`: other shards may have committed. `missing`: the transaction committed, and its writes
- * to this shard are gone.
+ * How a transaction that was in doubt ended in one shard. After `aborted`, other shards may still
+ * have committed it. `missing` means that it committed, but its writes to this shard are gone.
  */
 export const TRANSACTION_OUTCOMES = ['committed', 'aborted', 'missing'] as const
 
 export type RecoveryEvent =
-  /** `dropped` is reported by the leader alone. */
+  /** A recovery has changed the state of these shards. Only the leader reports `dropped`. */
   | {
       readonly type: 'shardsReconciled'
       readonly outcome: ShardOutcome

@@ -1,6 +1,7 @@
-// On a group's leader: queries the other groups about handoffs that do not finish, and ends those
-// that never can. A suspended shard that is installed elsewhere is dropped. An awaited shard that
-// no group can deliver is declared lost.
+// Queries the other groups about handoffs that do not finish, and ends those that never can. Runs
+// on a group's leader. A shard that a forced recovery has suspended here is dropped if it is
+// installed elsewhere. An awaited shard that no group can deliver is declared lost (the `lose`
+// command).
 //
 // A missing response decides nothing. In a healthy cluster the responses change nothing either: a
 // source releases a shard only after the destination has installed it, and `lose` then has no
@@ -28,7 +29,10 @@ import { dropStaleCopy } from './stale-copy.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-/** The search for one shard. `sightings`: by gid. `rounds`: how often all groups were queried. */
+/**
+ * The search for one shard. `sightings` holds each group's response, by gid. `rounds` counts how
+ * often all groups were queried.
+ */
 type Search = Handoff & { readonly sightings: Map<number, Sighting>; rounds: number }
 
 /** The query interval. Most handoffs finish sooner, and cause no message. */
@@ -90,7 +94,7 @@ export class Locator {
 
   onMessage(from: Sender, message: RecoveryMessage, context: Context): void {
     if (message.type === 'locateShards') return this.respond(from, message.handoffs, context)
-    // A configuration that is unknown here may explain the response.
+    // Ignore a group that is ahead: a configuration that is unknown here may explain its response.
     if (message.adopted > this.configs.known) return
     for (const [index, { shard, config }] of message.handoffs.entries()) {
       const search = this.searches.get(shard)
@@ -135,7 +139,8 @@ export class Locator {
     if (sightings.get(this.state.shard(shard).gid) === 'released') return true
     // Groups that have left may be switched off, and get one round to respond.
     if (rounds < 2 || !this.isSourceGone(search)) return false
-    // An abandoned group may have responded before it was lost.
+    // Keep waiting while a group may still deliver, unless an operator has abandoned that group
+    // since it responded.
     for (const [gid, sighting] of sightings) {
       if (sighting === 'pending' && !this.isAbandoned(gid, config)) return false
     }
@@ -151,7 +156,7 @@ export class Locator {
     return (this.latest?.abandoned?.[gid] ?? 0) > config
   }
 
-  /** A configuration that is not adopted yet cancels the handoff, or begins a rebuilt history. */
+  /** Whether a configuration that is not adopted yet cancels the handoff, or was rebuilt. */
   private isVoid({ shard, config }: Handoff): boolean {
     return this.configs.pending.some(
       (next, index) =>

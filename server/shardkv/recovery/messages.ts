@@ -19,9 +19,9 @@ export const HANDOFFS_MAX = 4_096
 export const handoffs = list(object<Handoff>({ shard: uint, config: uint }), HANDOFFS_MAX)
 
 export const RECOVERY_MESSAGES = {
-  /** Only a leader responds. */
+  /** Asks a group about its role in each of the handoffs. Only its leader responds. */
   locateShards: message({ handoffs }, ['shardsLocated']),
-  /** `sightings` are in the order of `handoffs`, as of the configuration `adopted`. */
+  /** The response: one sighting per handoff, in order, as of the configuration `adopted`. */
   shardsLocated: message({
     adopted: uint,
     handoffs,

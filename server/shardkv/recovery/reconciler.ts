@@ -1,9 +1,10 @@
-// On a group's leader: acts on the shardmasters' decision to recover this group.
+// Acts on the shardmasters' decision to recover this group. Runs on the group's leader.
 //
-// The surviving replica suspends all shards, then adopts the configurations that it has missed, in
-// order. The lost end of its log cannot have adopted the decision. So a shard that stays in the
-// group up to the decision exists nowhere else, and is resumed at once. Every other shard repeats
-// its handoffs, and locator.ts ends those that cannot be repeated.
+// The surviving replica's log may lack its last entries, which may have handed shards over. So the
+// replica suspends all shards (stops serving them), and then adopts the configurations that it has
+// missed, in order. The lost entries are older than the decision. A shard that stays in the group
+// up to the decision therefore exists nowhere else, and is resumed at once. Every other shard
+// repeats its handoffs, and locator.ts ends those that cannot be repeated.
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
@@ -35,12 +36,15 @@ export class Reconciler {
     this.configs = configs
   }
 
-  /** A step was applied, or the leadership has changed. */
+  /** Allows the next proposal. Called when a step was applied, or the leadership has changed. */
   clear(): void {
     this.isProposed = false
   }
 
-  /** False while the group is fenced, or lacks a configuration that may have cancelled a move. */
+  /**
+   * Whether handoffs may run. They may not if a recovery has replaced this log (`isFenced`), or
+   * while the group lacks a configuration that may have cancelled a move.
+   */
   get mayHandOver(): boolean {
     const { isFenced, config } = this.state.recovery
     return !isFenced && this.configs.known >= config

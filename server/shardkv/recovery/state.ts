@@ -1,9 +1,9 @@
-// What a group stores about recoveries. A group that has never seen one stores nothing.
+// What a group stores about forced recoveries. A group that has never seen one stores nothing.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
 export type RecoveryState = {
-  /** The lowest version that a shard here may have: shardmaster/epoch.ts. */
+  /** The floor for key versions, which keeps lost writes' versions unused: shardmaster/epoch.ts. */
   readonly epoch: number
   /** The configuration that decided this group's last recovery; 0 if there was none. */
   readonly config: number

@@ -7,15 +7,18 @@ import { fromJson } from '../../shardmaster/config-schema.ts'
 import { type Handoff, handoffs } from './messages.ts'
 
 export type RecoveryStep =
-  /** Skips the next key versions, which may have been issued to lost writes. */
+  /** Raises key versions to `epoch`, since lower ones may have been issued to lost writes. */
   | { readonly type: 'raise'; readonly epoch: number }
-  /** This log may lack its end. `config` decided that the group continues with it. */
+  /**
+   * Suspends all shards, since this log may lack its last entries. Configuration `config` decided
+   * that the group continues with this log.
+   */
   | { readonly type: 'begin'; readonly config: number; readonly epoch: number }
-  /** The group continues with another log. */
+  /** Stops this log from serving, because the group continues with another log. */
   | { readonly type: 'fence' }
-  /** No other group can have these suspended shards. */
+  /** Serves these suspended shards again, because no other group can have them. */
   | { readonly type: 'resume'; readonly shards: readonly number[] }
-  /** No group can deliver these awaited shards. */
+  /** Declares these awaited shards lost, because no group can deliver them. */
   | { readonly type: 'lose'; readonly handoffs: readonly Handoff[] }
 
 const step = union<RecoveryStep, 'type'>('type', {

@@ -20,7 +20,9 @@ export type RestoreEntry = {
 }
 
 export type RestoreBatch = {
-  /** The configuration that began the restore of the cluster; 0: the batch is for lost shards. */
+  /**
+   * The configuration that began the restore of the cluster; 0 if only lost shards are restored.
+   */
   readonly since: number
   /** The batch is applied only if the group is at this position. */
   readonly after: number
@@ -30,9 +32,9 @@ export type RestoreBatch = {
   readonly upTo: number
   /** The time since the backup's cut, which is subtracted from TTLs. */
   readonly elapsedMs: number
-  /** Lost shards in which to delete some of the keys that an interrupted restore has left. */
+  /** Lost shards that an interrupted restore has left keys in. The batch deletes some of them. */
   readonly clear: readonly number[]
-  /** See `writeEntry`. */
+  /** The entries, each encoded by `writeEntry`. */
   readonly entries: Uint8Array
 }
 
@@ -48,7 +50,7 @@ export type RestoreCommand =
 export type RestoreStatus = {
   readonly config: number
   readonly position: number
-  /** No keys, and no transaction that could create one. */
+  /** The group has no keys, and no transaction that could create one. */
   readonly isEmpty: boolean
   /** No shard is moving or being recovered, and no abandoned restore is being discarded. */
   readonly isSettled: boolean
@@ -105,7 +107,7 @@ export function writeEntry(writer: ByteWriter, { key, value, ttlMs }: RestoreEnt
   if (value !== null) writer.uint(ttlMs).bytes(value)
 }
 
-/** Null if the entries are malformed. Values are views of `encoded`. */
+/** Decodes a batch's entries; null if they are malformed. Values are views of `encoded`. */
 export function readEntries(encoded: Uint8Array): readonly RestoreEntry[] | null {
   const reader = new ByteReader(encoded)
   const entries: RestoreEntry[] = []

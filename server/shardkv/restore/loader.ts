@@ -53,14 +53,14 @@ export class RestoreLoader {
     if (taken !== 'taken') context.reply(id, taken === 'notLeader' ? notLeader : { type: taken })
   }
 
-  /** Only on a leader. */
+  /** Proposes the next step of discarding an abandoned restore. Called only on the leader. */
   tick(context: Context): void {
     if (this.isDiscardProposed || !this.state.isDiscardingRestore) return
     const taken = context.propose(encodeCommand({ type: 'discardRestore' }), null)
     this.isDiscardProposed = taken === 'taken'
   }
 
-  /** The leadership has changed. */
+  /** Forgets the proposal in flight, on a change of leadership. */
   clear(): void {
     this.isDiscardProposed = false
   }
@@ -131,7 +131,7 @@ export class RestoreLoader {
     }
   }
 
-  /** Returns how many keys it deleted. */
+  /** Deletes up to `max` keys of the shard, and returns how many it deleted. */
   private deleteFrom(shard: number, max: number, place: ApplyScope): number {
     const record = this.state.shard(shard)
     const { from, to } = prefixRange(dataKey(shard, ''))
@@ -145,12 +145,15 @@ export class RestoreLoader {
     return keys.length
   }
 
-  /** Includes shards that a recovery has suspended: they must not resume with abandoned data. */
+  /**
+   * The shards whose data is all here. Those that a recovery has suspended are included, so that
+   * they do not resume with the data of an abandoned restore.
+   */
   private wholeShards(): readonly (readonly [number, ShardState])[] {
     return [...this.state.shards].filter(([, record]) => isWhole(record))
   }
 
-  /** A large shard's count is an estimate, but a count of 0 is exact. */
+  /** Whether the group holds no data. A large shard's count is an estimate, but 0 is exact. */
   private isEmpty(): boolean {
     return this.wholeShards().every(
       ([, { keys, transactionEntries }]) => keys === 0 && transactionEntries === 0,

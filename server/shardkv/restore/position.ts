@@ -5,6 +5,7 @@ import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import { RESTORE_KEY } from '../keyspace.ts'
 
 export class RestorePosition {
+  /** The configuration that began the restore, which identifies it. */
   private since = 0
   private position = 0
 
@@ -15,7 +16,7 @@ export class RestorePosition {
     this.position = reader?.uint() ?? 0
   }
 
-  /** 0: nothing of that restore is here. */
+  /** The position in the restore that began in configuration `since`; 0 if none of it is loaded. */
   of(since: number): number {
     return since === this.since ? this.position : 0
   }

@@ -10,7 +10,7 @@ import { labelOf, scopeOf, withoutLabel } from '../../replica/session-label.ts'
 import { sessionKey } from '../keyspace.ts'
 import { RUN_REPLIES, type RunReply } from '../wire/reply.ts'
 
-/** `isChanged`: the session differs from its copy in the store. */
+/** A session in the cache. `isChanged` is true while it differs from its copy in the store. */
 export type CachedSession = {
   /** The name under which its shard stores it. */
   readonly name: string
@@ -56,10 +56,11 @@ export class OpenSessions {
   }
 
   /**
-   * The name under which a labelled client's session is stored. The first scope to use a client
-   * name gets the plain name, so that attempts with and without a label share a session during an
-   * upgrade. Further scopes get their own sessions. A session without a label may belong to any
-   * scope, and stays shared.
+   * The name under which a labelled client's session is stored. A label includes a scope
+   * (replica/session-label.ts), which keeps apart callers that use the same client name. The first
+   * scope to use a client name gets the plain name, so that attempts with and without a label share
+   * a session during an upgrade. Further scopes get their own sessions. A session without a label
+   * may belong to any scope, and stays shared.
    */
   private nameOf(shard: number, client: string, store: Pick<StoreReader, 'get'>): string {
     const plain = withoutLabel(client)
@@ -71,7 +72,7 @@ export class OpenSessions {
     return owner === '' && this.named(shard, plain + scope, store).isNew ? plain : plain + scope
   }
 
-  /** `before`: the session's size in bytes before the change. */
+  /** Marks the session for writing. `before` is its size in bytes before the change. */
   markChanged(cached: CachedSession, before: number, transaction: StoreTransaction): void {
     this.bytes += cached.session.size - before
     if (cached.isChanged) return

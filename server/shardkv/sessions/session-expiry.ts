@@ -32,7 +32,10 @@ export class SessionExpiry {
   private nextAt = Number.POSITIVE_INFINITY
   /** The scans that remain in this round: a shard, and the last client that was scanned in it. */
   private remaining: { readonly shard: number; readonly after: string }[] = []
-  /** Lets a round skip shards with nothing due: among millions of keys a scan takes several ms. */
+  /**
+   * The last scan of each shard. A round skips shards with nothing due, because among millions of
+   * keys a scan takes several ms.
+   */
   private scans = new Map<number, ScanResult>()
   /** Commands proposed and not applied. */
   private inFlight = 0
@@ -54,7 +57,7 @@ export class SessionExpiry {
     return this.inFlight > 0 ? Number.POSITIVE_INFINITY : this.nextAt
   }
 
-  /** Only on a leader. */
+  /** Proposes the round's next `expire` commands. Called only on the leader. */
   tick(context: MachineContext<ShardkvReply>): void {
     if (this.inFlight === 0 && this.remaining.length === 0) this.beginRound(context.now)
     const capacity = SESSION_EXPIRIES_OPEN_MAX - this.inFlight
@@ -78,7 +81,7 @@ export class SessionExpiry {
     }
   }
 
-  /** Skips a shard that is being handed over, because its copy at the destination must match. */
+  /** Applies `expire`. Skips a shard in a handoff, whose copy at the destination must match. */
   apply(
     command: Extract<Command, { type: 'expire' }>,
     applied: Applied,

@@ -49,7 +49,9 @@ export class Feeds {
     this.recent.hasNews = false
   }
 
-  /** False: the request keeps waiting. */
+  /**
+   * Responds if there is a change, a gap or a timeout. Returns false if the request keeps waiting.
+   */
   private tryRespond({ id, request, until }: Waiting, context: Context): boolean {
     const { isLeader, leader, now } = context
     if (!isLeader) {

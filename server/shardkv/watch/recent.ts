@@ -34,7 +34,7 @@ type AppliedChange = {
  */
 type Run = { first: number; positions: number[] }
 
-/** A larger change gets a chunk of its own. */
+/** The size of a chunk. A larger change gets a chunk of its own. */
 const CHUNK_BYTES = 256 * 1024
 /**
  * The layout of a change, with sizes in bytes:
@@ -51,7 +51,7 @@ export class RecentChanges {
   readonly journal: Journal | null
   /** shard → one run for each period in which the shard was served here, oldest first. */
   private readonly runs = new Map<number, Run[]>()
-  /** Oldest first. A position is a chunk's number times CHUNK_BYTES, plus an offset. */
+  /** The chunks, oldest first. A position is a chunk's number times CHUNK_BYTES, plus an offset. */
   private readonly chunks: Buffer[] = []
   /** The number of the oldest chunk. */
   private firstChunk = 0
@@ -107,7 +107,7 @@ export class RecentChanges {
     }
   }
 
-  /** Copies the value, because the chunk may soon be reused. */
+  /** Decodes the change at `position`. Copies the value, because the chunk may soon be reused. */
   private read(shard: number, version: number, position: number): Change {
     const chunk =
       this.chunks[Math.floor(position / CHUNK_BYTES) - this.firstChunk] ?? Buffer.alloc(0)

@@ -9,8 +9,8 @@ import type { Condition, Write } from '../kv/operation.ts'
 
 export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
 /**
- * In `Accept`: the client can read results that carry a TTL. Older clients cannot; older nodes
- * ignore it.
+ * The media type by which a client states in `Accept` that it can read results with a TTL. Older
+ * clients cannot, and older nodes ignore the parameter.
  */
 export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
 
@@ -57,7 +57,9 @@ export function writeBatchOp(
   if (ttlMs > 0) writer.uint(ttlMs)
 }
 
-/** Values are views of the message. Keys are not validated. Throws DecodeError. */
+/**
+ * Decodes a request, or throws DecodeError. Values are views of the message; keys are unchecked.
+ */
 export function readBatchOps(reader: ByteReader): readonly BatchOp[] {
   const ops: BatchOp[] = []
   let left = reader.uint()
@@ -149,7 +151,7 @@ export function encodeBatchResults(results: readonly BatchResult[], hasTtls = fa
   return writer.done()
 }
 
-/** Values are views on the message. Throws DecodeError. */
+/** Decodes a response, or throws DecodeError. Values are views of the message. */
 export function readBatchResults(reader: ByteReader): readonly BatchResult<Buffer>[] {
   const results: BatchResult<Buffer>[] = []
   for (let left = reader.uint(); left > 0; left--) results.push(readBatchResult(reader))

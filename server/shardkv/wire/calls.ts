@@ -134,11 +134,12 @@ const change = object<Change>({
   value: nullable(bytes),
   isExpired: optional(flag),
 })
-/** Each change counts at least one byte against LIST_BYTES_MAX. */
+/** The most changes in a response: each counts at least one byte against LIST_BYTES_MAX. */
 const CHANGES_MAX = LIST_BYTES_MAX + 1
 
 const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_REQUEST_OPS_MAX)
 
+/** The rejection of a request that a peer at cluster `version` would misread; otherwise null. */
 function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
   if (version >= 3 || !needsVersion3(request)) return null
   if (request.type !== 'writes') return { type: 'olderRules' }

@@ -37,7 +37,7 @@ import { type RestoreCommand, readBatch, writeBatch } from '../restore/batch.ts'
 import type { CopyPosition, ShardTotal } from './message.ts'
 
 export type Command =
-  /** `time`: the group's time as the leader measured it, for TTLs (kv/group-time.ts). */
+  /** Runs a write. `time` is the group's time as the leader measured it (kv/group-time.ts). */
   | { readonly type: 'write'; readonly request: WriteRequest; readonly time?: number }
   | {
       readonly type: 'writes'
@@ -112,7 +112,10 @@ export type Command =
   /** Advances the group's time, and deletes the keys of these shards that have expired. */
   | { readonly type: 'lapse'; readonly time: number; readonly shards: readonly number[] }
 
-/** `now`: the destination's time on arrival, from which the shard's `timeOffset` is computed. */
+/**
+ * A shard's totals as they are logged. `now` is the destination's time on arrival, from which the
+ * shard's `timeOffset` is computed.
+ */
 export type LoggedTotal = ShardTotal & { readonly now?: number }
 
 /**
@@ -269,7 +272,7 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, config, shard, after, entries: readEntries(reader), total: readTotal(reader) }
     }
     case 'storeCopyChunk':
-      return readTake(reader)
+      return readStoreCopyChunk(reader)
     case 'freeze':
     case 'discardCopy':
       return { type, config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
@@ -302,7 +305,7 @@ export function readCommand(reader: ByteReader): LoggedCommand {
   }
 }
 
-function readTake(reader: ByteReader): StoreCopyChunkCommand {
+function readStoreCopyChunk(reader: ByteReader): StoreCopyChunkCommand {
   const of = { config: reader.uint(), shard: reader.uint(), copy: reader.uint() }
   const at = { cursor: reader.byteString(), upTo: reader.uint() }
   const next = { cursor: reader.byteString(), upTo: reader.uint() }

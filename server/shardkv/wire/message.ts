@@ -33,7 +33,7 @@ export type ShardSize = {
   readonly load?: number
 }
 
-/** The measured speed of the group's latest handoffs, from which plans forecast the next. */
+/** The measured speed of the group's latest handoffs, from which the next ones are forecast. */
 export type Pace = {
   readonly bytesPerSecond: number
   /** How long no group served the shard, in µs. */
@@ -45,6 +45,7 @@ export type Pace = {
   readonly hasClients?: boolean
 }
 
+/** The totals that the source sends with a shard's last chunk. */
 export type ShardTotal = {
   /**
    * The counts are extrapolated from one key in this many (kv/shard-counts.ts); 1: they are exact.
@@ -65,7 +66,7 @@ export type ShardTotal = {
  */
 export type CopyPosition = { readonly cursor: ByteString; readonly upTo: number }
 
-/** A cursor that sorts after all relative keys of a shard. */
+/** The cursor of a copy that has sent all keys: it sorts after every key within a shard. */
 export const COPY_END: ByteString = '~'
 
 export type ReceiveResult =
@@ -95,7 +96,10 @@ export type ReceiveResult =
   | { readonly type: 'notReady'; readonly config: number; readonly isUnexpected?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
 
-/** Room for eight characters of each of nine members' incarnations: paxos/bootstrap.ts. */
+/**
+ * The limit on the id of a group's data, which has eight characters for each of up to nine members
+ * (paxos/bootstrap.ts).
+ */
 const INCARNATION_LENGTH_MAX = 100
 /** The most deleted keys in one chunk: handoff/copy.ts. */
 const DELETED_MAX = 100_000
@@ -143,7 +147,7 @@ type Configs = {
   readonly configs: readonly Config[]
   readonly latest: number
   readonly data?: 'other' | 'lost'
-  /** With `other`: a recovery has replaced the group's log. */
+  /** Set with `data: 'other'` if a recovery has replaced the group's log. */
   readonly isSuperseded?: boolean
 }
 
@@ -168,8 +172,8 @@ type CopyChunk = Chunk & {
 
 export const SHARDKV_MESSAGES = {
   /**
-   * To a shardmaster: a long poll for the configurations after `after`, which gets an empty
-   * response after CONFIG_POLL_MS. Carries the group's shard sizes, for plans and for the check
+   * A long poll to a shardmaster for the configurations after `after`. It gets an empty response
+   * after CONFIG_POLL_MS. It carries the group's shard sizes, for rebalancing and for the check
    * before the last group leaves.
    */
   configPoll: message<Poll>(
@@ -241,7 +245,10 @@ export const COPY_MESSAGES = {
     },
     ['receiveShardReply'],
   ),
-  /** From a source to the shardmasters, until a configuration records them: see CancelReport. */
+  /**
+   * A source's report of cancelled moves to the shardmasters (CancelReport). It is repeated until a
+   * configuration records them.
+   */
   movesCancelled: message({ base: uint, handoffs: cancelledHandoffs }),
 }
 

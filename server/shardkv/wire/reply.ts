@@ -105,10 +105,10 @@ export type ShardkvReply =
       readonly isWhole: boolean
       /** A transaction locked a key of the page in this slot or before. No shard is listed then. */
       readonly lockedAsOf?: number
-      /** Those of `shards` whose data was lost. None of their keys is listed. */
+      /** The shards among `shards` whose data was lost. None of their keys is listed. */
       readonly lost?: readonly number[]
     }
-  /** `served`: shards that this group serves, each with its newest version. */
+  /** The changes for a watch. `served` lists this group's shards, each with its newest version. */
   | {
       readonly type: 'changes'
       readonly served: readonly ServedShard[]
@@ -147,8 +147,8 @@ export type KeysReply = Exclude<
 >
 
 /**
- * Marks a session's stored reply as replayed, from cluster version 4 on. The first release rejects
- * unknown fields.
+ * Marks a session's stored reply as replayed. The mark is set only from cluster version 4 on,
+ * because the first release rejects unknown fields.
  */
 export function replayed(reply: RunReply, { marksReplays }: Rules): RunReply & KeyReply {
   return marksReplays ? { ...reply, isReplayed: true } : reply
