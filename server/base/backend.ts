@@ -11,8 +11,9 @@ export interface Backend<Request, Reply> {
    */
   submit(request: Request, done: (reply: Reply) => void): void
   /**
-   * A redirect to another replica or group, found without running a step, or null to submit the
-   * request here. It is only a hint: the replica that runs the request checks again.
+   * Returns a redirect to another replica or group, found without running a step, or null if the
+   * request should be submitted here. A redirect is only a hint: the replica that runs the request
+   * checks again.
    */
   redirect?(request: Request): Reply | null
   /** Resolves when a planned change of leader has finished. Null if none is in progress. */
@@ -35,14 +36,17 @@ export type NodeStatus = ReplicaStatus & {
 }
 
 export type DiskStatus = {
-  /** Only the reserve is left. */
+  /** Whether the free space is down to the reserve that the node keeps for its own operation. */
   readonly isFull: boolean
   readonly availableBytes: number
   readonly reserveBytes: number
-  /** Free pages in the store's file. */
+  /** The size of the free pages in the store's file, which a defragmentation would return. */
   readonly reclaimableBytes: number
+  /** The running or last defragmentation of the store; null if there was none. */
   readonly defrag: DefragStatus | null
-  /** Quarantined directories that may hold acknowledged writes which the group has lost. */
+  /**
+   * Former data directories, set aside, that may hold acknowledged writes which the group has lost.
+   */
   readonly lostWrites: readonly string[]
 }
 
@@ -64,5 +68,5 @@ export interface PeerCaller<Request, Reply> {
   ): Promise<Reply | Unreachable>
 }
 
-/** `isDefinite`: the request certainly never left this process. */
+/** No reply came. If `isDefinite` is true, the request certainly never left this process. */
 export type Unreachable = { readonly type: 'unreachable'; readonly isDefinite: boolean }

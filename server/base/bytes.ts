@@ -12,7 +12,8 @@ export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-const LIMIT = 2 ** 53
+/** The exclusive upper bound of the numbers that `uint` encodes. */
+const UINT_END = 2 ** 53
 
 /** The number of bytes that `ByteWriter.uint` writes for the value. */
 export function uintLength(value: number): number {
@@ -25,12 +26,15 @@ export function uintLength(value: number): number {
 let spare: Buffer | null = null
 const SPARE_BYTES = 4096
 /** Up to this many bytes, a loop is faster than a call into Node's native code. */
-const SHORT = 48
+const LOOP_BYTES_MAX = 48
 
-/** Returns the offset after the string. The target must be large enough. */
+/**
+ * Writes the string at offset `at` and returns the offset after it. The target must be large
+ * enough.
+ */
 export function writeByteString(target: Buffer, at: number, value: ByteString): number {
   const { length } = value
-  if (length > SHORT) target.write(value, at, 'latin1')
+  if (length > LOOP_BYTES_MAX) target.write(value, at, 'latin1')
   else for (let index = 0; index < length; index++) target[at + index] = value.charCodeAt(index)
   return at + length
 }
@@ -40,7 +44,7 @@ type Slice = { readonly source: Uint8Array; readonly start: number; readonly end
 
 /** Copies the slice to offset `at`. The target must be large enough. */
 export function writeSlice(target: Uint8Array, at: number, { source, start, end }: Slice): void {
-  if (end - start > SHORT) target.set(source.subarray(start, end), at)
+  if (end - start > LOOP_BYTES_MAX) target.set(source.subarray(start, end), at)
   else for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
 }
 
@@ -65,10 +69,10 @@ export class ByteWriter {
     return this
   }
 
-  /** A whole number from 0 to 2^53 − 1, in one to eight bytes of seven bits, low bits first. */
+  /** Writes a whole number from 0 to 2^53 − 1 as a varint: seven bits per byte, low bits first. */
   uint(value: number): this {
     // A number that cannot be decoded must never reach a log.
-    assert(value >= 0 && value < LIMIT, 'written numbers are from 0 to 2^53 − 1', value)
+    assert(value >= 0 && value < UINT_END, 'written numbers are from 0 to 2^53 − 1', value)
     this.reserve(8)
     let rest = value
     while (rest >= 128) {
@@ -79,7 +83,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Length first, then the bytes. */
+  /** Writes the length, then the bytes. */
   bytes(value: Uint8Array): this {
     this.uint(value.length)
     return this.raw(value)
@@ -99,7 +103,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Any text, as UTF-8. */
+  /** Writes any text as UTF-8, after its length in bytes. */
   text(value: string): this {
     const length = Buffer.byteLength(value)
     this.uint(length)
@@ -112,7 +116,7 @@ export class ByteWriter {
     return this.text(JSON.stringify(value))
   }
 
-  /** What was written so far; the writer must not be used afterwards. */
+  /** Returns the bytes written. The writer must not be used afterwards. */
   done(): Buffer {
     return this.finish(Buffer.allocUnsafe)
   }
@@ -157,6 +161,7 @@ function takeSpare(): Buffer {
 export class ByteReader {
   readonly source: Buffer
   private at = 0
+  /** The offset at which reading must end: the end of `source`, or of the field after `enter`. */
   private stop: number
 
   constructor(bytes: Uint8Array) {
@@ -190,7 +195,7 @@ export class ByteReader {
       const byte = this.u8()
       value += (byte % 128) * scale
       if (byte < 128) {
-        if (value >= LIMIT) throw new DecodeError('number out of range')
+        if (value >= UINT_END) throw new DecodeError('number out of range')
         return value
       }
       scale *= 128
@@ -198,7 +203,7 @@ export class ByteReader {
     throw new DecodeError('number too long')
   }
 
-  /** A view on the underlying buffer, not a copy. */
+  /** Reads length-prefixed bytes. Returns a view on the underlying buffer, not a copy. */
   bytes(): Buffer {
     return this.raw(this.uint())
   }
@@ -304,7 +309,7 @@ export function fnv1aBytes(
   start = 0,
   end = bytes.length,
 ): number {
-  let hash = seed | 0 // signed like all later values, or V8's loop is 50 % slower
+  let hash = seed | 0 // V8's loop is 50 % slower unless the hash is signed from the start
   for (let index = start; index < end; index++) {
     hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193)
   }

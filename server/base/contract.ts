@@ -36,22 +36,25 @@ export type Address = { readonly gid: number; readonly replica: number }
 /** The sender of a message: its address and the incarnation of its data directory. */
 export type Sender = Address & { readonly incarnation: string }
 
-/** Monotonic time in whole µs, for all decisions; wall time in whole ms since 1970, for records. */
+/**
+ * The current time. `micros` is monotonic, in whole µs, and drives all decisions. `wallMs` is in
+ * whole ms since 1970, and is used for timestamps.
+ */
 export type Now = { readonly micros: number; readonly wallMs: number }
 
 export type Input<Request> =
   | { readonly type: 'message'; readonly from: Sender; readonly message: Message }
   | { readonly type: 'request'; readonly id: number; readonly request: Request }
   /**
-   * All records up to number `upTo`, counted from 1 since this core started, are durable. `at` is
-   * when, in µs.
+   * All records up to number `upTo`, counted from 1 since this core started, became durable at time
+   * `at` (µs).
    */
   | { readonly type: 'durable'; readonly upTo: number; readonly at?: number }
   /** The store is durable up to this slot, so the log may be trimmed up to it. */
   | { readonly type: 'flushed'; readonly slot: Slot }
   /** The disk is down to its reserve, or has space again. A new core assumes that it has space. */
   | { readonly type: 'disk'; readonly isFull: boolean }
-  /** Time has passed; comes at `wakeAt` at the latest. */
+  /** Time has passed. The host sends this input when the last output's `wakeAt` is reached. */
   | { readonly type: 'tick' }
   /** Transfer leadership, to the replica `to` if given. */
   | { readonly type: 'handOver'; readonly to?: number | undefined }
@@ -63,7 +66,10 @@ export type Input<Request> =
 
 /** Statistics of a copy of a store's file between replicas; `startedAt` is in µs. */
 export type Copied = { readonly startedAt: number; readonly chunks: number; readonly bytes: number }
-/** A copy as its receiver saw it. `decided` is the donor's last decided slot at its end. */
+/**
+ * The receiver's record of a copy. `from` is the replica that was copied, and `decided` its last
+ * decided slot when the copy ended.
+ */
 export type CopiedFrom = Copied & { readonly from: number; readonly decided: Slot }
 
 export type Send = { readonly to: readonly Address[]; readonly message: Message }
@@ -75,12 +81,13 @@ export type Output<Reply> = {
   readonly events: readonly Event[]
   /** The log may forget the slots below this one (0: nothing new). */
   readonly trimBelow: Slot
-  /** A `tick` is wanted at this time of the monotonic clock, in µs. */
+  /** When the core needs its next `tick` input, in µs of the monotonic clock. */
   readonly wakeAt: number
-  /** A peer waits for these records, so they are written before anything else. */
+  /** Whether a peer waits for these records. If so, the host writes them before other work. */
   readonly isAwaited: boolean
   /**
-   * The core waits for the next `durable` input. If false, it can ride along with another input.
+   * Whether the core is waiting for the next `durable` input. If not, the host may delay that input
+   * until it has another one to deliver.
    */
   readonly isDurableAwaited: boolean
   /**
@@ -98,11 +105,15 @@ export type Output<Reply> = {
 /** The core of a shardkv or shardmaster replica. */
 export interface Replica<Request, Reply> {
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply>
-  /** Between steps: a redirect if the request belongs elsewhere. See `Backend.redirect`. */
+  /**
+   * Returns a redirect if the request belongs elsewhere. Called between steps: see
+   * `Backend.redirect`.
+   */
   redirect?(request: Request): Reply | null
   status(now: Now): ReplicaStatus
   /**
-   * The cluster version that the log requires of every release. Peers that lack it are rejected.
+   * The cluster version that a release must support to run on this log. Peers that do not support
+   * it are rejected.
    */
   readonly marked: number
   /**
@@ -133,8 +144,9 @@ export type ReplicaStatus = {
   readonly ballot: string
   /** The id of the group's log, which its traces carry. Null until the group has bootstrapped. */
   readonly formation: string | null
-  /** The cluster version of the next slot, and the newest that this release supports (rules.ts). */
+  /** The cluster version of the next slot, and the newest version that this release supports. */
   readonly rules: { readonly current: number; readonly newest: number }
+  /** The first slot in the log, and the last one decided, applied, and flushed to the store. */
   readonly slots: {
     readonly first: Slot
     readonly decided: Slot
@@ -144,8 +156,9 @@ export type ReplicaStatus = {
   readonly members: readonly {
     readonly replica: number
     readonly incarnation: string
-    /** On the leader: slots decided but not yet applied there, and µs since its last answer. */
+    /** On the leader: how many decided slots the member has not applied yet. */
     readonly lagSlots: number | null
+    /** On the leader: µs since the member last responded. */
     readonly silentMicros: number | null
   }[]
   /** Within the last election timeout, the replica had a leader and was caught up. */
@@ -159,6 +172,6 @@ export type ReplicaStatus = {
   readonly waiting: { readonly commands: number; readonly reads: number }
   /** Set on a leader that refuses writes because too many of its group's disks are full. */
   readonly isGroupFull?: boolean
-  /** The state machine's part. */
+  /** The state machine's own status. */
   readonly machine: Readonly<Record<string, unknown>>
 }

@@ -1,4 +1,4 @@
-// Durations as people write them, in µs.
+// Parses durations as people write them. All results and constants are in µs.
 
 export const SECOND = 1e6
 export const MINUTE = 60 * SECOND
@@ -7,7 +7,7 @@ export const DAY = 24 * HOUR
 const WEEK = 7 * DAY
 const YEAR = 365 * DAY
 
-/** Unit → µs. Both signs for micro: keyboards and fonts have either. */
+/** The µs in each unit. The micro sign and the Greek letter mu look alike, so both are accepted. */
 const UNITS: Readonly<Record<string, number>> = {
   ...Object.fromEntries(['µs', 'μs', 'us'].map(unit => [unit, 1])),
   ms: 1e3,
@@ -22,11 +22,17 @@ const UNITS: Readonly<Record<string, number>> = {
 const TEXT_MAX = 64
 const PART = /(\d{1,16}(?:\.\d{1,20})?) *([a-zµμ]{1,7})/g
 const DURATION = /^(?:\d{1,16}(?:\.\d{1,20})? *[a-zµμ]{1,7} *)+$/
-/** Minutes to some programs, months to others; after hours, as in 1H30M, only minutes. */
+/**
+ * Matches a capital M, which means minutes to some programs and months to others. After hours, as
+ * in 1H30M, it can only mean minutes and is not matched.
+ */
 const CAPITAL_M = /(?<![\d.]|[Hh] *)(\d+(?:\.\d+)?) *M(?![A-Za-z])/
 const MONTHS = /(\d+(?:\.\d+)?) *(?:mo|mos|mon|months?)(?![a-z])/i
 
-/** Why a text is not taken as a duration although it looks like one, and what to write; else null. */
+/**
+ * If the text has an ambiguous unit, returns a message that says what to write instead; otherwise
+ * null.
+ */
 export function ambiguityOf(text: string): string | null {
   if (text.trim().length > TEXT_MAX) return null
   const [found, count] = CAPITAL_M.exec(text.trim()) ?? MONTHS.exec(text.trim()) ?? []
@@ -37,7 +43,10 @@ export function ambiguityOf(text: string): string | null {
     : `${found} is ambiguous, as months differ in length: write days, such as ${days}`
 }
 
-/** `1h 30min`, `734 µs`, `5 min 12 s`; in µs. Null for what is none, a number without unit too. */
+/**
+ * Parses a duration such as `1h 30min` or `734 µs` into µs. Returns null for any other text,
+ * including a number without a unit.
+ */
 export function durationOf(text: string): number | null {
   const plain = text.trim().toLowerCase()
   if (plain.length > TEXT_MAX || !DURATION.test(plain) || ambiguityOf(text) !== null) return null
@@ -50,7 +59,7 @@ export function durationOf(text: string): number | null {
   return Math.round(micros)
 }
 
-/** The same, or a number of `unit`s of µs. */
+/** Like `durationOf`, but also accepts a plain number, which is multiplied by `unit` (in µs). */
 export function microsIn(text: string, unit: number): number | null {
   const micros = text.trim() === '' ? Number.NaN : Number(text) * unit
   if (Number.isNaN(micros)) return durationOf(text)

@@ -18,7 +18,7 @@ export class Histogram {
     this.counts = new Float64Array(bounds.length + 1)
   }
 
-  /** Returns the index of the value's bucket. */
+  /** Counts a value, and returns the index of its bucket. */
   add(value: number): number {
     const bucket = this.bucketOf(value)
     this.counts[bucket] = (this.counts[bucket] ?? 0) + 1
@@ -43,14 +43,15 @@ export class Histogram {
 }
 
 /**
- * A histogram with the latest exemplar of each bucket. Its *mark* is a number, such as a slot, that
- * leads to a trace.
+ * A histogram that also keeps each bucket's latest sample as an exemplar. An exemplar has a *mark*:
+ * a number, such as a slot, by which the sample's trace can be found.
  */
 export class ExemplarHistogram extends Histogram {
   /** The mark of each bucket's exemplar, or 0 for none. */
   readonly marks: Float64Array
+  /** The value of each bucket's exemplar. */
   readonly values: Float64Array
-  /** In ms of `performance.now`, which the caller has at hand. */
+  /** When each exemplar was recorded, in ms of `performance.now`. */
   readonly times: Float64Array
 
   constructor(bounds: readonly number[]) {

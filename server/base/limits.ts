@@ -10,43 +10,57 @@ export const VALUE_BYTES_MAX = 1024 * 1024
 export const ATOMIC_KEYS_MAX = 1_000
 /** A transaction fails if it waits this long for a lock. */
 export const ATOMIC_MS = 5_000
-/** The total time for a transaction that keeps acquiring further locks. */
+/** The total time limit of a transaction, even if it keeps acquiring further locks. */
 export const ATOMIC_TOTAL_MS = 30_000
 /** Transactions in flight on one leader. */
 export const ATOMICS_MAX = 2_000
-/** One attempt waits this long for a transaction's lock: well below the 500 ms after which a Clerk tries another node. */
+/**
+ * How long a request waits for a key that a transaction has locked. This is well below the 500 ms
+ * after which a Clerk tries another node.
+ */
 export const LOCK_WAIT_MS = 200
-/** Requests that wait for such locks on one leader; further ones are refused, and retried. */
+/**
+ * Requests that may wait for locked keys on one leader. Further ones are rejected, and their
+ * clients retry.
+ */
 export const LOCK_WAITS_MAX = 4_000
-/** A lock that blocks requests for this long has probably lost its coordinator: batches no longer wait for it. */
+/**
+ * A lock that blocks requests for this long has probably lost its coordinator, so batches no longer
+ * wait for it.
+ */
 export const LOCK_STUCK_MS = 1_000
 /** The longest TTL. A key that must last longer should have none. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3_600_000
 /** Operations in one batch request. */
 export const BATCH_REQUEST_OPS_MAX = 1000
-/** Body of a batch request: many small values, or a few large ones. */
+/** The size of a batch request's body: enough for many small values, or a few large ones. */
 export const BATCH_REQUEST_BYTES_MAX = 8 * 1024 * 1024
-/** Values in the reply to one batch of gets, which must fit into a peer message. */
+/**
+ * The total size of the values in the reply to a batch of gets, which must fit into a peer message.
+ */
 export const GETS_BYTES_MAX = 8 * 1024 * 1024
 /** Keys in one page of a list. */
 export const LIST_KEYS_MAX = 1_000
 /** Bytes that one group returns per page. The last value may exceed it. */
 export const LIST_BYTES_MAX = 1024 * 1024
 /**
- * A group that the shardmasters heard within this time has a majority, whatever one of its replicas
- * reports.
+ * A group that has polled the shardmasters within this time is taken to have a working majority,
+ * even if one of its replicas reports otherwise.
  */
 export const GROUP_SILENT_MS = 5_000
-/** The newest changes of keys that a replica remembers for watchers, with their values. */
+/**
+ * The memory for the newest changes of keys, with their values, that a replica keeps for watchers.
+ */
 export const RECENT_BYTES = 16 * 1024 * 1024
 /**
  * A node's long poll for changes returns empty after this time, within the timeout of one attempt.
  */
 export const FEED_WAIT_MS = 600
-/** Such long polls that may wait at a group's leader. */
+/** Long polls for changes that may wait at a group's leader. */
 export const FEEDS_MAX = 1_000
 /**
- * Shards that can be watched: a cursor has one number per shard, and is sent with every request.
+ * Shards that one watch may cover. Its cursor has one number per shard, and is sent with every
+ * request.
  */
 export const WATCH_SHARDS_MAX = 4_096
 /** Shards that a group scans for one page before it yields to other requests. */
@@ -54,14 +68,19 @@ export const LIST_SHARDS = 256
 export const CLIENT_ID_LENGTH_MAX = 64
 /** Requests of one client in flight, and so the largest spread of its request numbers. */
 export const CLIENT_OUTSTANDING_MAX = 64
-/** A request whose caller names no deadline. Longer than an election and a shard's pause. */
+/**
+ * The timeout of a request whose caller sets none. It outlasts an election, and a shard's pause
+ * during a handoff.
+ */
 export const REQUEST_TIMEOUT_MS = 10_000
 /** Configurations in one response; each includes all shards and groups. */
 export const HISTORY_MAX = 1000
 
-// HTTP server. Node's own defaults (60 s, 300 s, no bound on connections) invite slowloris.
+// HTTP server. Node's defaults (60 s for headers, 300 s for a request, unlimited connections) would
+// let slow clients exhaust the server.
 export const HEADERS_TIMEOUT_MS = 10_000
 export const BODY_TIMEOUT_MS = 30_000
+/** How often connections are checked against these two timeouts. */
 export const CONNECTIONS_CHECK_MS = 5_000
 export const HEADER_BYTES_MAX = 16 * 1024
 export const HEADERS_MAX = 100
@@ -70,11 +89,12 @@ export const CONNECTIONS_MAX = 5_000
 // Sessions.
 /** A session that is idle this long drops its replies, and rejects retries from then on. */
 export const SESSION_IDLE_MS = 3_600_000
-/** A retired session is remembered this long after its last request. */
+/** A session that has dropped its replies is deleted this long after its last request. */
 export const SESSION_FORGET_MS = 7 * 24 * 3_600_000
 /**
- * How far log time may follow a jump of the wall clock. A machine that was suspended overnight
- * catches up at once, but a clock that is weeks ahead does not expire sessions.
+ * How far the log's timestamps may follow a jump of the wall clock (replica/log-time.ts). A machine
+ * that was suspended overnight catches up at once, but a clock that is weeks ahead does not expire
+ * sessions.
  */
 export const LOG_TIME_AHEAD_MS = 24 * 3_600_000
 /** Sessions that one expiry command examines. */
@@ -84,7 +104,10 @@ export const SESSION_EXPIRY_INTERVAL_MS = 60_000
 export const SESSION_EXPIRIES_OPEN_MAX = 16
 /** Memory of the sessions that a replica caches between writes. Beyond it, the cache is emptied. */
 export const OPEN_SESSIONS_BYTES_MAX = 16 * 1024 * 1024
-/** Cached sessions with unwritten changes. All are written in one turn, which must be short. */
+/**
+ * Cached sessions with unwritten changes. All are written in one event-loop turn, which must be
+ * short.
+ */
 export const OPEN_SESSIONS_CHANGED_MAX = 4096
 
 // Paxos.
@@ -92,11 +115,12 @@ export const OPEN_SESSIONS_CHANGED_MAX = 4096
 export const BATCH_OPS_MAX = 1024
 /** Bytes in one slot, unless a single command is larger. */
 export const BATCH_BYTES_MAX = 1024 * 1024
-/** A peer's message: a slot with the largest command, and its frame. */
+/** The size of a peer message: enough for a slot with the largest command, and its framing. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 /**
- * If slots take at most this long, a batch waits for the clients of the slot in flight to send
- * again. A longer wait would be noticed, so only groups with short round trips do it.
+ * If a slot's round trip takes at most this long, the next batch waits until the clients of the
+ * slot in flight have sent their next requests. With longer round trips, clients would notice the
+ * wait.
  */
 export const GATHER_MS = 5
 /** A batch of this size does not wait, since the overhead per slot no longer matters. */
@@ -114,20 +138,22 @@ export const QUEUE_BYTES_MAX = 64 * 1024 * 1024
 /** Reads waiting for a confirmation. */
 export const READS_MAX = 50_000
 /**
- * The heartbeat interval, and most of an idle cluster's cost. An election timeout spans two
- * heartbeats, and a lease one with its reply; with a longer interval, one lost heartbeat would
- * cause an election.
+ * The heartbeat interval. Heartbeats cause most of an idle cluster's load, but an election timeout
+ * must span two of them, and a lease one with its reply. With a longer interval, one lost heartbeat
+ * would cause an election.
  */
 export const HEARTBEAT_MS = 200
-/** The interval for a leader that has proposed within BUSY_MS. Accepts count as heartbeats. */
+/**
+ * The heartbeat interval of a leader that has proposed within BUSY_MS. Accepts count as heartbeats.
+ */
 export const HEARTBEAT_BUSY_MS = 100
 export const BUSY_MS = 1_000
 /** A follower starts an election after a random time in this range without its leader. */
 export const ELECTION_TIMEOUT_MIN_MS = 450
 export const ELECTION_TIMEOUT_MAX_MS = 900
 /**
- * The shorter election timeout of a follower whose leader was steady. Under repeated partitions, an
- * election must complete before the network changes again.
+ * The shorter election timeout of a follower whose leader was steady (see STEADY_GAP_MS). Under
+ * repeated partitions, an election must complete before the network changes again.
  */
 export const ELECTION_SOON_MIN_MS = 250
 export const ELECTION_SOON_MAX_MS = 350
@@ -137,8 +163,8 @@ export const ELECTION_SOON_MAX_MS = 350
  */
 export const STEADY_GAP_MS = 150
 /**
- * The time for which it must have been steady. Under overload a leader is often late but seldom
- * gone.
+ * How long a leader must have been steady before the shorter election timeout applies. An
+ * overloaded leader is often late but seldom dead, and keeps the longer timeout.
  */
 export const STEADY_MS = 5_000
 /**
@@ -150,46 +176,55 @@ export const LEASE_MS = 250
 export const CLOCK_DRIFT_MAX = 0.1
 /** An unanswered accept is resent after the usual response time, but no sooner than this. */
 export const RESEND_MIN_MS = 20
-/** The longest delay of a resend, which allows several within one client attempt. */
+/** The longest delay before a resend. Several resends fit into one attempt of a client. */
 export const RESEND_MS = 100
-/** Bytes of values resent to one follower at once, since the originals may be only slow. */
+/**
+ * Bytes of values resent to one follower at once. The limit is low, since the originals may be
+ * delayed rather than lost.
+ */
 export const RESEND_ROUND_BYTES = 256 * 1024
 /** Resends of one slot that its trace lists. All are counted; without a quorum they never end. */
 export const RESENDS_TRACED_MAX = 32
 /**
- * A follower outside the quorum gets new slots in one batch after this time: half of a busy
- * leader's heartbeat interval (paxos/thrifty.ts).
+ * Followers that the leader does not need for a quorum get new slots in one batch after this time
+ * (paxos/thrifty.ts). It is half of a busy leader's heartbeat interval.
  */
 export const SPARE_HOLD_MS = 50
-/** The bytes of values that send that batch early. */
+/** The batch for those followers is sent early once its values exceed this size. */
 export const SPARE_BYTES = 256 * 1024
-/** The chosen quorum is late after its usual response time, but no sooner than this. */
+/**
+ * The followers chosen for the quorum count as late after their usual response time, but no sooner
+ * than this.
+ */
 export const VOTERS_PATIENCE_MIN_MS = 2
-/** The chosen quorum is late after this time at most. */
+/** The followers chosen for the quorum count as late after this time at the latest. */
 export const VOTERS_PATIENCE_MS = 10
 /** After a late quorum, accepts go to all followers for this long. */
 export const ASK_ALL_MIN_MS = 10
-/** That period doubles up to this while quorums keep being late. A new leader starts with it. */
+/**
+ * The period of sending to all followers doubles up to this while quorums keep being late. A new
+ * leader starts with this period.
+ */
 export const ASK_ALL_MS = 100
 /**
- * A candidate first repeats its request after this time, so that a short spell of connectivity
- * suffices. It then backs off, since messages may be only slow.
+ * A candidate first repeats its request after this time, so that a brief period of connectivity
+ * suffices. It then backs off, since messages may be delayed rather than lost.
  */
 export const ELECTION_ASK_MS = 25
 /** A leader steps down if its own log write takes this long, because its disk is failing. */
 export const OWN_DISK_TIMEOUT_MS = 1_000
 /**
- * That timeout is extended by this multiple of the fastest follower's time, since a write may queue
- * behind another.
+ * OWN_DISK_TIMEOUT_MS is extended by this multiple of the fastest follower's write time, since a
+ * write may queue behind another.
  */
 export const OWN_DISK_SLOWER = 3
-/** The extension is capped at this many timeouts in total. */
+/** The extended timeout is at most this multiple of OWN_DISK_TIMEOUT_MS. */
 export const OWN_DISK_TIMEOUTS_MAX = 10
-/** A gap in the log is fetched only when it has lasted: accepts may overtake each other. */
+/** A gap in the log is fetched only after this time, since accepts may arrive out of order. */
 export const FETCH_DELAY_MS = 30
 /** The first timeout of a catch-up request, after which another replica is tried. */
 export const FETCH_TIMEOUT_MIN_MS = 80
-/** The timeout doubles with each attempt, up to this. */
+/** The timeout of a catch-up request doubles with each attempt, up to this. */
 export const FETCH_TIMEOUT_MS = 500
 export const FETCH_BYTES_MAX = 1024 * 1024
 /**
@@ -198,7 +233,8 @@ export const FETCH_BYTES_MAX = 1024 * 1024
  */
 export const MEMBERS_WINDOW_SLOTS = 32
 /**
- * A learner is promoted once it has kept up for this long. Its group may lack a voter until then.
+ * A learner is promoted once it has stayed caught up for this long. The time is short, since its
+ * group may lack a voter until then.
  */
 export const LEARNER_LEVEL_MS = 1_000
 /**
@@ -206,13 +242,18 @@ export const LEARNER_LEVEL_MS = 1_000
  * takes.
  */
 export const FORMER_SILENCE_MS = 10_000
-/** How far a candidate may lag, since all that a voter has beyond it must fit into one promise. */
+/**
+ * How far a candidate may lag behind a voter. All the slots that it lacks must fit into one
+ * promise.
+ */
 export const CANDIDATE_LAG_SLOTS_MAX = 256
+/** The interval between `hello` messages while a group bootstraps. */
 export const HELLO_MS = 200
 /** A follower contacts its leader this often, to prove that the leader is reachable. */
 export const LEADER_CALL_MS = 500
 /**
- * A leader steps down if no quorum has reached it for this long. Three calls in a row may be lost.
+ * A leader steps down if no quorum has contacted it for this long, which allows for three lost
+ * contacts in a row.
  */
 export const LEADER_UNCALLED_MS = 2_000
 /** Decided slots kept for lagging peers; further behind, a snapshot is cheaper. */
@@ -220,26 +261,37 @@ export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024
 /** Slots kept for a peer that is fetching a snapshot, which needs everything decided meanwhile. */
 export const SNAPSHOT_LOG_SLOTS = 1_000_000
-/** The same in bytes. It also bounds what the fetching peer accepts meanwhile. */
+/**
+ * Bytes kept for a peer that is fetching a snapshot. This also limits what that peer accepts
+ * meanwhile.
+ */
 export const SNAPSHOT_LOG_BYTES = 512 * 1024 * 1024
 /**
- * One chunk of a snapshot, read and sent between requests. Four times the size doubles clients'
- * latency meanwhile.
+ * The size of a snapshot chunk, which is read and sent between requests. Chunks of four times this
+ * size double clients' latency during a transfer.
  */
 export const SNAPSHOT_CHUNK_BYTES = 64 * 1024
 /**
- * Replicas compare 128 KB of their state this often: a GB in 80 minutes, for under 1 % of a core.
+ * The replicas of a group compare the next 128 KB of their state this often. That covers a GB in 80
+ * minutes, and costs under 1 % of a core.
  */
 export const COMPARE_MS = 600
-/** The interval while nothing is written: a GB in 15 minutes. */
+/** The interval between comparisons while nothing is written, which covers a GB in 15 minutes. */
 export const COMPARE_QUIET_MS = 120
-/** The pause after a full pass, so that a small state is not compared continuously. */
+/**
+ * The pause after the whole state was compared, so that a small state is not compared continuously.
+ */
 export const COMPARE_REST_MS = 10_000
-/** The interval if nothing has changed since the last full pass. */
+/**
+ * The interval between comparisons if nothing has changed since the whole state was last compared.
+ */
 export const COMPARE_IDLE_MS = 10_000
 /** How often a leader polls its members' cluster versions and reports them to the shardmasters. */
 export const RULES_ASK_MS = 10_000
-/** A new group has adopted the cluster version by then, counted from its first configuration. */
+/**
+ * The time that a new group is given to adopt the cluster version, counted from its first
+ * configuration.
+ */
 export const VERSION_CATCH_UP_MS = 5_000
 /**
  * A newer cluster version starts automatically once all replicas have supported it for this long.
@@ -252,11 +304,17 @@ export const SNAPSHOT_IDLE_MS = 10_000
  * second.
  */
 export const COPY_BYTES_MIN = 32 * 1024 * 1024
-/** The share of the file that must be in use for that, since free pages are copied too. */
+/**
+ * The store is copied as a file only if at least this share of it is in use, since free pages are
+ * copied too.
+ */
 export const COPY_USED_SHARE_MIN = 0.25
 /** The piece of the file that is requested, written and synced at once. */
 export const COPY_PIECE_BYTES = 1024 * 1024
-/** While the donor has clients, the copy pauses for this multiple of its working time. */
+/**
+ * While the replica being copied has clients, the copy pauses for this multiple of its working
+ * time.
+ */
 export const COPY_REST = 0.1
 /**
  * An abandoned file copy is closed after this time, since it keeps the store from reusing pages.
@@ -266,7 +324,9 @@ export const COPY_IDLE_MS = 60_000
 export const COPY_TRIES = 3
 
 // Shards.
-/** Shards of a cluster (fixed when it is created); 4 bytes in store keys. */
+/**
+ * The number of shards, which is fixed when a cluster is created. It takes 4 bytes in store keys.
+ */
 export const SHARDS_MAX = 1_000_000
 /**
  * How long a group's poll for new configurations stays open, and so how late it may learn of a
@@ -275,7 +335,10 @@ export const SHARDS_MAX = 1_000_000
 export const CONFIG_POLL_MS = 1_000
 /** An unanswered poll is repeated at another shardmaster after this time. */
 export const CONFIG_POLL_TIMEOUT_MS = CONFIG_POLL_MS + 500
-/** With few groups, polls are repeated this often, in case one is lost. */
+/**
+ * The base interval at which an open poll is repeated in case it was lost. The interval grows with
+ * the number of groups.
+ */
 export const CONFIG_POLL_REPEAT_MS = 250
 /** Configurations in one answer to a poll. */
 export const CONFIGS_PER_POLL = 16
@@ -288,30 +351,33 @@ export const HANDOFF_CHUNK_BYTES = 256 * 1024
 export const COPY_PART_BYTES = 64 * 1024
 /** Chunks grow as long as the destination logs each within this time, about that of a put. */
 export const COPY_PART_MICROS = 2_500
-/** The same while neither group has clients. Only the first new request waits that long. */
+/**
+ * Replaces COPY_PART_MICROS while neither group has clients. Only the first new request can be
+ * delayed that long.
+ */
 export const COPY_PART_IDLE_MICROS = 50_000
 /**
  * Copying and deleting shards pause after each step for this multiple of its duration, to protect
  * clients' latency.
  */
 export const REST_SHARE = 6
-/** Caps that pause, since a step may have been slow for lack of a CPU or a leader. */
+/** The longest pause after such a step, which may have been slow for lack of a CPU or a leader. */
 export const REST_MS_MAX = 120
 /** There is no pause if neither source nor destination has had a client request for this long. */
 export const IDLE_MS = 1_000
 /**
- * They also pause for a lagging follower, which its store may be holding up, until it has been
- * silent this long.
+ * Copying and deleting also pause while a follower lags far behind, since its store may be
+ * overloaded. A follower that has been silent for this long is ignored.
  */
 export const STRAGGLER_SILENT_MS = 10_000
 /**
- * Without clients or a lagging follower, steps are this many times larger: a slot costs as much as
- * 100 keys in it.
+ * Without clients or a lagging follower, the steps of copying and deleting are this many times
+ * larger. That saves slots, each of which costs as much as 100 keys in it.
  */
 export const IDLE_STRIDE = 4
 /**
- * The speeds that forecasts assume before any handoff was measured: those of two cores, idle and at
- * 1,000 puts/s.
+ * The handoff speeds that forecasts assume until a handoff has been measured. They were taken on
+ * two cores, idle and at 1,000 puts/s.
  */
 export const USUAL_PACES = {
   idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
@@ -320,8 +386,8 @@ export const USUAL_PACES = {
 /** Chunks in flight from one group to another, which bounds memory on both sides. */
 export const HANDOFFS_PARALLEL = 8
 /**
- * A smaller shard is frozen and sent whole, which pauses it no longer than the end of a live copy
- * would.
+ * A shard below this size is frozen and sent whole, which pauses it no longer than the end of a
+ * live copy would.
  */
 export const WHOLE_SHARD_BYTES = 64 * 1024
 /** Shards that a group copies to another at the same time, while it serves them. */
@@ -329,12 +395,13 @@ export const COPIES_PARALLEL = 1
 /** The source freezes a shard once its copy lacks at most this many changes. */
 export const GIVE_CHANGES_MAX = 64
 /**
- * It also freezes after this many catch-up chunks, since clients then write faster than the copy
- * runs.
+ * The source also freezes a shard after this many catch-up chunks, since clients then write faster
+ * than the copy runs.
  */
 export const GIVE_PARTS_MAX = 8
-/** Requests that a leader holds while their shard changes owner, and for how long. */
+/** Requests that a leader may hold back while their shard changes owner. */
 export const HELD_REQUESTS_MAX = 4_000
+/** How long such a request is held back at most. */
 export const HELD_REQUESTS_MS = 1_000
 /** The retry delay if the destination is not ready or has no leader. */
 export const HANDOFF_RETRY_MS = 30
@@ -343,14 +410,18 @@ export const HANDOFF_RETRY_MS = 30
  * is short, since usually a message was lost.
  */
 export const HANDOFF_TIMEOUT_MIN_MS = 200
-/** The timeout doubles up to this, because resending does not help a slow network or disk. */
+/** A chunk's timeout doubles up to this, because resending does not help a slow network or disk. */
 export const HANDOFF_TIMEOUT_MS = 1_000
-/** A move that was superseded is cancelled after this long without progress: more than an election. */
+/**
+ * A move that a later configuration has superseded is cancelled after this long without progress,
+ * which is longer than an election.
+ */
 export const HANDOFF_STALL_MS = 3_000
 /** Cancelled moves that one configuration records; the rest follow in the next. */
 export const CANCEL_SHARDS_MAX = 4_096
 /**
- * A shard with more keys counts a sample of one in 64. The estimate is off by about 9 % at first.
+ * From this many keys on, a shard's size is estimated from a sample of one key in 64. At this
+ * threshold the estimate is off by about 9 %.
  */
 export const SHARD_EXACT_KEYS = 8_192
 
@@ -361,24 +432,37 @@ export const SHARD_EXACT_KEYS = 8_192
  * counts as lost.
  */
 export const HISTORY_MISSING_MS = 3_000
-/** Signed 32 bits, so that a gid is the same number in every client's language. 0 is no group. */
+/**
+ * The largest group id. It fits into 32 signed bits, so every client's language can represent it.
+ * Id 0 means no group.
+ */
 export const GID_MAX = 2 ** 31 - 1
 /** The largest scale at which rebalancing and distribution were measured. */
 export const GROUPS_MAX = 10_000
-/** Replicas of one group: more do not make it safer, only slower. */
+/** The number of replicas in one group. More would only make the group slower. */
 export const GROUP_SERVERS_MAX = 9
-/** A configuration holds up to GROUPS_MAX × GROUP_SERVERS_MAX of them. */
+/**
+ * The length of a replica's URL. A configuration holds up to GROUPS_MAX × GROUP_SERVERS_MAX URLs.
+ */
 export const BASE_URL_LENGTH_MAX = 256
-/** The author and reason of a change, which stay in its configuration permanently. */
+/** The lengths of a change's author and reason, which stay in its configuration permanently. */
 export const ACTOR_LENGTH_MAX = 200
 export const REASON_LENGTH_MAX = 1000
 /** Clients that wait for the next configuration at one replica. */
 export const WATCHES_MAX = 10_000
-/** Open polls at one shardmaster: each group's, with room for former leaders'. */
+/**
+ * Open configuration polls at one shardmaster: one per group, and as many again for former leaders.
+ */
 export const CONFIG_POLLS_MAX = 2 * GROUPS_MAX
-/** Stored bytes of configurations in one poll's answer, at least one: a message must hold it. */
+/**
+ * The stored size of the configurations in the response to a poll, which must fit into a message.
+ * At least one configuration is always sent.
+ */
 export const CONFIGS_REPLY_BYTES_MAX = 2 * 1024 * 1024
-/** Stored bytes of configurations in one history, at least one: it is all in memory at once. */
+/**
+ * The stored size of the configurations in a history response, which is built in memory. At least
+ * one configuration is always returned.
+ */
 export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
 /**
  * The cache of decoded configurations, in entries and stored bytes. Nearly all queries are for the
@@ -386,14 +470,14 @@ export const HISTORY_BYTES_MAX = 16 * 1024 * 1024
  */
 export const CONFIG_CACHE_MAX = 4 * CONFIGS_PER_POLL
 export const CONFIG_CACHE_BYTES_MAX = 16 * 1024 * 1024
-/** A new leader's proposal of configuration 0 that was not seen applied is repeated. */
+/** The first leader proposes configuration 0 again if it has not been applied after this time. */
 export const INIT_RETRY_MS = 1_000
 /**
  * How long a new cluster's first leader waits for all shardmasters to support the newest cluster
  * version.
  */
 export const INIT_RULES_MS = 1_000
-/** Between two steps of one round of session expiry, so that other commands get their turn. */
+/** The pause between two commands of session expiry, so that other commands get their turn. */
 export const SESSION_EXPIRY_PAUSE_MS = 100
 
 // Host.
@@ -408,7 +492,7 @@ export const STORE_FLUSH_MS = 5_000
  * It is also flushed once the log has grown by this much, which bounds the replay after a restart.
  */
 export const STORE_FLUSH_LOG_BYTES = 8 * 1024 * 1024
-/** How long a stopping process waits for its requests, once the leadership is gone. */
+/** How long a stopping process waits for its pending requests, once it no longer leads. */
 export const STOP_FINISH_MS = 500
 /**
  * How long requests wait for the successor of a leader that stepped down on purpose: half of a
@@ -417,7 +501,9 @@ export const STOP_FINISH_MS = 500
 export const SUCCESSION_MS = 250
 
 // Peers.
-/** Frames waiting for one peer: two of the largest, or a pipeline's worth of slots for catch-up. */
+/**
+ * Bytes queued for one peer: two of the largest messages, or a full pipeline of slots for catch-up.
+ */
 export const PEER_QUEUE_BYTES_MAX = 2 * MESSAGE_BYTES_MAX
 export const PEER_QUEUE_FRAMES_MAX = 10_000
 /** Bytes buffered in a socket. The rest waits in a queue, from which it can be dropped. */
@@ -426,20 +512,22 @@ export const PEER_WINDOW_BYTES = 1024 * 1024
 export const PEER_CONNECT_MS = 1_000
 /**
  * Until a dial succeeds, another attempt starts this often. TCP retries only after a second, and
- * would miss a shorter spell of connectivity.
+ * would miss a shorter period of connectivity.
  */
 export const PEER_CONNECT_AGAIN_MS = 150
+/** The range of the exponential backoff after failed dials. */
 export const PEER_RETRY_MIN_MS = 20
 export const PEER_RETRY_MAX_MS = 1_000
 /** A peer that stays silent this long after a write is pinged. */
 export const PEER_SILENT_MS = 300
 /**
- * Without a pong within this time or two round trips, it is redialled. Together they outlast TCP's
- * first two retransmissions.
+ * A pinged peer is dialled again if no pong arrives within this time or two round trips. Added to
+ * PEER_SILENT_MS, this outlasts TCP's first two retransmissions.
  */
 export const PEER_SUSPECT_MS = 150
 /**
- * Silence is not suspect after more unanswered bytes than this, which take time on a slow network.
+ * A silent peer is not suspected while more than this many bytes are unanswered, since they take
+ * time on a slow network.
  */
 export const PEER_SUSPECT_BYTES = 64 * 1024
 /**
@@ -456,13 +544,13 @@ export const PEER_PINGS_MAX = 2
  */
 export const PEER_BYTES_PER_EXTRA_PING = 256 * 1024
 /**
- * A process heard within this time is not replaced by another with the same incarnation. Longer
- * than any normal silence between leader and follower.
+ * If two processes claim the same incarnation, the second does not replace the first while that was
+ * heard within this time. It is longer than any normal silence between leader and follower.
  */
 export const PEER_DUPLICATE_MS = 2_000
 /**
- * The timeout of the ping that checks whether that process still runs. Shorter than the newcomer's
- * dial timeout.
+ * The timeout of the ping that checks whether the first of two such processes still runs. It is
+ * shorter than the second process's dial timeout.
  */
 export const PEER_DUPLICATE_PING_MS = 500
 /** An unused channel is closed after this time, which is longer than any poll. */
@@ -483,7 +571,7 @@ export const PEER_CALLS_MAX = WAITERS_MAX
  * share (sockets/direct.ts). Longer ones never arrive in one read.
  */
 export const FRAME_COPIED_BYTES_MAX = 64 * 1024
-/** A text in a message (a reason, a warning, a URL), in UTF-16 units. */
+/** The length of a text in a message (a reason, a warning, a URL), in UTF-16 units. */
 export const MESSAGE_TEXT_MAX = 64 * 1024
-/** A key of the store. LMDB takes no longer ones. */
+/** The length of a key in the store. LMDB accepts no longer keys. */
 export const STORE_KEY_BYTES_MAX = 1978

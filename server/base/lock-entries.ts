@@ -1,5 +1,6 @@
-// Recognises the entries of lock queues, `NAME/.waiters/ID`, which the Clerk writes (client/lock-keys.ts). Nodes leave
-// them out of lists and watches, so that applications see only their own keys.
+// Recognises the keys `NAME/.waiters/ID`, which a Clerk writes to queue for the lock NAME
+// (client/lock-keys.ts). Nodes leave these keys out of lists and watches, so that applications see
+// only their own.
 
 import { type ByteString, fnv1a } from './bytes.ts'
 
@@ -9,14 +10,17 @@ const ID = /^[\w-]+$/
 const SLASH = 0x2f
 
 /**
- * The suffix of a shortened lock name. It carries the hash of the full name, which the entry's key
- * no longer yields.
+ * Formats the hash that ends a lock name which was shortened to fit into a key. It is the hash of
+ * the full name, which cannot be computed from the shortened one.
  */
 export function hashSuffix(hash: number): string {
   return hash.toString(16).padStart(8, '0')
 }
 
-/** Whether `key`, which starts with `prefix`, is the entry of a queue that the prefix does not name. */
+/**
+ * Whether a list or watch of `prefix` hides `key`. It hides a queue's entries unless the prefix
+ * selects that very queue. A real entry has the same hash as its lock's name.
+ */
 export function isHiddenEntry(key: ByteString, prefix: ByteString): boolean {
   const idAt = key.length - ID_LENGTH
   if (idAt <= prefix.length || key.charCodeAt(idAt - 1) !== SLASH) return false

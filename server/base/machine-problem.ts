@@ -1,4 +1,5 @@
-// A replica can have a leader and be caught up, and still serve nothing: its state machine says why.
+// Reads the problem that a state machine reports in its status. With such a problem, a replica
+// serves nothing even though it has a leader and is caught up.
 
 import type { ReplicaStatus } from './contract.ts'
 

@@ -11,11 +11,14 @@ import type { Store, StoreReader, StoreTransaction } from './store.ts'
 
 /** Outcomes that come from the log and not from the state machine. */
 export type GroupReply =
-  /** Definite: nothing was proposed here. `leader` is a replica id, null when unknown. */
+  /** The request had no effect, since this replica does not lead. `leader` is null if unknown. */
   | { readonly type: 'notLeader'; readonly leader: number | null }
-  /** Definite: too many requests are queued here. */
+  /** The request had no effect, since too many requests are queued here. */
   | { readonly type: 'overloaded' }
-  /** Indefinite: proposed, and the leadership was lost before it was seen applied. */
+  /**
+   * The request was proposed, but leadership was lost before it was applied. It may still take
+   * effect.
+   */
   | { readonly type: 'unknown' }
 
 /** Whether a proposal or a read was accepted into its queue. */
@@ -49,7 +52,10 @@ export interface RulesView {
   readonly without: readonly Address[]
   /** The members' versions, as the leader knows them. */
   members(): readonly MemberRules[]
-  /** Moves to this version once all members support it. A later leader continues the change. */
+  /**
+   * Starts an upgrade, which happens once all members support the version. A later leader continues
+   * it.
+   */
   change(wanted: { readonly rules: number; readonly without: readonly Address[] }): void
 }
 
@@ -61,33 +67,41 @@ export interface MachineContext<Reply> {
   readonly leader: number | null
   /** µs since a leader was last heard, 0 on the leader. */
   readonly leaderSilentMicros: number
-  /** True on a leader with a follower so far behind that it may soon need a snapshot. */
+  /**
+   * Whether this replica leads, and a follower is so far behind that it may soon need a snapshot.
+   */
   readonly hasStraggler: boolean
   /**
-   * The recent time that followers take to accept a slot, in µs; 0 on a follower, or before the
-   * first.
+   * The smoothed time that followers take to accept a slot, in µs. It is 0 on a follower, and
+   * before the first response.
    */
   readonly answerMicros: number
-  /** Always `free` on a follower. It is not replicated: `apply` must not depend on it. */
+  /**
+   * Whether the group has disk space; always `free` on a follower. This is not replicated, so
+   * `apply` must not depend on it.
+   */
   readonly space: Space
   readonly store: Store
   readonly rules: RulesView
   /**
-   * The group's incarnation, which changes if all its disks are emptied. Null while the group
-   * bootstraps.
+   * The id of the group's log, which changes if all its disks are emptied or after a forced
+   * recovery. Null while the group bootstraps.
    */
   readonly life: string | null
   /**
    * Queues a command for the log, on the leader only. `waiter` is the id of a request, which gets
    * the reply that `apply` returns, or `unknown` if leadership is lost first. An urgent command is
-   * proposed even during a pause.
+   * proposed even while proposals are paused (`pauseProposals`).
    */
   propose(command: Uint8Array, waiter: number | null, isUrgent?: boolean): Taken
-  /** During a pause, new commands wait, in order. The machine must end it in `onLeadership`. */
+  /**
+   * Pauses or resumes proposals. During a pause, new commands wait in order. The machine must end a
+   * pause in `onLeadership`.
+   */
   pauseProposals(isPaused: boolean): void
   /**
-   * Replies with the machine's `read(request)` once a quorum has confirmed this leader after this
-   * call. `count` is the number of keys read; default 1.
+   * Queues a read. Once a quorum has confirmed this leader, request `id` gets the result of the
+   * machine's `read(request)`. `count` is the number of keys read; default 1.
    */
   read(id: number, request: unknown, count?: number): Taken
   /** Replies to a local request, once per id. */
@@ -103,7 +117,8 @@ export interface MachineContext<Reply> {
 export type Applied = { readonly slot: Slot; readonly wallMs: number; readonly rules: Rules }
 
 /**
- * Handled by the transport, Paxos or the replica. A machine's `onMessage` must name every other.
+ * The messages that the transport, Paxos or the replica handle. A machine's `onMessage` must have a
+ * case for every other message.
  */
 export type LowerLayerMessage = Messages[Extract<
   keyof Messages,
@@ -122,13 +137,14 @@ export interface Machine<Request, Reply> {
   /** Runs a confirmed read. The state includes everything decided before the read arrived. */
   read(request: unknown, context: MachineContext<Reply>): Reply
   /**
-   * A confirmed read is about to get `reply`. True: the machine responds itself instead, now or
-   * later.
+   * Called before a confirmed read gets `reply`. If it returns true, that reply is not sent, and
+   * the machine responds itself, now or later.
    */
   defersRead?(id: number, request: unknown, reply: Reply, context: MachineContext<Reply>): boolean
   /**
-   * Applies one decided command, which `command` is limited to. The result must depend only on the
-   * command, `applied` and the state. Returns the reply for the command's waiter, if there is one.
+   * Applies one decided command; the reader `command` ends where the command does. The result must
+   * depend only on the command, `applied` and the state. Returns the reply for the command's
+   * waiter, if there is one.
    */
   apply(
     command: ByteReader,
@@ -137,8 +153,8 @@ export interface Machine<Request, Reply> {
     context: MachineContext<Reply>,
   ): Reply | null
   /**
-   * Whether a forced recovery omits this command if it is not known to be decided. `version`: of
-   * the cluster.
+   * Whether a forced recovery omits this command if it is not known to be decided. `version` is the
+   * cluster version.
    */
   omitsUndecided?(command: Uint8Array, version: number): boolean
   /**
@@ -170,8 +186,11 @@ export interface Machine<Request, Reply> {
   replicas?(): readonly number[] | null
   /** Base URL of a replica of another group, as far as known; null otherwise. */
   urlOf(address: Address): string | null
-  /** For the audit; null while it has no configuration or refuses all requests. */
+  /**
+   * The shards that this group serves, for the audit. Null while the machine has no configuration
+   * or refuses all requests.
+   */
   ownership?(rules: Rules): Ownership | null
-  /** Its part of `/v1/status`: plain JSON, small. */
+  /** The machine's part of `/v1/status`, as a small JSON object. */
   status(): Readonly<Record<string, unknown>>
 }

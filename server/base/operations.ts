@@ -6,8 +6,8 @@ import { assert } from './assert.ts'
 import type { Role } from './tokens.ts'
 
 /**
- * The low three bits of a byte; each encoding keeps flags in the others. Never changes once
- * released.
+ * An operation's number in a binary encoding. It takes the low three bits of a byte, whose other
+ * bits hold flags. A released code never changes.
  */
 type Code = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7
 
@@ -22,18 +22,20 @@ type OperationSpec = {
   /** What the request carries beside the key. An `integer` travels as decimal digits. */
   readonly operand: 'none' | 'bytes' | 'integer'
   readonly ttl: 'none' | 'optional' | 'required'
+  /** Whether the request may ask to keep the key's current expiry. */
   readonly takesKeepTtl: boolean
   /** The value in the response: the key's value before the operation, after it, or none. */
   readonly returns: 'nothing' | 'before' | 'after'
-  /** In a write command of the log (shardkv/kv/operation.ts); null for a read. */
+  /** The code in a write command of the log (shardkv/kv/operation.ts); null for a read. */
   readonly logCode: Code | null
   /**
-   * In a transaction's item (shardkv/atomic/task.ts), where 0 is a check; null: not allowed there.
+   * The code in a transaction's item (shardkv/atomic/task.ts), where 0 denotes a check. Null if
+   * transactions cannot contain the operation.
    */
   readonly transactionCode: Exclude<Code, 0> | null
-  /** In a compact batch (shardkv/wire/batch-form.ts). */
+  /** The code in the binary encoding of a batch (shardkv/wire/batch-form.ts). */
   readonly batchCode: Code
-  /** Whether a compact batch can give it an expected version. */
+  /** Whether that encoding can carry an expected version for the operation. */
   readonly takesBatchVersion: boolean
   /** Whether its latency histogram is exported before its first request. */
   readonly hasEagerHistogram: boolean
@@ -173,7 +175,7 @@ export function namesByCode<Column extends 'logCode' | 'transactionCode' | 'batc
   return Array.from(names) as NameWith<Record<Column, Code>>[]
 }
 
-/** For error messages: `'put', 'delete' or 'add'`. */
+/** Lists the names for an error message, as in `'put', 'delete' or 'add'`. */
 export function quotedChoices(names: readonly OperationName[]): string {
   const quoted = names.map(name => `'${name}'`)
   return `${quoted.slice(0, -1).join(', ')} or ${quoted.at(-1)}`

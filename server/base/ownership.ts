@@ -1,18 +1,25 @@
-// What a leader can attest about its group, for the audit. Reading it changes nothing.
+// The types of a leader's report on which shards its group serves. The audit compares these reports
+// across groups.
 
 /** The shards that a group serves, and the configuration by which it does. */
 export type Ownership = {
+  /** The number of the configuration. */
   readonly config: number
+  /** A hash of the configuration, by which the audit compares the groups' copies. */
   readonly digest: string
   readonly shardCount: number
   /** Served shard → a tag that changes if the shard stops being served and comes back. */
   readonly served: ReadonlyMap<number, string>
 }
 
+/** A leader's report: the ownership as of the applied `slot`, under its `ballot`. */
 export type Attestation = Ownership & {
   readonly ballot: string
   readonly slot: number
-  /** No later leader existed at this time, since a quorum responded to what was sent then. µs, monotonic. */
+  /**
+   * The latest time at which no newer leader can have existed, because a quorum acknowledged a
+   * message sent then. In µs of the monotonic clock.
+   */
   readonly confirmedAt: number
 }
 

@@ -11,17 +11,19 @@ import type { StoreEntry } from './store.ts'
 export type PartAsked = { readonly after: ByteString; readonly turn: number }
 
 /**
- * `sum` is the checksum, and `next` the chunk's last key, or '' at the end. `turns` is the number
- * of consecutive chunks that together cover the unordered part of the state; default 1.
+ * The result for one chunk. `sum` is the checksum, and `next` the chunk's last key, or '' at the
+ * end of the store. A machine may also spread state that has no key order over consecutive chunks;
+ * `turns` is how many chunks that takes (default 1).
  */
 export type Part = { readonly sum: number; readonly next: ByteString; readonly turns?: number }
 
-/** About 2 ms of work. The last value may exceed it. */
-const BYTES = 128 * 1024
-const ENTRIES = 1000
+/** The limits of a chunk, which amount to about 2 ms of work. The last value may exceed them. */
+const CHUNK_BYTES_MAX = 128 * 1024
+const CHUNK_ENTRIES_MAX = 1000
 
 /**
- * The checksum of the leading entries, up to the size of a chunk. `seed` covers any other state.
+ * Checksums the leading entries, up to the size of a chunk. `seed` is the checksum of any other
+ * state that the chunk should cover.
  */
 export function partOf(entries: Iterable<StoreEntry>, seed = 0): Part {
   let sum = seed
@@ -31,7 +33,7 @@ export function partOf(entries: Iterable<StoreEntry>, seed = 0): Part {
     sum = fnv1aBytes(value, fnv1a(key, sum))
     bytes += key.length + value.length
     count += 1
-    if (bytes >= BYTES || count === ENTRIES) return { sum, next: key }
+    if (bytes >= CHUNK_BYTES_MAX || count === CHUNK_ENTRIES_MAX) return { sum, next: key }
   }
   return { sum, next: '' }
 }

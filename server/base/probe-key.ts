@@ -1,4 +1,5 @@
-// Keys that the dashboard's prober reads. Nodes serve them like any other, but count no load for them.
+// Recognises the keys that the dashboard reads to check availability. Nodes serve them like any
+// other key, but do not count them as load.
 
 export const PROBE_KEY_SUFFIX = '.shardglass-probe'
 

@@ -15,23 +15,28 @@ export type Rules = {
   readonly sessionExpiryStep: number
   /** Keys that one step deletes after a shard is released. */
   readonly sweepKeys: number
-  /** A shard of more keys counts a sample of them. */
+  /** From this many keys on, a shard estimates its size from a sample instead of counting. */
   readonly exactKeys: number
+  /** The largest group id. */
   readonly gidMax: number
   readonly groupsMax: number
+  /** The most replicas in one group. */
   readonly groupServersMax: number
   /**
-   * Sessions store the text of a rejected change, so that text is replicated state and must not
-   * change.
+   * Sessions store the error text of a rejected configuration change, so that text is replicated
+   * state and must not change.
    */
   readonly keepsRefusalWords: boolean
   /**
    * The source of a handoff keeps serving the shard during the copy, instead of freezing it first.
    */
   readonly servesWhileCopied: boolean
-  /** Several shards move in one configuration, may be pinned, and a gid that has left may join again. */
+  /**
+   * One configuration can move several shards, shards can be pinned to a group, and a group id that
+   * has left may join again.
+   */
   readonly movesMany: boolean
-  /** The shardmasters identify a group by its incarnation as well as its gid. */
+  /** The shardmasters identify a group by the id of its log as well as by its gid. */
   readonly knowsLives: boolean
   /** Replicas may move to other addresses. */
   readonly changesAddresses: boolean
@@ -43,37 +48,54 @@ export type Rules = {
   readonly keysExpire: boolean
   /** Expired keys that one command deletes. */
   readonly expiredKeys: number
-  /** An add can set a TTL, a put can keep one, and a transaction can return the results of its writes. */
+  /**
+   * An add can set a TTL, a put can keep one, and a transaction can return the results of its
+   * writes.
+   */
   readonly extendsWrites: boolean
   /** Keys that a transaction has locked do not count against `expiredKeys`. */
   readonly expirySkipsLocked: boolean
-  /** Leaders queue and reserve keys for transactions, which then lock shards in parallel. The log is unchanged. */
+  /**
+   * Leaders queue and reserve keys for transactions, which then lock shards in parallel. This does
+   * not change the log's format.
+   */
   readonly queuesLocks: boolean
-  /** Client names in the log may carry a label: replica/session-label.ts. */
+  /**
+   * A client's name in the log may carry a label that separates tenants (replica/session-label.ts).
+   */
   readonly labelsSessions: boolean
   /** Backups can be restored, and the shardmasters record when the last one was made. */
   readonly restores: boolean
   /** The history of configurations may continue after a gap: shardmaster/rebuild/. */
   readonly rebuildsHistory: boolean
-  /** Moves can be cancelled, wait for a destination at an older version, and leave a routing hint. */
+  /**
+   * A shard move can be cancelled, waits for a destination that is at an older version, and leaves
+   * a routing hint at the previous owner.
+   */
   readonly cancelsMoves: boolean
-  /** Valid tokens that the shardmasters hold; 0: they manage none. */
+  /** The most valid tokens that the shardmasters hold; 0 if they manage no tokens. */
   readonly validTokensMax: number
   /** Beyond this many token entries, the oldest revoked and expired ones are forgotten. */
   readonly tokenEntriesKept: number
-  /** Configurations may have an epoch, and a recovered group reconciles its shards: shardkv/recovery/. */
+  /**
+   * A configuration may set a floor for key versions (its epoch), and a group reconciles its shards
+   * after a forced recovery (shardkv/recovery/).
+   */
   readonly recovers: boolean
-  /** The log may have the commands of backups: shardkv/backup/. */
+  /** The log may contain the commands that take a backup (shardkv/backup/). */
   readonly takesBackups: boolean
   /** The cluster's tokens may have the roles `monitor` and `backup`. */
   readonly hasJobRoles: boolean
   /** The cluster has a random identity, which tells it from an earlier one of the same name. */
   readonly hasIdentity: boolean
-  /** Backup jobs that the shardmasters keep a deadline for; 0: there is one deadline for all. */
+  /** How many backup jobs the shardmasters keep separate deadlines for; 0 if all share one. */
   readonly backupJobsMax: number
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
   readonly addsExactly: boolean
-  /** The reply to a repeated write says that it comes from the session. The log is unchanged. */
+  /**
+   * The reply to a repeated write is marked as replayed from the session. This does not change the
+   * log's format.
+   */
   readonly marksReplays: boolean
 }
 
@@ -158,7 +180,10 @@ const VERSION_4 = {
   marksReplays: true,
 } as const
 
-/** Released: row 0 with 5bd4582, rows 1 and 2 with fa4d86b, row 3 with 78150234. Row 4 may still change. */
+/**
+ * The rules of each cluster version, indexed by version. Version 0 was released with commit
+ * 5bd4582, 1 and 2 with fa4d86b, and 3 with 78150234. Version 4 may still change.
+ */
 export const RULES = [
   VERSION_0,
   VERSION_1,

@@ -52,7 +52,7 @@ export function integer(min: number, max: number): Schema<number> {
 
 export const uint = integer(0, Number.MAX_SAFE_INTEGER)
 export const uint32 = integer(0, 2 ** 32 - 1)
-/** A configuration's number, or −1: before the first. */
+/** A configuration's number, or −1 if there is no configuration yet. */
 export const uintOrBefore = integer(-1, Number.MAX_SAFE_INTEGER)
 
 export const flag: Schema<boolean> = plain(raw => {
@@ -69,7 +69,7 @@ export function text(lengthMax: number, pattern?: RegExp): Schema<string> {
   })
 }
 
-/** Characters 0–255. JSON keeps them exactly. */
+/** A string of characters 0–255, which JSON preserves exactly. */
 export function byteString(lengthMax: number): Schema<ByteString> {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: all 256 byte values are meant.
   return text(lengthMax, /^[\x00-\xff]*$/)
@@ -119,7 +119,7 @@ export function ifKnown<T>(inner: Schema<T>): Schema<T | null> {
   }
 }
 
-/** For a field of an object that may be missing. */
+/** Marks a field of an object as one that may be missing. */
 export function optional<T>(inner: Schema<T>): Schema<T> {
   return { ...inner, isOptional: true }
 }
@@ -151,7 +151,7 @@ export function pair<A, B>(first: Schema<A>, second: Schema<B>): Schema<readonly
   }
 }
 
-/** An object used as a map, with keys that match `pattern`. For values without bytes. */
+/** An object used as a map, with keys that match `pattern`. The values must not contain bytes. */
 export function mapping<T>(pattern: RegExp, inner: Schema<T>): Schema<Readonly<Record<string, T>>> {
   if (!inner.isPlain) throw new Error('bytes in a mapping')
   return plain((raw, from) => {
@@ -205,6 +205,7 @@ export function variant<T extends object>(fields: Fields<T>): Schema<T> {
   return shape(fields, 1)
 }
 
+/** The schema of an object. `tags` counts its fields beyond `fields`: 1 in a union, else 0. */
 function shape<T extends object>(fields: Fields<T>, tags: number): Schema<T> {
   const named = Object.entries(fields) as [keyof T & string, Schema<unknown>][]
   const isPlain = named.every(([, schema]) => schema.isPlain)
@@ -229,14 +230,14 @@ function shape<T extends object>(fields: Fields<T>, tags: number): Schema<T> {
         known += 1
       }
       for (const _name in json) known -= 1
-      if (known !== 0) leaveOut(json, fields, from)
+      if (known !== 0) dropUnknownFields(json, fields, from)
       return json as T
     },
   }
 }
 
 /** Deletes unknown fields. That includes the tag, which a union restores. */
-function leaveOut(json: Record<string, unknown>, known: object, from: Reading): void {
+function dropUnknownFields(json: Record<string, unknown>, known: object, from: Reading): void {
   if (from.isStrict) throw new DecodeError('unknown field')
   from.further += 1
   for (const name of Object.keys(json)) if (!Object.hasOwn(known, name)) delete json[name]
@@ -261,13 +262,22 @@ function asObject(raw: unknown): Record<string, unknown> {
 export type CallSchema<Request, Reply> = {
   readonly request: Schema<Request>
   readonly reply: Schema<Reply>
-  /** A cheaper binary encoding of the frequent ones, for channels. */
+  /** A cheaper binary encoding of the frequent requests and replies, used on peer connections. */
   readonly form?: CallForm<Request, Reply>
-  /** Request types from wire version 4 on, which are never sent to the first release. */
+  /**
+   * The request types added in version 4 of the wire protocol. They are never sent to the first
+   * release, which speaks version 3.
+   */
   readonly since4?: readonly string[]
-  /** The request without optional fields that the first release would reject; null if it has none. */
+  /**
+   * Returns the request without the optional fields that the first release would reject, or null if
+   * it has no such fields.
+   */
   readonly forWire3?: (request: Request) => Request | null
-  /** The reply to a request with options that a peer of this cluster version would skip; null if it has none. */
+  /**
+   * Returns a rejection if the request uses options that a peer at this cluster version would
+   * silently ignore; otherwise null.
+   */
   readonly refusalAt?: (version: number, request: Request) => Reply | null
 }
 
@@ -278,6 +288,7 @@ export type CallForm<Request, Reply> = {
 
 /** A binary encoding of some values of a type. */
 export type Form<T> = {
+  /** Whether this encoding can represent the value. */
   has(value: T): boolean
   /** Call only if `has(value)` is true. */
   write(writer: ByteWriter, value: T): void

@@ -7,7 +7,7 @@ import type { ByteString } from './bytes.ts'
 
 /**
  * An immutable value that refers to a larger buffer, and is assembled only when it is read or
- * flushed. Most values are overwritten before that.
+ * flushed. That saves copying, since most values are overwritten first.
  */
 export interface StoreParts {
   /** The length of the assembled value. */
@@ -29,7 +29,7 @@ export function asBytes(value: StoreValue): Uint8Array {
 /** A key with its value. Callers must not modify a value after putting or getting it. */
 export type StoreEntry = readonly [key: ByteString, value: Uint8Array]
 
-/** A range of keys: from (inclusive) to (exclusive). */
+/** The keys from `from` (inclusive) up to `to` (exclusive). */
 export type StoreRange = {
   readonly from: ByteString
   readonly to: ByteString
@@ -54,9 +54,9 @@ export interface Store extends StoreReader {
   /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */
   transact(work: (transaction: StoreTransaction) => void): void
   /**
-   * Lets the state machine defer writes across transactions. The store calls `complete` to collect
-   * them before a range scan, a snapshot or a flush, if there was a transaction since the last
-   * call. `get` does not trigger it.
+   * Registers a callback that lets the state machine defer writes across transactions. The store
+   * calls `complete` to collect those writes before a range scan, a snapshot or a flush, if there
+   * was a transaction since the last call. `get` does not trigger the callback.
    */
   completeBy(complete: (transaction: StoreTransaction) => void): void
   snapshot(): StoreSnapshot

@@ -20,19 +20,22 @@ export function includesRole(role: Role, needed: Role): boolean {
   return role === needed || INCLUDED[role].includes(needed)
 }
 
-/** Only these roles are about single keys, so only they can be restricted to a prefix. */
+/** Whether the role can be restricted to a key prefix. Only roles that act on single keys can. */
 export function takesPrefix(role: Role): boolean {
   return role === 'reader' || role === 'writer'
 }
 
-/** Releases before cluster version 4 cannot decode a token with one of these roles. */
+/**
+ * Whether the token has a *job role*: `monitor` or `backup`. Releases before cluster version 4
+ * cannot decode such a token.
+ */
 export function hasJobRole({ role }: Pick<TokenRecord, 'role'>): boolean {
   return role === 'monitor' || role === 'backup'
 }
 
 /**
- * The entries that a release without the job roles can decode. A revocation must still reach it, and
- * the role of a revoked token grants nothing, so those are kept under another role.
+ * Returns the entries that a release without job roles can decode. Revocations must still reach
+ * that release, so revoked job tokens are kept as readers; a revoked token's role grants nothing.
  */
 export function withoutJobRoles(entries: readonly TokenEntry[]): readonly TokenEntry[] {
   return entries.flatMap(entry => {
@@ -52,16 +55,18 @@ export const TOKEN_PREFIX_LENGTH_MAX = 1024
 export const TOKEN_BATCH_MAX = 100
 
 export type TokenRecord = {
-  /** Recorded as the actor of changes. */
+  /** The token's name, which is recorded as the author of the changes made with it. */
   readonly name: string
   readonly role: Role
   /** SHA-256 of the token, hex. */
   readonly hash: string
-  /** Set: only keys that begin with it, and nothing but keys. */
+  /**
+   * If set, the token grants access only to keys with this prefix, and to no other part of the API.
+   */
   readonly prefix?: string | undefined
 }
 
-/** Times are ms since 1970. */
+/** The time (ms since 1970) and author of a creation or revocation. */
 export type Signature = { readonly at: number; readonly by: string }
 
 export type TokenEntry = TokenRecord & {
@@ -86,7 +91,7 @@ export function tokenState({ revoked, expiresAt }: TokenEntry, nowMs: number): T
   return expiresAt !== undefined && expiresAt <= nowMs ? 'expired' : 'valid'
 }
 
-/** The entries that tell `known` something new. */
+/** Returns the entries that would change `known`: new tokens and new revocations. */
 export function newsFor(known: TokenList, entries: readonly TokenEntry[]): readonly TokenEntry[] {
   const byHash = new Map(known.entries.map(entry => [entry.hash, entry]))
   return entries.filter(({ hash, created, revoked }) => {
@@ -104,8 +109,9 @@ export function mergeTokens(one: TokenList, other: TokenList): TokenList {
 }
 
 /**
- * The cluster's entries and those of tokens files. Revoking a file's token also revokes its name in
- * all files: a machine that was down at the time may list another hash under it.
+ * Combines the cluster's entries with the tokens from tokens files. Revoking a file's token also
+ * revokes its name in all files: a machine that was down at the time may list another hash under
+ * that name.
  */
 export function withFileTokens(
   entries: readonly TokenEntry[],

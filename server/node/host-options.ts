@@ -7,19 +7,22 @@ import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import type { Clock } from '../process/clock.ts'
 
-/** The write-ahead log, as far as the host uses it (log-writer.ts). */
+/** The part of the write-ahead log's writer that the host uses. */
 export type HostLog = {
   append(payload: Uint8Array, slot: Slot, tail: Uint8Array | null): number
   /**
-   * With `isAwaited` false, no quorum waits for this write, and a large one may be synced in the
-   * background.
+   * Writes the appended records. If `isAwaited` is false, no quorum waits for this write, so a
+   * large one may be synced in the background.
    */
   flush(isAwaited: boolean): void
   trimBelow(slot: Slot): void
   close(): Promise<void> | void
 }
 
-/** The store's durability; the core itself reads and writes it. */
+/**
+ * The part of the store that the host uses: flushing and closing. The core does the reads and
+ * writes.
+ */
 export type HostStore = {
   /** Resolves when everything applied before the call is durable. */
   flush(): Promise<void> | void
@@ -28,7 +31,7 @@ export type HostStore = {
 
 export type HostOptions<Request, Reply> = {
   readonly replica: Replica<Request, Reply>
-  /** Null with `--storage memory`, where every record counts as durable at once. */
+  /** The write-ahead log. Null with `--storage memory`, where every record is durable at once. */
   readonly log: HostLog | null
   readonly store: HostStore
   readonly transport: Pick<Transport<Request, Reply>, 'send' | 'flush'>
@@ -41,12 +44,13 @@ export type HostOptions<Request, Reply> = {
   readonly node: Pick<NodeStatus, 'kind' | 'cluster' | 'version' | 'commit'>
   /** The last slot applied to the store. Called at most once per step. */
   appliedSlot(): Slot
+  /** Encodes a record without its trailing value, which `tailOf` returns. */
   encodeHead(record: LogRecord): Uint8Array
   /** The bytes that follow the record's head in the log, such as a slot's value. */
   tailOf(record: LogRecord): Uint8Array | null
   /** The slot that a record belongs to, 0 for none. */
   slotOf(record: LogRecord): Slot
   onEvents(events: readonly Event[], now: Now): void
-  /** The process must stop at once. Called once; no step of the core follows. */
+  /** Reports an error after which the process must stop at once. Called once; no step follows. */
   onFatal(error: unknown): void
 }

@@ -2,8 +2,8 @@
 // base/contract.ts specifies. All inputs of one event-loop turn go into one step, so that requests
 // which arrive together are proposed, written and sent together.
 //
-// A stall of this process needs no detector. `now` is read just before each step, and the tick
-// follows the messages that waited in the sockets, so the core sees how late it is.
+// The core notices by itself if this process has stalled: `now` is read just before each step, and
+// the tick input comes after the messages that waited in the sockets.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backend, NodeStatus } from '../base/backend.ts'
@@ -35,8 +35,8 @@ export type HostCounters = {
 }
 
 /**
- * `stopping` is the grace period of `stop`. No step runs after `stopped` or `failed`, and `failed`
- * closes nothing.
+ * The host's state. `stopping` is the grace period of `stop`. No step runs after `stopped` or
+ * `failed`. A failed host leaves the log and the store open.
  */
 type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
 
@@ -59,19 +59,22 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private stoppedReply: Reply | null = null
   private inputs: Input<Request>[] = []
   private lifecycle: Lifecycle = 'running'
+  /** The scheduled next step; null if there is none. */
   private turn: NodeJS.Immediate | null = null
   private isStepping = false
   private isDurableAwaited = true
 
-  /** The number of durable records. `announced` is how many of them the core knows about. */
+  /** The number of durable records. */
   private durable = 0
   private durableAt = 0
   /** Records were appended to the log since its last flush. */
   private isUnwritten = false
+  /** The number of durable records that the core has been told about. */
   private announced = 0
 
-  /** µs of the clock; Infinity for never. */
+  /** When the core needs its next tick, in µs; Infinity for never. */
   private wakeAt = 0
+  /** When the store is flushed next, in µs; Infinity if no flush is due. */
   private flushAt = Number.POSITIVE_INFINITY
   private readonly alarm = new Alarm(() => this.onAlarm())
 
@@ -80,6 +83,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private unflushedLogBytes = 0
   /** Set while `stop` waits for the core to be done. */
   private onQuiet: (() => void) | null = null
+  /** The timer that limits how long `stop` waits for pending requests. */
   private finishing: NodeJS.Timeout | null = null
 
   constructor(options: HostOptions<Request, Reply>) {
@@ -111,12 +115,14 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     return this.options.replica.redirect?.(request) ?? null
   }
 
-  /** For the transport's `onMessage`. */
+  /** Passes a peer's message to the core. The transport calls this. */
   deliver(from: Sender, message: Message): void {
     this.feed({ type: 'message', from, message })
   }
 
-  /** For the log's `onDurable`. Records count from 1 since the log was opened. */
+  /**
+   * Called by the log when the records up to `upTo`, counted from 1 since it opened, are durable.
+   */
   onDurable(upTo: number): void {
     this.durable = Math.max(this.durable, upTo)
     this.durableAt = this.options.clock.now().micros
@@ -220,7 +226,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     })
   }
 
-  /** Any exception leaves the core in an unknown state, and is fatal. */
+  /**
+   * Runs `work` and treats any exception as fatal, since it leaves the core in an unknown state.
+   */
   private guarded(work: () => void): void {
     try {
       work()
@@ -230,9 +238,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * The leader sends its next batch before it applies and answers the previous one. It writes its
-   * own log last, since a quorum may decide without it. If a peer waits for a write that completes
-   * at once, the acknowledgement leaves in the same turn.
+   * Steps the core until it has nothing urgent left. A leader thus sends its next batch before it
+   * applies and answers the previous one, and writes its own log last, since a quorum may decide
+   * without it. If a peer waits for a write that completes at once, the acknowledgement leaves in
+   * the same turn.
    */
   private step(): void {
     const { clock } = this.options
@@ -271,8 +280,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * Durability comes first, to release withheld replies. The tick comes last, after messages that
-   * waited during a stall.
+   * Takes the inputs for a step. The `durable` input comes first, to release withheld replies. The
+   * tick comes last, after any messages that waited during a stall.
    */
   private takeInputs(now: Now): readonly Input<Request>[] {
     const inputs = this.inputs
@@ -291,7 +300,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     for (const { to, message } of output.sends) transport.send(to, message)
     transport.flush()
     if (output.isAwaited) this.writeLog(true)
-    // first, so that rejected requests can wait for the successor
+    // This precedes the replies, so that rejected requests can wait for the next leader.
     this.succession.onEvents(output.events)
     if (output.replies.length > 0) this.answer(output.replies)
     if (output.events.length > 0) onEvents(output.events, now)
@@ -319,7 +328,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
       const bytes = head.length + (value?.length ?? 0)
       this.counters.recordBytes += bytes
       this.unflushedLogBytes += bytes
-      // A snapshot was installed. Flush now: the replica does not count until it is durable.
+      // Flush an installed snapshot at once: a learner is not promoted until it is durable.
       if (record.type === 'installed') this.flushAt = 0
     }
   }
@@ -328,6 +337,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     for (const { id, reply } of replies) this.waiters.take(id)?.(reply)
   }
 
+  /** Sets the alarm for the core's next tick or the next store flush, whichever is earlier. */
   private arm(now: number): void {
     // No flush alarm is needed during a flush: its completion triggers a step.
     const flushAt = this.flushing === null ? this.flushAt : Number.POSITIVE_INFINITY
@@ -359,8 +369,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /**
-   * `slot` was read before the flush began, so the store is durable up to at least that slot
-   * afterwards.
+   * Flushes the store and reports that to the core. `slot` was applied before the flush began, so
+   * the store is then durable up to at least that slot.
    */
   private async flushStore(slot: Slot): Promise<void> {
     try {
@@ -384,6 +394,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     else this.finishing ??= setTimeout(() => this.onQuiet?.(), STOP_FINISH_MS)
   }
 
+  /** Resolves when `considerQuiet` lets `stop` continue, or after `graceMs`. */
   private quiet(graceMs: number): Promise<void> {
     return new Promise(resolve => {
       const finish = () => {

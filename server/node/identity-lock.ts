@@ -1,8 +1,10 @@
-// A lock on a folder that dies with its process, whatever kills it. Node has no flock, and a file
-// with a process id is wrong after the id is used again or from inside a container. So the holder
-// listens on a Unix socket in the folder: the kernel alone says whether anybody is there.
-// Sockets are numbered: whoever finds all of them dead links a new one with the next number, which
-// only one can; the highest is never removed, so a number never comes again while it matters.
+// A lock on a folder that is released when its process ends, however that happens. Node has no
+// flock, and a pid file is wrong once the pid is reused, or when read from another container. So
+// the holder listens on a Unix socket in the folder, and others test the lock by connecting.
+//
+// The sockets are named `lock-N`. A process that finds all of them dead hard-links its own socket
+// to the next number, which only one process can do. The highest socket is never removed, so the
+// numbers only grow.
 
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -10,23 +12,23 @@ import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 
-const NAME = /^lock-(\d+)$/
-/** Rounds of a race with others who start at the same time. */
+const SOCKET_NAME = /^lock-(\d+)$/
+/** How often to retry after losing the race for a number to another starting process. */
 const ATTEMPTS_MAX = 10
-/** A socket's address holds 108 bytes, on macOS 104. */
+/** The longest socket path used. Linux allows 108 bytes, and macOS 104. */
 const ADDRESS_BYTES_MAX = 100
-/** Folders of open files by their handles; macOS has none. */
-const HANDLES = '/proc/self/fd'
+/** The folder that lists this process's open files by descriptor. macOS does not have it. */
+const OPEN_FILES_FOLDER = '/proc/self/fd'
 
-/** Lets go of the lock. */
+/** Releases the lock. */
 export type ReleaseLock = () => Promise<void>
 
-/** Resolves with null when another process, or this one, holds the folder's lock. */
+/** Locks the folder. Resolves with null if the lock is already held, even by this process. */
 export async function lockFolder(
   folder: string,
-  hasHandles = fs.existsSync(HANDLES),
+  hasHandles = fs.existsSync(OPEN_FILES_FOLDER),
 ): Promise<ReleaseLock | null> {
-  const { at, forget } = shortcut(folder, hasHandles)
+  const { at, forget } = socketAddresses(folder, hasHandles)
   const own = `lock-new-${randomBytes(6).toString('hex')}`
   const server = await listen(at(own)).catch(error => {
     forget()
@@ -37,7 +39,7 @@ export async function lockFolder(
     forget()
   }
   try {
-    if (await take(folder, own, at)) return release
+    if (await acquire(folder, own, at)) return release
   } catch (error) {
     await release()
     throw error
@@ -49,7 +51,7 @@ export async function lockFolder(
 /** Whether a process holds the folder's lock now. */
 export async function isLocked(folder: string): Promise<boolean> {
   if (!fs.existsSync(folder)) return false
-  const { at, forget } = shortcut(folder, fs.existsSync(HANDLES))
+  const { at, forget } = socketAddresses(folder, fs.existsSync(OPEN_FILES_FOLDER))
   try {
     for (const number of numbersIn(folder)) if (await isAlive(at(`lock-${number}`))) return true
     return false
@@ -58,31 +60,43 @@ export async function isLocked(folder: string): Promise<boolean> {
   }
 }
 
-type Shortcut = { readonly at: (name: string) => string; readonly forget: () => void }
+/** `at` returns the address of a socket in the folder. `forget` frees what the addresses need. */
+type SocketAddresses = { readonly at: (name: string) => string; readonly forget: () => void }
 
-/** Addresses of sockets in a folder. A long name is reached by its file handle, or by a link to it. */
-function shortcut(folder: string, hasHandles: boolean): Shortcut {
+/**
+ * Provides socket addresses in a folder. If the folder's path is too long for an address, it is
+ * reached through a file descriptor or a temporary symlink.
+ */
+function socketAddresses(folder: string, hasHandles: boolean): SocketAddresses {
   const longest = path.join(folder, `lock-new-${'0'.repeat(12)}`)
   if (Buffer.byteLength(longest) <= ADDRESS_BYTES_MAX) {
     return { at: name => path.join(folder, name), forget: () => undefined }
   }
   if (hasHandles) {
     const handle = fs.openSync(folder, 'r')
-    return { at: name => `${HANDLES}/${handle}/${name}`, forget: () => fs.closeSync(handle) }
+    return {
+      at: name => `${OPEN_FILES_FOLDER}/${handle}/${name}`,
+      forget: () => fs.closeSync(handle),
+    }
   }
   const link = path.join(os.tmpdir(), `sg-${randomBytes(6).toString('hex')}`)
   fs.symlinkSync(path.resolve(folder), link)
   return { at: name => path.join(link, name), forget: () => fs.rmSync(link, { force: true }) }
 }
 
-async function take(folder: string, own: string, at: (name: string) => string): Promise<boolean> {
+/** Links the listening socket `own` to the next number. Returns false if the lock is held. */
+async function acquire(
+  folder: string,
+  own: string,
+  at: (name: string) => string,
+): Promise<boolean> {
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const numbers = numbersIn(folder)
       for (const number of numbers) if (await isAlive(at(`lock-${number}`))) return false
       const next = Math.max(0, ...numbers) + 1
       if (link(path.join(folder, own), path.join(folder, `lock-${next}`))) {
-        return settle(folder, next)
+        return confirmHighest(folder, next)
       }
     }
     return false
@@ -91,8 +105,12 @@ async function take(folder: string, own: string, at: (name: string) => string): 
   }
 }
 
-/** Someone who was slower may have linked a number that was free only because it had gone. */
-function settle(folder: string, taken: number): boolean {
+/**
+ * Confirms that `taken` is the highest number, and removes the older sockets. A slow process may
+ * have linked a number that was free only because a newer holder had removed it; that process has
+ * not won the lock.
+ */
+function confirmHighest(folder: string, taken: number): boolean {
   const numbers = numbersIn(folder)
   if (numbers.some(number => number > taken)) {
     fs.rmSync(path.join(folder, `lock-${taken}`), { force: true })
@@ -106,12 +124,12 @@ function settle(folder: string, taken: number): boolean {
 
 function numbersIn(folder: string): readonly number[] {
   return fs.readdirSync(folder).flatMap(name => {
-    const digits = NAME.exec(name)?.[1]
+    const digits = SOCKET_NAME.exec(name)?.[1]
     return digits === undefined ? [] : [Number(digits)]
   })
 }
 
-/** False when the name is taken. */
+/** Creates a hard link. Returns false if the name `to` already exists. */
 function link(from: string, to: string): boolean {
   try {
     fs.linkSync(from, to)
@@ -122,7 +140,7 @@ function link(from: string, to: string): boolean {
   }
 }
 
-/** Does not keep the process running. */
+/** Listens on the socket, without keeping the process alive. */
 function listen(address: string): Promise<net.Server> {
   return new Promise((resolve, reject) => {
     const server = net.createServer(socket => socket.destroy())
@@ -134,7 +152,10 @@ function listen(address: string): Promise<net.Server> {
   })
 }
 
-/** A stopped process still counts: the kernel takes connections for it. */
+/**
+ * Whether a process listens at the address. A suspended process counts, since the kernel accepts
+ * connections for it.
+ */
 function isAlive(address: string): Promise<boolean> {
   return new Promise(resolve => {
     const socket = net.connect(address)

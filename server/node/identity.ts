@@ -22,8 +22,8 @@ import { openStartCounts, STARTS_FILE } from './start-counts.ts'
 import { VOTES_FILE } from './vote-file.ts'
 
 /**
- * The replica that a data directory belongs to. `incarnation`: 16 hex digits, new for each
- * directory.
+ * The replica that a data directory belongs to. `incarnation` is 16 hex digits, chosen at random
+ * for each new directory.
  */
 export type Identity = {
   readonly cluster: string
@@ -74,14 +74,14 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   if (release === null) refuse(dir, 'is in use by another process')
   try {
     const found = readIdentity(dir)
-    if (found !== null) compare(dir, found, options)
+    if (found !== null) checkIdentity(dir, found, options)
     const isKept = found !== null && options.isNewIncarnation !== true
     const identity = isKept ? found : writeIdentity(options)
     const [logDir, storeDir] = FOLDERS.map(name => path.join(dir, name))
     if (logDir === undefined || storeDir === undefined) throw new Error('two folders')
     for (const folder of [logDir, storeDir]) {
       fs.mkdirSync(folder, { recursive: true, mode: 0o700 })
-      // A copy may have made it world-readable, and the parent directory need not be private.
+      // Copying may have made the folder world-readable, and its parent need not be private.
       if ((fs.statSync(folder).mode & 0o007) !== 0) fs.chmodSync(folder, 0o700)
     }
     await syncDirectory(dir)
@@ -93,10 +93,13 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   }
 }
 
-/** Other users may list the directory: its data is in private files and subfolders. */
+/**
+ * Creates the directory if needed, and checks that it belongs to this user. Other users may be able
+ * to list it, since the data is in private files and subfolders.
+ */
 async function makePrivate(dir: string): Promise<void> {
-  const made = makeFolder(dir)
-  if (made !== undefined) await syncDirectory(path.dirname(made))
+  const created = makeFolder(dir)
+  if (created !== undefined) await syncDirectory(path.dirname(created))
   refuseShared(dir)
   const foreign = accessProblem(dir) ?? foreignFile(dir)
   if (foreign === null) return
@@ -128,13 +131,13 @@ function refuseShared(dir: string): void {
   refuse(dir, `is writable by other users (mode ${shownMode(found)}): ${advice}`)
 }
 
-/** Null in a directory without data. */
+/** Reads the directory's identity. Returns null if the directory holds no data yet. */
 function readIdentity(dir: string): Identity | null {
   const file = path.join(dir, FILE)
   if (!fs.existsSync(file)) {
-    const left = FOLDERS.filter(name => fs.existsSync(path.join(dir, name)))
-    if (left.length === 0) return null
-    refuse(dir, `holds data (${left.join(', ')}) but no ${FILE}: restore that, or start empty`)
+    const existing = FOLDERS.filter(name => fs.existsSync(path.join(dir, name)))
+    if (existing.length === 0) return null
+    refuse(dir, `holds data (${existing.join(', ')}) but no ${FILE}: restore that, or start empty`)
   }
   return parseIdentity(dir, fs.readFileSync(file, 'utf8'))
 }
@@ -151,18 +154,18 @@ function parseIdentity(dir: string, text: string): Identity {
   if (format !== FORMAT) {
     refuse(dir, `has format ${format}; this program knows ${FORMAT}: written by a newer version?`)
   }
-  const isWhole =
+  const isValid =
     typeof cluster === 'string' &&
     typeof gid === 'number' &&
     typeof replica === 'number' &&
     (kind === 'shardmaster' || kind === 'shardkv') &&
     typeof incarnation === 'string' &&
     /^[0-9a-f]{16}$/.test(incarnation)
-  if (!isWhole) refuse(dir, `has a damaged ${FILE}`)
+  if (!isValid) refuse(dir, `has a damaged ${FILE}`)
   return { cluster, gid, replica, kind, incarnation }
 }
 
-function compare(dir: string, found: Identity, wanted: DataDirectoryOptions): void {
+function checkIdentity(dir: string, found: Identity, wanted: DataDirectoryOptions): void {
   for (const field of ['cluster', 'kind', 'gid', 'replica'] as const) {
     if (found[field] === wanted[field]) continue
     refuse(dir, `belongs to ${field} ${found[field]}, not ${wanted[field]}`)

@@ -1,6 +1,7 @@
-// `starts.json` in a data directory: its own start count, and the last known counts of its peers
-// (network/rollback-detection.ts). It is written before the first message is sent. Older releases
-// ignore it.
+// Reads and writes `starts.json` in a data directory. The file counts how often this replica has
+// started, and keeps the last known counts of its peers. A count that falls reveals a directory
+// restored from an old copy (network/rollback-detection.ts). The file is written before the first
+// message is sent. Older releases ignore it.
 
 import fs from 'node:fs'
 import path from 'node:path'
@@ -33,7 +34,7 @@ export function openStartCounts(dir: string): StartCounts {
 
 function read(file: string): { readonly count: number; readonly peers: Map<string, KnownStart> } {
   const peers = new Map<string, KnownStart>()
-  const value = parsed(file)
+  const value = readJson(file)
   if (!isRecord(value) || typeof value.count !== 'number') return { count: 0, peers }
   for (const [replica, known] of Object.entries(isRecord(value.peers) ? value.peers : {})) {
     if (!isRecord(known)) continue
@@ -44,8 +45,11 @@ function read(file: string): { readonly count: number; readonly peers: Map<strin
   return { count: value.count, peers }
 }
 
-/** Null if the file is missing or damaged. Peers then treat the directory as rolled back. */
-function parsed(file: string): unknown {
+/**
+ * Parses the file. Returns null if it is missing or damaged; peers then treat the directory as
+ * rolled back.
+ */
+function readJson(file: string): unknown {
   try {
     return JSON.parse(fs.readFileSync(file, 'utf8'))
   } catch (error) {

@@ -1,6 +1,6 @@
 // Holds requests during a planned change of leader. After a leadership transfer or a membership
-// change, the next leader is known within a few syncs. Requests that were rejected meanwhile would
-// try replicas that know no more, with growing backoff.
+// change, the next leader is known within a few disk syncs. Without this wait, rejected requests
+// would be retried, with growing backoff, at replicas that do not know the leader either.
 
 import type { Event } from '../base/contract.ts'
 import { SUCCESSION_MS } from '../base/limits.ts'

@@ -1,6 +1,7 @@
-// `votes` in a data directory: the vote histories that this replica knows. It is overwritten in place
-// and not synced, so an update is cheap and needs no free space. A stale or torn file loses evidence,
-// but cannot invent any.
+// The file `votes` in a data directory. It records how far each replica of the group has voted,
+// which reveals a replica restored from an old copy (network/vote-history.ts). The file is
+// overwritten in place and not synced, so an update is cheap and needs no free space. A stale or
+// torn file may miss a rollback, but never reports a false one.
 
 import fs from 'node:fs'
 import { join } from 'node:path'
@@ -8,11 +9,12 @@ import { fnv1a } from '../base/bytes.ts'
 import { isOutOfRoom } from '../storage/log/files.ts'
 
 export const VOTES_FILE = 'votes'
-/** Enough for the histories of the largest group. */
+/** The size to which the file is padded: enough for the vote histories of the largest group. */
 const FILE_BYTES = 12 * 1024
 
 /**
- * The first line is a checksum of the second. Anything after that is left over from earlier writes.
+ * The open file. Its first line is a checksum of the second, which holds the content. Anything
+ * after that is padding, or left over from earlier writes.
  */
 export class VoteFile {
   private readonly fd: number
@@ -22,7 +24,7 @@ export class VoteFile {
     this.fd = fs.openSync(join(dir, VOTES_FILE), fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600)
   }
 
-  /** Call once, before the first write. */
+  /** Returns the content, or undefined if it is missing or torn. Call once, before any write. */
   read(): string | undefined {
     const [checksum, text = ''] = fs.readFileSync(this.fd, 'latin1').split('\n')
     return checksum === String(fnv1a(text)) ? text : undefined

@@ -3,7 +3,10 @@
 // promotes their contents to the old generation. That costs a third of a replica's garbage
 // collection.
 
-/** An id combines an index into the table with the number of times that the index was used. */
+/**
+ * The capacity of the table. An id combines an index into the table with the number of times that
+ * the index was used.
+ */
 const INDEXES = 2 ** 17
 /** Ids wrap around here, because V8 allocates larger numbers on the heap. */
 const IDS_END = 2 ** 31
@@ -20,7 +23,8 @@ export class Waiters<Reply> {
   }
 
   /**
-   * Returns the request's id, which is positive and differs from the last 16,000 ids of its index.
+   * Stores the callback and returns the request's id. The id is positive, and differs from the last
+   * 16,000 ids that used the same index.
    */
   add(done: (reply: Reply) => void): number {
     const index = this.free.pop() ?? this.waiting.length

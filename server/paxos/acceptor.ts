@@ -15,7 +15,10 @@ import { recordValue } from './version-marker.ts'
 type Prepare = Extract<PaxosMessage, { type: 'prepare' }>
 type Accept = Extract<PaxosMessage, { type: 'accept' }>
 
-/** Phase 1b. A repeated ballot is promised again, since the first reply may have been lost. */
+/**
+ * Handles a prepare (phase 1b). A repeated ballot is promised again, since the first reply may have
+ * been lost.
+ */
 export function onPrepare(state: PeerState, from: Sender, message: Prepare): void {
   const { log } = state
   const request = { phase: 'prepare', ballot: message.ballot, slot: 0 } as const
@@ -57,13 +60,13 @@ function setPromised(state: PeerState, ballot: Ballot): void {
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
-  // Also end a pre-vote for a higher ballot, which would depose the candidate just promised to.
+  // Even a pre-vote for a higher ballot ends: it would depose the candidate that has this promise.
   if (state.candidate !== null && compareBallots(ballot, state.candidate.ballot) !== 0) {
     loseElection(state, 'ballot')
   }
 }
 
-/** Phase 2b. */
+/** Handles an accept (phase 2b). */
 export function onAccept(state: PeerState, from: Sender, message: Accept): void {
   const { log } = state
   const { ballot, slot, value } = message
@@ -87,8 +90,8 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
 }
 
 /**
- * Entries accepted after a gap stay in memory until the gap closes, which can take hours with a
- * snapshot. This limits how many pile up.
+ * Whether the slot is too far beyond the decided ones to be accepted. Entries after a gap stay in
+ * memory until the gap closes, which can take hours if a snapshot is needed.
  */
 function isTooFarAhead({ log, catchUp, settings }: PeerState, slot: Slot): boolean {
   if (slot > log.decided + settings.retainedSlots) return true

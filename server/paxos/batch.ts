@@ -10,8 +10,8 @@ import type { Member } from './message.ts'
 export type Batch = { readonly wallMs: number; readonly commands: readonly Uint8Array[] }
 
 /**
- * A new cluster version (`rules`). `without` lists the replicas, of any group, that the operator
- * has given up on: the upgrade does not wait for them.
+ * A change to the cluster version `rules`. `without` lists the replicas, of any group, that the
+ * operator has excluded: the upgrade does not wait for them.
  */
 export type VersionChange = { readonly rules: number; readonly without: readonly Address[] }
 

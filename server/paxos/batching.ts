@@ -12,7 +12,10 @@ export class BatchSizeEstimate {
   /** The highest recent number of concurrent requests. */
   private recentPeak = 0
 
-  /** `waiting` counts the requests in the batch; `count` also includes those in flight. */
+  /**
+   * Whether a batch of `waiting` requests is complete. `count` is the number of concurrent
+   * requests, including those in flight.
+   */
   isComplete(waiting: number, count: number): boolean {
     this.recentPeak = Math.max(this.recentPeak, count)
     return waiting >= COMPLETE_FRACTION * this.recentPeak

@@ -80,7 +80,10 @@ function tryBootstrap(state: PeerState): void {
   state.effects.broadcast(state.others, { type: 'helloReply', formation: membership })
 }
 
-/** Records are written in order, so the membership is durable before this replica's first vote. */
+/**
+ * Adopts the group's first known membership. Records are written in order, so the membership is
+ * durable before this replica's first vote.
+ */
 function adoptMembership(state: PeerState, membership: Membership): void {
   state.membership = membership
   state.initialMembership = membership

@@ -20,7 +20,9 @@ export type CatchUp = {
   knownDecided: Slot
   /** The peer to fetch from: initially the one that reported `knownDecided`. */
   source: number
-  /** The source of the last snapshot. It retains the log after that snapshot; others may not. */
+  /**
+   * The peer that sent the last snapshot. It retains the log after that snapshot; others may not.
+   */
   preferredSource: number | null
   /** When this replica fell behind, µs; null while it is caught up. */
   behindSince: number | null
@@ -28,6 +30,7 @@ export type CatchUp = {
   fetch: { readonly from: Slot; readonly at: number; readonly source: number } | null
   /** The timeout of the fetch in flight, µs. */
   timeout: number
+  /** The snapshot being received; null if there is none. */
   snapshot: SnapshotTarget | null
   /** When the last probe was sent, µs: see `probeIfLeaderless`. */
   probedAt: number

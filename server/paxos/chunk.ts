@@ -1,6 +1,6 @@
 // The two encodings of a snapshot chunk. Every release understands a list of entries. The packed
-// encoding costs a third less on both sides, because it avoids JSON and checksums four bytes at a
-// time. A packed entry is: key length, key, value length, value.
+// encoding costs a third less CPU on both sides, because it avoids JSON and is checksummed four
+// bytes at a time. A packed entry is: key length, key, value length, value.
 
 import { ByteReader, ByteWriter, DecodeError, fnv1a, fnv1aBytes } from '../base/bytes.ts'
 import { STORE_KEY_BYTES_MAX } from '../base/limits.ts'

@@ -45,7 +45,10 @@ import {
 } from './state.ts'
 
 export type Candidate = {
-  /** May rise during the pre-vote; fixed afterwards, and durable before prepares are sent. */
+  /**
+   * The ballot may rise during the pre-vote. It is then fixed, and made durable before prepares are
+   * sent.
+   */
   ballot: Ballot
   /** The first slot that the candidate does not know to be decided. */
   readonly from: Slot
@@ -58,6 +61,7 @@ export type Candidate = {
   readonly promises: Map<number, Promise1b & { readonly incarnation: string }>
   /** When the prepares were sent, µs; 0 until then. */
   preparedAt: number
+  /** When each promise arrived, for the election's trace. */
   readonly timings: PromiseTiming[]
   /** When this phase's requests were last sent, µs. */
   sentAt: number
@@ -149,7 +153,8 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
   const { log, settings } = state
   const { min } = electionTimeout(state)
   const isLeaderless = state.leadership === null && state.now - state.leaderContactAt >= min
-  // Give a candidate that was just promised time to win, or two could preempt each other forever.
+  // Give the candidate that just got this replica's promise time to win. Otherwise two candidates
+  // could preempt each other forever.
   const awaitsAnother =
     state.now - state.promisedAt < min && state.promised.replica !== from.replica
   const isPromised = awaitsAnother || isWritingPromise(state)
@@ -157,7 +162,8 @@ export function onPreVote(state: PeerState, from: Sender, message: PreVote): voi
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
   const isHigher = compareBallots(message.ballot, state.promised) > 0
   noteDecided(state, from.replica, message.decided)
-  // A lagging candidate must catch up first. If the leader is missing here too, campaign instead.
+  // A lagging candidate must catch up first. If this replica has also lost the leader, it campaigns
+  // itself.
   if (isLeaderless && !isUpToDate && state.candidate === null) state.electionAt = state.now
   state.effects.send(from.replica, {
     type: 'preVoteReply',

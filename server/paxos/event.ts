@@ -29,7 +29,10 @@ export type PromiseTiming = {
 
 export type Resend = { readonly to: number; readonly at: number }
 
-/** `unreachable`: the leader can reach its followers, but they cannot connect to it. */
+/**
+ * Why a leader stepped down. `ballot`: it saw a higher ballot. `unreachable`: it can reach its
+ * followers, but they cannot connect to it.
+ */
 export type StepDownReason =
   | 'ballot'
   | 'noQuorum'
@@ -39,9 +42,16 @@ export type StepDownReason =
   /** The membership has changed, and the leader seeks re-election by the new voters. */
   | 'members'
 
-/** `leader`: the candidate heard from a live leader. */
+/**
+ * Why a candidate gave up. `leader` means that it heard from a live leader; see also
+ * `RejectReason`.
+ */
 export type ElectionLoss = 'ballot' | 'lease' | 'behind' | 'timeout' | 'leader'
 
+/**
+ * Why an acceptor rejected a request: it promised a higher ballot, its leader's lease still holds,
+ * or the candidate's log is too far behind.
+ */
 export type RejectReason = 'ballot' | 'lease' | 'behind'
 export type VotePhase = 'prepare' | 'accept' | 'heartbeat'
 
@@ -55,7 +65,10 @@ export type ProposalStats = {
   /** When the oldest command of the batch was queued; 0 if there is no command. */
   readonly queuedAt: number
   readonly proposedAt: number
-  /** In order of arrival. Replies after the decision are reported by `acceptedLate`. */
+  /**
+   * The acceptors' replies, in order of arrival. Replies after the decision are reported by
+   * `acceptedLate`.
+   */
   readonly acceptors: readonly AcceptorTiming[]
   /** The first few retransmissions, oldest first. */
   readonly resends: readonly Resend[]
@@ -86,14 +99,16 @@ export type PaxosEvent =
       /** When this replica proposed the change; null if it was not the leader. */
       readonly proposedAt: number | null
     }
-  /** The leader has timed out. `heardAt` is the last contact with it. */
+  /** This follower's election timer has expired. `heardAt` is its last contact with the leader. */
   | { readonly type: 'suspected'; readonly leader: Ballot; readonly heardAt: number }
   /** The pre-vote succeeded, and the candidate is persisting its own promise. */
   | { readonly type: 'electionStarted'; readonly ballot: Ballot; readonly startedAt: number }
   | {
       readonly type: 'electionWon'
       readonly ballot: Ballot
+      /** How many values of earlier leaders must be proposed again. */
       readonly inherited: number
+      /** How many gaps between those values are filled with noops. */
       readonly noops: number
       /** The first slot after the inherited values and the gaps between them. */
       readonly barrier: Slot
@@ -142,7 +157,7 @@ export type PaxosEvent =
     }
   /** Slots from…to were applied to the state machine in one step. */
   | { readonly type: 'applied'; readonly from: Slot; readonly to: Slot }
-  /** On the sender of a rejected request. `slot` is 0 unless the request was an accept. */
+  /** A peer has rejected this replica's request. `slot` is 0 unless the request was an accept. */
   | {
       readonly type: 'rejected'
       readonly phase: VotePhase
@@ -152,7 +167,7 @@ export type PaxosEvent =
       readonly promised: Ballot
       readonly reason: RejectReason
     }
-  /** On the acceptor that rejected a request. */
+  /** This replica has rejected a peer's request. */
   | {
       readonly type: 'refused'
       readonly phase: VotePhase
@@ -183,7 +198,7 @@ export type PaxosEvent =
       readonly to: number
       readonly startedAt: number
       readonly chunks: number
-      /** Absent if the store was copied as a file. */
+      /** The number of keys; absent if the store was copied as a file. */
       readonly keys?: number
       readonly bytes: number
     }
@@ -193,7 +208,7 @@ export type PaxosEvent =
       readonly replica: number
       readonly startedAt: number
       readonly chunks: number
-      /** Absent if the store was copied as a file. */
+      /** The number of keys; absent if the store was copied as a file. */
       readonly keys?: number
       readonly bytes: number
     }

@@ -13,13 +13,13 @@ import type { PeerState } from './state.ts'
 import { decideTail, type TailFilter } from './undecided-tail.ts'
 import { writeMarker } from './version-marker.ts'
 
-/** Issued by the shardmasters when they approve a recovery. */
+/** The instructions that the shardmasters issue when they approve a recovery. */
 export type RecoveryTicket = {
   /** The log's new id. */
   readonly formation: string
   /**
-   * A command that runs before the undecided ones, whose slots the lost majority may have decided
-   * differently.
+   * A command that is applied before the survivor's undecided commands. The lost majority may have
+   * decided other values in their slots.
    */
   readonly prelude: Uint8Array
   /** A command that announces the recovery to the state machine before it serves requests. */
@@ -53,8 +53,8 @@ export function forceRecovery(
 const SEPARATOR = '+'
 
 /**
- * Returns `ROOT+1.INCARNATION`, then `ROOT+2.INCARNATION`, and so on. The incarnation distinguishes
- * two survivors that recover from the same log.
+ * Returns the log's id after another recovery: `ROOT+1.INCARNATION`, then `ROOT+2.INCARNATION`, and
+ * so on. The incarnation distinguishes two survivors that recover from the same log.
  */
 function nextLogId(id: string, incarnation: string): string {
   return `${id.split(SEPARATOR)[0]}${SEPARATOR}${generationOf(id) + 1}.${incarnation.slice(0, 8)}`

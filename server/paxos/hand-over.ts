@@ -22,6 +22,10 @@ export function handOver(state: PeerState, to?: number): void {
   })
 }
 
+/**
+ * Releases the leader's lease, and schedules this replica's campaign. Replicas start one after
+ * another, so that they do not compete.
+ */
 export function onHandOver(
   state: PeerState,
   from: Sender,

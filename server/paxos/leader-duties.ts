@@ -32,7 +32,7 @@ export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat):
     ballot: message.ballot,
     confirm: message.confirm,
     sentAt: message.sentAt,
-    // Promotion relies on this slot, so a learner's snapshot counts only once it is flushed.
+    // The leader promotes by this slot, so a learner reports a snapshot only once it is flushed.
     decided: isFlushed ? state.log.decided : state.flushed,
     applied: state.applied,
   })
@@ -95,13 +95,17 @@ function isDiskTooSlow({ now, settings }: PeerState, { ownVotes }: Leadership): 
   return now - oldest.at > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)
 }
 
-/** A busy leader sends heartbeats more often, so that followers detect its failure sooner. */
+/**
+ * When the next heartbeat is due, µs. A busy leader sends heartbeats more often, so that followers
+ * detect its failure sooner.
+ */
 function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): number {
   const { lastBroadcastAt, proposedAt } = leadership
   const isBusy = lastBroadcastAt - proposedAt < settings.busy
   return lastBroadcastAt + (isBusy ? settings.heartbeatBusy : settings.heartbeat)
 }
 
+/** Whether a decision has gone unannounced for so long that it needs a heartbeat of its own. */
 function isNoticeDue(state: PeerState, leadership: Leadership): boolean {
   const isUnannounced = leadership.announcedDecided < state.log.decided
   return isUnannounced && state.now - leadership.unannouncedSince >= state.settings.decideNotice

@@ -43,6 +43,7 @@ export type Follower = {
   decided: Slot
 }
 
+/** An accept record of the leader that is not durable yet. `record` is its record number. */
 type OwnVote = {
   readonly record: number
   readonly slot: Slot
@@ -64,13 +65,14 @@ export type Learner = {
 
 export type Leadership = {
   readonly ballot: Ballot
+  /** When this leadership began, µs. */
   readonly since: number
   /** The membership that elected this leader. */
   readonly membership: Membership | null
   /** Undecided values of earlier leaders that have not been re-proposed yet. */
   readonly inherited: Map<Slot, AcceptedEntry>
   readonly learners: Map<number, Learner>
-  /** When the leader began to wait for responses from the next membership, µs. */
+  /** When the leader began to check that a quorum of the next membership is alive, µs. */
   livenessCheckAt: number
   readonly inFlight: SlotMap<InFlight>
   inFlightBytes: number
@@ -85,7 +87,7 @@ export type Leadership = {
   lastBroadcastAt: number
   /** When the last value was proposed, µs. */
   proposedAt: number
-  /** The highest decided watermark that was sent to followers. */
+  /** The highest slot that was announced to followers as decided. */
   announcedDecided: Slot
   /** When the oldest decision that is still unannounced was made, µs. */
   unannouncedSince: number
@@ -108,8 +110,8 @@ export function canPropose(state: PeerState, leadership: Leadership): boolean {
 }
 
 /**
- * Followers can form a quorum without the leader's disk. This bounds the leader's unwritten
- * backlog, which would otherwise grow until the disk looked stalled.
+ * Whether too many of the leader's own accepts are unwritten. Followers can form a quorum without
+ * the leader's disk, so without this limit the backlog would grow until the disk looked stalled.
  */
 export function isDiskBehind(settings: Settings, { ownBytes }: Leadership): boolean {
   return ownBytes >= settings.pipelineBytes

@@ -1,7 +1,7 @@
-// Learning which slots are decided (§2.3 of Paxos Made Simple), on every replica. The leader
-// announces a watermark. A slot up to that watermark is decided here only if its entry was accepted
-// under the same leader's ballot, since a leader proposes one value per slot. An older entry may
-// hold a different value, so such slots are fetched (catch-up.ts).
+// How every replica learns which slots are decided (§2.3 of Paxos Made Simple). The leader
+// announces a watermark: the slot up to which all are decided. Such a slot is decided here only if
+// its entry was accepted under that leader's ballot, since a leader proposes one value per slot. An
+// older entry may hold a different value, so the slot is then fetched (catch-up.ts).
 
 import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
@@ -31,7 +31,10 @@ export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
   delayElection(state)
 }
 
-/** Whether the leader's message came late. A gap of a whole election timeout is an outage. */
+/**
+ * Whether the leader's message came late. A gap of a whole election timeout counts as an outage
+ * instead.
+ */
 function isLate({ now, leaderContactAt, settings }: PeerState): boolean {
   const gap = now - leaderContactAt
   return gap > settings.steadyGap && gap < settings.electionMin

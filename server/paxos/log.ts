@@ -16,7 +16,7 @@ export class Log {
   first: Slot = 1
   /** Every slot up to this one is decided. */
   decided: Slot = 0
-  /** The highest slot with an entry, or `decided`. */
+  /** The highest slot with an entry, and at least `decided`. */
   highest: Slot = 0
   bytes = 0
   private readonly entries = new SlotMap<LogEntry>()
@@ -79,10 +79,10 @@ export class Log {
   }): void {
     if (this.decided - this.first < limits.slots && this.bytes <= limits.bytes) return
     const slots = limits.slots - Math.floor(limits.slots / 16)
-    const bytesLeft = limits.bytes - Math.floor(limits.bytes / 16)
+    const bytesTarget = limits.bytes - Math.floor(limits.bytes / 16)
     let below = this.first
     let { bytes } = this
-    while (below <= limits.upTo && (this.decided - below >= slots || bytes > bytesLeft)) {
+    while (below <= limits.upTo && (this.decided - below >= slots || bytes > bytesTarget)) {
       bytes -= (this.entries.get(below)?.value.length ?? 0) + ENTRY_OVERHEAD_BYTES
       below += 1
     }

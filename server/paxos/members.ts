@@ -1,10 +1,10 @@
 // Tracks which replicas vote in which slot.
 //
-// A membership change is a value in the log. It takes effect `membersWindow` slots after its own.
-// No leader proposes further than that beyond the decided watermark, so a proposer always knows the
-// voters of its slot. When a change takes effect, the leader seeks re-election by the new voters
-// (election.ts). A change that is decided while another is pending has no effect. promotion.ts
-// chooses the changes.
+// A membership change is a value in the log. It takes effect `membersWindow` slots after the slot
+// that holds it. No leader proposes more than that many slots beyond the last decided one, so a
+// proposer always knows the voters of its slot. When a change takes effect, the leader seeks
+// re-election by the new voters (election.ts). A change that is decided while another is pending
+// has no effect. promotion.ts chooses the changes.
 
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
@@ -46,7 +46,10 @@ export function applyMembers(
   return true
 }
 
-/** The change that a decided value makes; null if it is no change or is out of turn. */
+/**
+ * Returns the change that a decided value makes. Null if the value is no membership change, does
+ * not directly follow `last`, or was decided while `last` was pending.
+ */
 function changeFrom(
   last: MembersChange | null,
   slot: Slot,

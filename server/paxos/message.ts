@@ -55,10 +55,14 @@ export type AcceptedEntry = {
 
 export type DecidedEntry = { readonly slot: Slot; readonly value: Uint8Array }
 
-/** Slot 0 requests any snapshot. Otherwise: the keys after `cursor` in the snapshot at `slot`. */
+/**
+ * Requests the keys after `cursor` in the snapshot taken at `slot`. Slot 0 requests the start of
+ * any snapshot.
+ */
 type SnapshotFetch = {
   readonly slot: Slot
   readonly cursor: ByteString
+  /** Whether the sender understands the packed encoding of a chunk (chunk.ts). */
   readonly takesPacked?: boolean
 }
 
@@ -68,7 +72,7 @@ type SnapshotChunk = {
   readonly after: ByteString
   readonly entries: readonly StoreEntry[]
   readonly isLast: boolean
-  /** Covers keys and values, so that a corrupted chunk is never installed. */
+  /** A checksum of the keys and values, so that a corrupted chunk is never installed. */
   readonly checksum: number
   /** Replaces `entries` if the request set `takesPacked`: see chunk.ts. */
   readonly packed?: Uint8Array
@@ -120,7 +124,7 @@ export const PAXOS_MESSAGES = {
       slot,
       value: bytes,
       decided: slot,
-      /** The newest round of read confirmation; 0 for none. */
+      /** The number of the leader's newest round of read confirmation (reads.ts); 0 for none. */
       confirm: uint,
       /** The leader's clock at sending, µs. The reply echoes it, since leases count from then. */
       sentAt: uint,
@@ -145,7 +149,8 @@ export const PAXOS_MESSAGES = {
   ]),
   heartbeatReply: message({ ballot, confirm: uint, sentAt: uint, decided: slot, applied: slot }),
 
-  // A higher ballot was promised, a lease still holds, or the candidate's log is too far behind.
+  // Rejects a request: a higher ballot was promised, a lease still holds, or the candidate's log is
+  // too far behind.
   reject: message({
     phase: oneOf('prepare', 'accept', 'heartbeat'),
     /** The slot of a rejected accept; 0 otherwise. */

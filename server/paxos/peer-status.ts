@@ -58,8 +58,9 @@ export function leaderOf({
 }
 
 /**
- * Called in each step to record when the replica was last able to serve. Returns true the first
- * time that it is. `isLeading`: the replica leads and has applied all inherited slots.
+ * Records, in each step, when the replica was last able to serve. Returns true only when the
+ * replica becomes ready for the first time. `isLeading` is true if it leads and has applied the
+ * slots of earlier leaders.
  *
  * The replica stays ready for one election timeout, so a change of leader or a slot in flight is no
  * outage. That timeout is measured against the clock of the last step, not of the status request:

@@ -69,8 +69,11 @@ export type PeerOptions = {
   readonly nowMicros: number
   /** Start as the only voter, because the majority is lost for good: see forced-recovery.ts. */
   readonly isForcedRecovery?: boolean
-  /** Accompanies a forced recovery of a shardkv group, from cluster version 3 on. */
+  /**
+   * The shardmasters' approval of a forced recovery of a shardkv group, from cluster version 3 on.
+   */
   readonly recovery?: RecoveryTicket | null
+  /** Tells a forced recovery which undecided commands to omit. */
   readonly machine?: TailFilter
   /** Set if the store was just copied from another replica as a file. */
   readonly copied?: CopiedFrom | null
@@ -100,7 +103,7 @@ export function createPeer(options: PeerOptions): PeerState {
     promised,
     marker: { rules: marked, record: 0 },
     lastRequestAt: nowMicros,
-    // The replica may have granted a lease just before it restarted, and must honour it.
+    // The replica may have granted a lease just before it restarted, and must honour that lease.
     leaseHeldUntil: promised.round === 0 ? 0 : nowMicros + settings.leaseHold,
     highestRound: promised.round,
     electionAt: 0,
@@ -318,7 +321,7 @@ function sendAccepted(
   effects.event({ type: 'acceptAnswered', slot, ballot, receivedAt, ...took })
 }
 
-/** A new membership has taken effect: the leader needs promises from the new voters. */
+/** Seeks re-election after a membership change, since the leader needs the new voters' promises. */
 function reelectAfterChange(state: PeerState): void {
   stepDown(state, 'members')
   seekReelection(state)

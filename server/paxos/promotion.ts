@@ -60,9 +60,9 @@ export function onLearnerProgress(
 }
 
 /**
- * The learner promised a higher ballot in a failed election and would reject this leader forever,
- * so the leader seeks re-election with a higher ballot. It does so only within its lease: after
- * that, another replica may be leading.
+ * Handles a learner's rejection of a heartbeat. The learner promised a higher ballot in a failed
+ * election and would reject this leader forever, so the leader seeks re-election with a higher
+ * ballot. It does so only within its lease: after that, another replica may be leading.
  */
 export function onLearnerReject(
   state: PeerState,
@@ -149,8 +149,9 @@ export function isReplacementIncarnation(
 }
 
 /**
- * The learner that is ready to replace its own earlier incarnation, or null. That incarnation no
- * longer votes, so the group can only gain: staying caught up for one election timeout is enough.
+ * Returns the learner that is ready to replace its own earlier incarnation, or null. The earlier
+ * incarnation no longer votes, so replacing it carries no risk, and the learner needs to stay
+ * caught up for only one election timeout.
  */
 function replacementFor(
   state: PeerState,
@@ -224,7 +225,10 @@ function hasResponsiveQuorum(
   return responsive.length * 2 > members.length
 }
 
-/** A new leader counts every follower as responsive for the first election timeout. */
+/**
+ * Whether the follower has responded within an election timeout. A new leader counts every follower
+ * as responsive at first.
+ */
 function isResponsive(
   { now, settings }: PeerState,
   { followers, since }: Leadership,
@@ -234,7 +238,10 @@ function isResponsive(
   return now - lastContactAt <= settings.electionMax
 }
 
-/** If only the leader remains to be removed, transfers the leadership to a voter that can do it. */
+/**
+ * If only the leader remains to be removed, transfers the leadership, so that its successor removes
+ * it.
+ */
 function transferIfLastToRemove(
   state: PeerState,
   leadership: Leadership,

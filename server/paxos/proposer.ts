@@ -24,7 +24,7 @@ import { recordValue } from './version-marker.ts'
 
 type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 
-/** Shared by all proposals until their first resend, to save an allocation. */
+/** The empty list that all proposals share until their first resend, to save an allocation. */
 const NO_RESENDS: readonly Resend[] = []
 
 export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
@@ -117,7 +117,8 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
 
 /**
  * Re-proposes the values that earlier leaders may have decided, with noops in the gaps and in the
- * barrier slot. Stops at the end of the membership window, and continues as slots are decided.
+ * first slot after them (`barrier`). Stops at the first slot whose voters are not known yet
+ * (members.ts), and continues as slots are decided.
  */
 export function proposeInherited(state: PeerState, leadership: Leadership): void {
   const { inherited, barrier } = leadership

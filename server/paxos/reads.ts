@@ -63,7 +63,10 @@ export function readsReady<Reply>(
   return ready
 }
 
-/** Whether to delay the next round. The clients of the `answered` reads will soon send more. */
+/**
+ * Whether to delay the next round because more reads are expected. `answered` counts the reads just
+ * confirmed, whose clients will soon send more.
+ */
 function awaitsMore({ settings }: PeerState, reads: Reads<unknown>, answered: number): boolean {
   const { batchSize, lastLength } = reads
   const { length } = reads.waiting
@@ -118,7 +121,9 @@ function countOf(reads: readonly WaitingRead<unknown>[]): number {
   return reads.reduce((sum, { count }) => sum + count, 0)
 }
 
-/** Prepares the replies while their confirmation is in flight. They are sent only after it. */
+/**
+ * Prepares the replies while their confirmation is in flight. They are sent only once it arrives.
+ */
 export function readAhead<Reply>(reads: Reads<Reply>, read: (request: unknown) => Reply): void {
   if (!reads.needsReadAhead) return
   reads.needsReadAhead = false

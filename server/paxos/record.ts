@@ -11,7 +11,9 @@ export type LogRecord =
   /** The membership at bootstrap, or after a forced recovery. */
   | { readonly type: 'formed'; readonly formation: Membership }
   | { readonly type: 'promise'; readonly ballot: Ballot }
-  /** Accepted under `ballot`; `decided` is the acceptor's own watermark at that time. */
+  /**
+   * A value accepted under `ballot`. `decided` is the acceptor's last decided slot at that time.
+   */
   | {
       readonly type: 'accept'
       readonly slot: Slot
@@ -22,11 +24,13 @@ export type LogRecord =
   /** A value that is known to be decided, usually from catch-up. */
   | { readonly type: 'learn'; readonly slot: Slot; readonly value: Uint8Array }
   /**
-   * A snapshot taken at this slot replaced the store. Earlier entries between the watermark and
-   * this slot may hold values that were never decided.
+   * A snapshot taken at this slot replaced the store. Earlier entries up to this slot that were not
+   * known to be decided may hold values that never were.
    */
   | { readonly type: 'installed'; readonly slot: Slot }
-  /** The version marker: only releases that support cluster version `rules` may start here. */
+  /**
+   * The version marker: only releases that support cluster version `rules` may start on this log.
+   */
   | { readonly type: 'marked'; readonly rules: number }
 
 const FORMED = 1

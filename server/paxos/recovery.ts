@@ -1,7 +1,8 @@
 // Rebuilds an acceptor's state from its log records at startup: the highest promise, the last entry
-// of each slot, and the decided watermark, as far as the entries continue the store without a gap.
-// A watermark covers the entries recorded before it. A crash preserves a prefix of the records, so
-// a watermark never survives without those entries.
+// of each slot, and the watermark, which is the highest slot that a record shows as decided.
+// Entries count as decided only as far as they continue the store without a gap. A watermark covers
+// the entries recorded before it. A crash preserves a prefix of the records, so a watermark never
+// survives without those entries.
 
 import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
 import { Log } from './log.ts'
@@ -11,7 +12,7 @@ import type { LogRecord } from './record.ts'
 export type Recovered = {
   readonly membership: Membership | null
   readonly promised: Ballot
-  /** The cluster version of the version marker (version-marker.ts). */
+  /** The cluster version that a release must support to start on this log (version-marker.ts). */
   readonly marked: number
   readonly log: Log
 }
@@ -19,13 +20,15 @@ export type Recovered = {
 type Entry = {
   readonly ballot: Ballot
   readonly value: Uint8Array
-  /** The slot is decided, but perhaps with another value, as when a snapshot skipped over it. */
+  /** Whether the slot may have been decided with another value, as when a snapshot skipped it. */
   isDoubtful: boolean
 }
 
 type Entries = ReadonlyMap<Slot, Entry>
 
-/** `applied` is the last slot that the store has applied, and is therefore decided. */
+/**
+ * Replays the records. `applied` is the last slot that the store has applied, and so is decided.
+ */
 export function recover(records: readonly LogRecord[], applied: Slot): Recovered {
   let membership: Membership | null = null
   let promised = ZERO_BALLOT
@@ -39,7 +42,8 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
     }
     if (record.type === 'accept') {
       const { slot, ballot, value } = record
-      // Only undecided slots are accepted, so a restart had lost the decision of a slot this low.
+      // An accept at or below the watermark means that a restart had forgotten the slot's decision.
+      // The accepted value may differ from the decided one.
       entries.set(slot, { ballot, value, isDoubtful: slot <= watermark })
       watermark = Math.max(watermark, record.decided)
     }
@@ -53,7 +57,10 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
   return { membership, promised, marked, log: rebuild(entries, applied, watermark) }
 }
 
-/** Doubtful entries stay, since an acceptor must remember them, but do not count as decided. */
+/**
+ * Marks the entries in `from`…`to` as doubtful. They stay, since an acceptor must remember them,
+ * but do not count as decided.
+ */
 function markDoubtful(entries: Entries, from: Slot, to: Slot): void {
   for (const [slot, entry] of entries) if (slot >= from && slot <= to) entry.isDoubtful = true
 }

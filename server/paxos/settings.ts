@@ -5,13 +5,17 @@ import * as limits from '../base/limits.ts'
 
 export type Settings = {
   readonly heartbeat: number
-  /** The heartbeat interval for the period `busy` after a proposal. */
+  /** The heartbeat interval of a leader that has proposed recently. */
   readonly heartbeatBusy: number
+  /** How long a proposal counts as recent. */
   readonly busy: number
   /** The range of the random election timeout. */
   readonly electionMin: number
   readonly electionMax: number
-  /** A shorter range, for a leader with no gap above `steadyGap` in the last `steady` µs. */
+  /**
+   * A shorter range, used if no gap between the leader's messages exceeded `steadyGap` in the last
+   * `steady` µs.
+   */
   readonly electionFastMin: number
   readonly electionFastMax: number
   readonly steadyGap: number
@@ -23,13 +27,19 @@ export type Settings = {
   /** The range of the timeout after which an accept is resent. */
   readonly resendMin: number
   readonly resend: number
-  /** Accepts for spare followers are held back for this long, or up to this many bytes. */
+  /** Accepts for followers that a quorum does not need are held back for this long (thrifty.ts). */
   readonly spareHold: number
+  /** Held-back accepts are sent early once they exceed this size. */
   readonly spareBytes: number
-  /** The range of the timeout after which a thrifty leader falls back to all followers. */
+  /**
+   * The range of the timeout after which a leader that sent to only a quorum sends to all
+   * followers.
+   */
   readonly thriftyTimeoutMin: number
   readonly thriftyTimeout: number
-  /** The range of how long that fallback lasts; it doubles while timeouts recur. */
+  /**
+   * The range of how long the leader then sends to all. The period doubles while timeouts recur.
+   */
   readonly sendToAllMin: number
   readonly sendToAll: number
   /** The initial interval at which a candidate resends to peers that have not responded. */
@@ -76,13 +86,13 @@ export type Settings = {
   readonly snapshotChunkBytes: number
   /** A snapshot that no peer has used for this long is closed. */
   readonly snapshotIdle: number
-  /**
-   * The intervals between state comparisons (replica/compare.ts): under writes, without writes,
-   * after a full pass, and after a full pass during which nothing was written.
-   */
+  /** The interval between comparisons of the replicas' state under writes (replica/compare.ts). */
   readonly compare: number
+  /** The interval between comparisons while nothing is written. */
   readonly compareQuiet: number
+  /** The pause after the whole state was compared. */
   readonly comparePause: number
+  /** The interval between comparisons if nothing was written during the last full pass. */
   readonly compareIdle: number
   /** The interval at which the leader polls the cluster versions that its members support. */
   readonly versionPoll: number
@@ -92,6 +102,7 @@ export type Settings = {
   readonly promoteAfter: number
   /** How long a voter must be silent before a new incarnation of it takes over its vote. */
   readonly replaceAfter: number
+  /** Whether each read is confirmed by a quorum, or may rely on the leader's lease. */
   readonly readPath: 'quorum' | 'lease'
 }
 

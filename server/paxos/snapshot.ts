@@ -31,7 +31,9 @@ type Transfer = Progress & {
   /** The last key sent. The iterator stays open, because a seek costs as much as several chunks. */
   cursor: ByteString
   readonly iterator: Iterator<StoreEntry>
+  /** The next entry to send, already read from the iterator. */
   next: IteratorResult<StoreEntry>
+  /** The last chunk sent, kept in case the receiver requests it again. */
   last: Chunk | null
 }
 
@@ -45,7 +47,8 @@ export type SnapshotTarget = {
   cursor: ByteString
   replacement: StoreReplacement | null
   /**
-   * The source is past cluster version 0, so not the first release, which rejects `takesPacked`.
+   * Whether the source is known to support packed chunks, as its cluster version is above 0. The
+   * first release would reject a request with `takesPacked`.
    */
   canSourcePack: boolean
   requestedAt: number
@@ -85,7 +88,7 @@ export function onSnapshotFetch(
   const content = encodeChunk(entries, isPacked)
   transfer.last = { type: 'snapshotChunk', slot, after, isLast, ...content }
   state.effects.send(replica, transfer.last)
-  count(transfer, entries)
+  addProgress(transfer, entries)
   if (!isLast) return
   const { chunks, keys, bytes, startedAt } = transfer
   state.effects.event({ type: 'snapshotSent', slot, to: replica, chunks, keys, bytes, startedAt })
@@ -107,7 +110,7 @@ function transferAt(
   return transfer
 }
 
-function count(progress: Progress, entries: readonly StoreEntry[]): void {
+function addProgress(progress: Progress, entries: readonly StoreEntry[]): void {
   progress.chunks += 1
   progress.keys += entries.length
   for (const [key, value] of entries) progress.bytes += key.length + value.length
@@ -128,8 +131,8 @@ export function onLogFetched(state: PeerState, replica: number): void {
 }
 
 /**
- * A replica is copying the store as a file (runtime/store-copy/). The view is opened only so that
- * the log is retained, as for a snapshot.
+ * Called while a replica copies the store as a file (runtime/store-copy/). Opens a view only so
+ * that the log is retained, as for a snapshot.
  */
 export function onStoreCopyServed(state: PeerState, replica: number, copied?: Copied): void {
   const source = viewFor(state, 0)
@@ -252,7 +255,7 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
     target.replacement = state.store.beginReplacement()
   } else if (chunk.after !== target.cursor) return false
   target.replacement?.put(entries)
-  count(target.received, entries)
+  addProgress(target.received, entries)
   target.cursor = entries.at(-1)?.[0] ?? target.cursor
   target.tries = 0
   target.canSourcePack ||= versionInChunk(entries) > 0
@@ -294,7 +297,10 @@ function emitInstalled(
   state.effects.event({ type: 'caughtUp', ...before, ...part })
 }
 
-/** The snapshot skips decided slots that were not applied here, so their results are unknown. */
+/**
+ * Gives up on the requests that wait for decided but unapplied slots. The snapshot skips those
+ * slots, so their results are unknown.
+ */
 function abandonDecidedWaiters(state: PeerState): void {
   for (const [slot, waiters] of state.decidedWaiters) {
     state.lostWaiters.push(...waiters)

@@ -19,8 +19,8 @@ import type { SnapshotSource } from './snapshot.ts'
 import type { VersionMarker } from './version-marker.ts'
 
 /**
- * `forming` is a replica before bootstrap, and `stranger` is a learner: a replica without a vote.
- * Both names are released, in `/v1/status`.
+ * A replica's role. `forming` is a replica before bootstrap, and `stranger` is a learner: a replica
+ * without a vote. Both names appear in `/v1/status`, so they cannot change.
  */
 export type Role = 'forming' | 'stranger' | 'follower' | 'candidate' | 'leader'
 
@@ -31,13 +31,17 @@ export type WithheldReply = {
   readonly content: ReplyContent
 }
 
-/** An `accepted` is built only when it is sent, because it reports how long the write took. */
+/**
+ * The content of a withheld reply. An `accepted` message is built only when it is sent, because it
+ * reports how long the write took.
+ */
 export type ReplyContent =
   | { readonly type: 'message'; readonly message: Message }
   | {
       readonly type: 'accepted'
       readonly ballot: Ballot
       readonly slot: Slot
+      /** The leader's round of read confirmation, which the reply echoes (reads.ts). */
       readonly confirm: number
       readonly sentAt: number
       readonly receivedAt: number
@@ -73,20 +77,31 @@ export type PeerState = {
   change: MembersChange | null
   /** When this replica proposed `change`; null unless it was leading when `change` was decided. */
   changeProposedAt: number | null
-  /** The newest membership that a peer has reported, if newer than the one known then. */
+  /**
+   * A membership that a peer reported before this replica's log reached it. Catch-up trusts its
+   * members.
+   */
   reportedMembership: Membership | null
-  /** The earliest time at which another unknown sender is asked for its membership. */
+  /**
+   * When this replica may next send a `hello` to an unknown sender, to learn that sender's
+   * membership. This limits the rate of such messages.
+   */
   nextGreetingAt: number
   /** During bootstrap: the incarnations of the peers that have sent a hello, by replica id. */
   readonly bootstrapIncarnations: Map<number, string>
+  /** When the next `hello` is due: to all peers during bootstrap, later as a ping to the leader. */
   nextHelloAt: number
   promised: Ballot
+  /** The cluster version that a release must support to start on this log (version-marker.ts). */
   marker: VersionMarker
-  /** When this replica last promised a candidate, possibly itself; −Infinity once one has won. */
+  /**
+   * When this replica last gave its promise to a candidate, possibly itself. Reset to −Infinity
+   * once a leader is known.
+   */
   promisedAt: number
-  /** The number of the record that makes that promise durable. */
+  /** The number of the log record that holds the last promise to a candidate. */
   promiseRecord: number
-  /** The value of `leaderContactAt` at the time of that promise. */
+  /** The value of `leaderContactAt` at the time of the last promise to a candidate. */
   leaderContactAtPromise: number
   /** The ballot of the last leader heard from; null if there was none, or it stepped down. */
   leader: Ballot | null
@@ -98,11 +113,13 @@ export type PeerState = {
   lateAt: number
   /** When a member last sent this replica a request; initially the process's start time. */
   lastRequestAt: number
-  /** When the replica was last able to serve; −Infinity until it first is (peer-status.ts). */
+  /** When the replica was last able to serve (peer-status.ts); −Infinity if it never was. */
   readyAt: number
   /** No other candidate gets a promise before this time: the leader may be reading on its lease. */
   leaseHeldUntil: number
+  /** The highest round seen in any ballot. This replica's next ballot exceeds it. */
   highestRound: number
+  /** When this replica starts an election, unless it hears from a leader first. */
   electionAt: number
   candidate: Candidate | null
   leadership: Leadership | null
@@ -115,8 +132,9 @@ export type PeerState = {
   installed: Slot
   /** The write-ahead log may drop the records of slots below this one. */
   trimmedBelow: Slot
-  /** The number of the last durable record, and when it became durable. */
+  /** The number of the last durable record. */
   durable: number
+  /** When the last durable record became durable. */
   durableAt: number
   readonly withheldReplies: WithheldReply[]
   /** For each decided slot that is not applied yet: the waiting requests, in command order. */
@@ -198,7 +216,7 @@ export function sendWhenDurable(state: PeerState, to: number, content: ReplyCont
   state.withheldReplies.push({ after: state.effects.recordCount, to, content })
 }
 
-/** The candidate gives up and becomes a follower. */
+/** Ends this replica's candidacy, if it has one, and makes it a follower. */
 export function loseElection(state: PeerState, reason: ElectionLoss): void {
   const { candidate } = state
   if (candidate === null) return
@@ -216,8 +234,9 @@ export function loseElection(state: PeerState, reason: ElectionLoss): void {
 }
 
 /**
- * Gives the candidate just promised to, possibly this replica, one election timeout to win. The
- * timeout restarts when the promise is durable.
+ * Called after this replica gives its promise to a candidate, possibly itself. Postpones the next
+ * election by one timeout, so that the candidate can win. The timeout restarts when the promise is
+ * durable.
  */
 export function awaitCandidate(state: PeerState): void {
   state.promisedAt = state.now
@@ -243,8 +262,9 @@ export function noteDurable(state: PeerState, upTo: number, at: number): void {
 }
 
 /**
- * A deposed leader is still sending. If its silence was short, it was only late, so use the long
- * election timeout for a while.
+ * Called when a message arrives from a leader that this replica has already voted to replace. If
+ * that leader had been silent only briefly, it was late rather than dead, so the long election
+ * timeout is used for a while.
  */
 export function noteDeposedLeader(state: PeerState): void {
   if (state.now - state.leaderContactAtPromise < state.settings.electionMin)
@@ -268,7 +288,7 @@ export function delayElection(state: PeerState): void {
   state.electionAt = state.now + min + Math.floor(state.random() * (max - min))
 }
 
-/** Rejects a request, and reports this replica's promise and decided watermark to the sender. */
+/** Rejects a request, and reports this replica's promise and last decided slot to the sender. */
 export function reject(
   state: PeerState,
   to: Sender,

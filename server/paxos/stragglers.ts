@@ -1,7 +1,7 @@
-// Detects followers that are falling far behind. A quorum sets the pace of the log and waits for no
-// one else. A follower that lags by more than the retained log needs a full snapshot, and until
-// then the group tolerates one failure fewer. So background work slows down while there is a
-// straggler.
+// Detects stragglers: followers that are falling far behind. The log advances at the pace of a
+// quorum and waits for no other follower. One that lags by more than the retained log needs a full
+// snapshot, and until then the group tolerates one failure fewer. So background work slows down
+// while there is a straggler.
 
 import { STRAGGLER_SILENT_MS } from '../base/limits.ts'
 import type { Slot } from './message.ts'

@@ -22,7 +22,7 @@ export type Thrifty = {
   /** The first slot that is held back from the spare followers; 0 for none. */
   heldFrom: Slot
   heldBytes: number
-  /** When all followers had last been sent every slot, µs. */
+  /** The last time at which no accept was held back from any follower, µs. */
   sentToAllAt: number
   /** When the pending read confirmation was sent, µs; Infinity if there is none. */
   confirmSince: number
@@ -32,7 +32,10 @@ export type Thrifty = {
   sendToAllFor: number
 }
 
-/** A new leader starts by sending to all, since it does not know yet which followers respond. */
+/**
+ * Creates the state for a new leader, which starts by sending to all, since it does not know yet
+ * which followers respond.
+ */
 export function newThrifty(state: PeerState): Thrifty {
   const followers = (state.membership?.members.length ?? 0) - 1
   const hasSpare = quorumOf(state) - 1 < followers
@@ -83,8 +86,8 @@ export function activeFollowers(
 }
 
 /**
- * Sends the held-back accepts. Call this before broadcasting a decided watermark, or the spare
- * followers would see a gap.
+ * Sends the held-back accepts. Call this before announcing decided slots, or the spare followers
+ * would see a gap.
  */
 export function sendHeldAccepts(state: PeerState, leadership: Leadership): void {
   const { thrifty } = leadership

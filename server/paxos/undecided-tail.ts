@@ -12,12 +12,15 @@ import type { PeerState } from './state.ts'
 
 export type TailFilter = Pick<Machine<never, never>, 'omitsUndecided'>
 
-/** Decides all slots of the log. The command `prelude` runs before the first undecided command. */
+/**
+ * Decides all slots of the log. The command `prelude` is inserted before the first undecided one.
+ */
 export function decideTail(state: PeerState, prelude: Uint8Array | null, filter: TailFilter): void {
   const { log, effects, promised: ballot } = state
   const { decided, highest } = log
   const last = lastUsable(log)
-  // Erase unusable entries first: after a crash, a gap already filled would make them look usable.
+  // Overwrite the unusable entries with noops first. Otherwise, after a crash midway, the gap
+  // before them could be filled already, and they would look usable.
   for (let slot = highest; slot > last; slot--) {
     if (log.get(slot)?.value.length) {
       effects.record({ type: 'accept', slot, ballot, value: NOOP.value, decided })
@@ -27,7 +30,8 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
   const isCertain = state.membership?.members.length === 1 && state.role !== 'stranger'
   const isKept = (command: Uint8Array): boolean =>
     isCertain || !filter.omitsUndecided?.(command, state.marker.rules)
-  // The prelude joins the first batch: an extra slot would shift slot numbers that commands cite.
+  // The prelude joins the first batch, since an extra slot would shift the slot numbers to which
+  // commands refer.
   const first = prelude === null ? [] : [prelude]
   for (let slot = decided + 1; slot <= highest; slot++) {
     const value = (slot <= last ? log.get(slot)?.value : undefined) ?? NOOP.value
@@ -40,8 +44,9 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
 }
 
 /**
- * The last slot before a gap or a rise in ballot. Entries after a gap build on commands that are
- * missing here. So may the entries of a later leader, which can have replaced the earlier ones.
+ * Returns the last slot before a gap or a rise in ballot. Entries after a gap may depend on
+ * commands that are missing here. The same holds for the entries of a later leader, which may have
+ * replaced the values of the earlier slots.
  */
 function lastUsable(log: Log): Slot {
   let previous = log.get(log.decided + 1)

@@ -12,8 +12,8 @@ import type { LogRecord } from './record.ts'
 import type { PeerState } from './state.ts'
 
 /**
- * `rules` is the marked cluster version. `record` is the marker's record number, for comparison
- * with `durable`; 0 if the marker was read at startup.
+ * The latest marker. `rules` is its cluster version. `record` is its record number, which shows
+ * whether it is durable yet; 0 if the marker was read at startup.
  */
 export type VersionMarker = { readonly rules: number; readonly record: number }
 

@@ -5,7 +5,10 @@ import type { Attestation, Ownership } from '../base/ownership.ts'
 import { formatBallot } from '../paxos/ballot.ts'
 import type { PeerState } from '../paxos/state.ts'
 
-/** Returns null unless the replica leads and has applied all inherited slots. */
+/**
+ * Builds the attestation. Returns null unless the replica leads and has applied the slots of
+ * earlier leaders.
+ */
 export function attest(peer: PeerState, owned: () => Ownership | null): Attestation | null {
   const { leadership, applied: slot, now } = peer
   if (leadership === null || slot < leadership.barrier) return null

@@ -1,23 +1,25 @@
 // The commands that wait on the leader for a slot, and the size at which their batch is complete.
 //
 // A slot costs as much as dozens of the commands in it. If each batch left as soon as possible,
-// clients would split into cohorts that alternate forever, each with its own small slots. So a
-// batch waits for the clients of the slot in flight, and then for as long as each event-loop turn
-// adds commands (paxos/batching.ts, and `awaitsMore` in replica.ts).
+// clients would split into sets that take turns forever, each with its own small slots. So a batch
+// waits for the clients of the slot in flight, and then for as long as each event-loop turn adds
+// commands (paxos/batching.ts, and `awaitsMore` in replica.ts).
 
 import { BatchSizeEstimate } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
 
 export type Queued = {
   readonly command: Uint8Array
+  /** The id of the request that waits for the command's result, or null. */
   readonly waiter: number | null
+  /** When the command was queued, µs. */
   readonly at: number
 }
 
 export class CommandQueue {
   private commands: Queued[] = []
   private bytes = 0
-  /** Estimated from the commands that are queued or in flight. */
+  /** The expected size of a batch, estimated from the commands that are queued or in flight. */
   private readonly batchSize = new BatchSizeEstimate()
 
   get length(): number {
@@ -33,7 +35,10 @@ export class CommandQueue {
     this.bytes += queued.command.length
   }
 
-  /** `inFlight` counts the commands in undecided slots. */
+  /**
+   * Whether the next batch is large enough to propose. `inFlight` counts the commands in undecided
+   * slots.
+   */
   isComplete(inFlight: number, { batchWaitBytes }: Settings): boolean {
     const isNearlyAll = this.batchSize.isComplete(this.length, this.length + inFlight)
     return isNearlyAll || this.bytes >= batchWaitBytes

@@ -15,9 +15,13 @@ import type { CompareMessage } from './message.ts'
 /** The version of the checksum algorithm. A request for another version is ignored. */
 const CHECKSUM_VERSION = 1
 
+/** A request for a checksum. `by` is the id of the leader that sent it. */
 type Request = Extract<CompareMessage, { type: 'compare' }> & { readonly by: number }
 
-/** One round, on the leader. `checksums` holds the responses by replica id. */
+/**
+ * One round, on the leader. `turn` is its number, and `checksums` holds the responses by replica
+ * id.
+ */
 type Round = { readonly turn: number; readonly slot: Slot; readonly checksums: Map<number, number> }
 
 export class Comparison {
@@ -166,7 +170,10 @@ export class Comparison {
 
 type RoundId = { readonly turn: number; readonly slot: Slot }
 
-/** Compares the round number too: a response may be late, and two rounds can share a slot. */
+/**
+ * Whether both ids denote the same round. The slot alone is not enough: a response may be late, and
+ * two rounds can share a slot.
+ */
 function isSameRound(one: RoundId, other: RoundId | null): boolean {
   return other !== null && one.turn === other.turn && one.slot === other.slot
 }

@@ -1,7 +1,7 @@
 // Tracks whether a group has disk space for more data. Each replica reports a full disk to the
-// others. The leader stops growth when the reachable voters with space are no majority, so one full
-// disk of three is tolerated like any other failure. Nothing here is logged: it only decides what
-// is proposed.
+// others. The leader rejects writes that add data when the reachable voters with space are no
+// majority, so one full disk of three is tolerated like any other failure. This state is not
+// replicated: it only decides what is proposed.
 
 import type { ReplicaStatus, Sender, Slot } from '../base/contract.ts'
 import type { Space } from '../base/machine.ts'
@@ -9,7 +9,10 @@ import type { Leadership } from '../paxos/leadership.ts'
 import { type PeerState, quorumOf } from '../paxos/state.ts'
 
 const REPORT_MICROS = 500_000
-/** A report that is not repeated expires: its sender may have restarted with a larger disk. */
+/**
+ * A report expires after this time unless it is repeated: its sender may have restarted with a
+ * larger disk.
+ */
 const EXPIRY_MICROS = 6 * REPORT_MICROS
 
 export class DiskSpace {
@@ -41,7 +44,10 @@ export class DiskSpace {
     else this.fullUntil.delete(replica)
   }
 
-  /** `queued` counts the commands that have no slot yet. */
+  /**
+   * Sends this replica's report if due, and starts or ends the write stop. `queued` counts the
+   * commands that have no slot yet.
+   */
   tick(queued: number): void {
     const { leadership, now } = this.peer
     if (now >= this.reportAt) this.report()
@@ -81,7 +87,8 @@ export class DiskSpace {
     if (withSpace.length === voters.length) return false
     const reachable = withSpace.filter(({ replica }) => {
       const lastContactAt = replica === self.replica ? now : followers.get(replica)?.lastContactAt
-      // A stopped replica must look unreachable before its report expires and it looks non-full.
+      // A stopped replica must count as unreachable before its report expires. Otherwise it would
+      // briefly count as a voter with space.
       return lastContactAt !== undefined && now - lastContactAt < EXPIRY_MICROS / 2
     })
     return reachable.length < quorumOf(this.peer)

@@ -4,8 +4,8 @@ import type { Slot } from '../base/contract.ts'
 
 export type CompareEvent =
   /**
-   * On the leader. `different` lists the replicas that differ from the majority; it is null if no
-   * checksum had a majority.
+   * The leader has finished a comparison. `different` lists the replicas that differ from the
+   * majority; it is null if no checksum had a majority.
    */
   | {
       readonly type: 'statesCompared'

@@ -5,8 +5,8 @@
 // 3. It proposes the new version as a value in the log.
 //
 // So no replica meets a version that it does not support, and none can be downgraded afterwards.
-// Members that the operator has given up on are not waited for. This file also applies the slots
-// that concern the group itself: version changes and membership changes.
+// The upgrade does not wait for members that the operator has excluded (`without`). This file also
+// applies the slots that concern the group itself: version changes and membership changes.
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
@@ -37,10 +37,12 @@ export class GroupRules implements RulesView {
   private readonly peer: PeerState
   /** The rules of every cluster version that this build supports, indexed by version. */
   private readonly supported: readonly Rules[]
+  /** The version in effect, as of the last applied slot. */
   private active = NONE
   /** The version that this leader is upgrading to. */
   private target = NONE
   private leadership: Leadership | null = null
+  /** Each member's latest response to a poll, by replica id. */
   private readonly reports = new Map<number, MemberRules & { readonly at: number }>()
   private nextPollAt = 0
   private isProposed = false
@@ -117,7 +119,8 @@ export class GroupRules implements RulesView {
     if (leadership !== this.leadership) this.onLeadership(leadership)
     if (leadership === null) return
     const { rules } = this.target
-    // A marked replica refuses peers that lack the version, so mark only once all support it.
+    // A replica with a marker rejects peers that lack that version, so markers are written only
+    // once all members support it.
     const isSupportedByAll =
       this.isUpgrading && this.holdsForAll(({ knows, marked }) => (knows ?? marked) >= rules)
     if (now >= this.wakeAt() || isSupportedByAll !== this.isMarking) {
@@ -142,11 +145,13 @@ export class GroupRules implements RulesView {
     this.target = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
   }
 
-  /** Whether the condition holds for every member that the operator has not given up on. */
+  /** Whether the condition holds for every member that the operator has not excluded. */
   private holdsForAll(holds: (member: MemberRules) => boolean): boolean {
     const { gid } = this.peer
     const next = merged(this.active, this.target)
-    return this.members().every(one => holds(one) || isGivenUp(next, { gid, replica: one.replica }))
+    return this.members().every(
+      one => holds(one) || isExcluded(next, { gid, replica: one.replica }),
+    )
   }
 
   private propose({ nextSlot }: Leadership): void {
@@ -158,7 +163,8 @@ export class GroupRules implements RulesView {
   onMessage(from: Sender, message: RulesMessage): void {
     const { peer, newest } = this
     if (message.type === 'rulesTold') {
-      // Count a replacement too: if its promotion needs the new version, it cannot be a member yet.
+      // Also count a learner that is to replace its earlier incarnation: its promotion may need the
+      // new version, so it cannot be a member yet.
       if (!isMember(peer, from) && !isReplacementIncarnation(peer, from)) return
       const { knows, marked } = message
       this.reports.set(from.replica, { replica: from.replica, knows, marked, at: peer.now })
@@ -182,7 +188,10 @@ export class GroupRules implements RulesView {
     return true
   }
 
-  /** The new version applies to all slots after `slot`, even those proposed before the change. */
+  /**
+   * Stores the new version. It applies to all slots after `slot`, even those proposed before the
+   * change.
+   */
   private adopt(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
     this.refuseUnknown(next.rules, `slot ${slot}`)
     const { rules } = this.active
@@ -195,18 +204,22 @@ export class GroupRules implements RulesView {
   }
 }
 
-/** The higher version wins. Within one version, the lists of given-up replicas are united. */
+/**
+ * Merges two changes. The higher version wins; for equal versions, the excluded replicas of both
+ * are kept.
+ */
 function merged(one: VersionChange, other: VersionChange): VersionChange {
   if (one.rules !== other.rules) return one.rules > other.rules ? one : other
-  const more = other.without.filter(address => !isGivenUp(one, address))
+  const more = other.without.filter(address => !isExcluded(one, address))
   return { rules: one.rules, without: [...one.without, ...more] }
 }
 
+/** Whether `other` adds to `one`: a higher version, or further excluded replicas. */
 function isNewer(one: VersionChange, other: VersionChange): boolean {
   if (one.rules !== other.rules) return other.rules > one.rules
-  return other.without.some(address => !isGivenUp(one, address))
+  return other.without.some(address => !isExcluded(one, address))
 }
 
-function isGivenUp({ without }: VersionChange, { gid, replica }: Address): boolean {
+function isExcluded({ without }: VersionChange, { gid, replica }: Address): boolean {
   return without.some(one => one.gid === gid && one.replica === replica)
 }

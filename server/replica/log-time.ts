@@ -1,16 +1,17 @@
-// The timestamps that a leader writes into the log. Sessions expire by them, so they must not
-// follow a wall clock that is set far ahead. Log time therefore advances by what the monotonic
+// Log time: the timestamps that a leader writes into the log. Sessions expire by them, so they must
+// not follow a wall clock that is set far ahead. Log time therefore advances by what the monotonic
 // clock has measured since the last timestamp, and jumps towards the wall clock only within a
 // budget. The budget holds up to a day, for machines that slept or were off, and refills by one
-// second per second. Every replica charges the jumps that it sees in the log, whoever wrote them,
-// so a change of leader does not reset the budget. Nothing here is replicated.
+// second per second. Every replica deducts the jumps that it sees in the log from its own budget,
+// whichever leader wrote them, so a change of leader does not reset the budget. The budget itself
+// is not replicated.
 
 import type { Now } from '../base/contract.ts'
 import { LOG_TIME_AHEAD_MS } from '../base/limits.ts'
 import { openBatch } from '../paxos/batch.ts'
 import type { PeerState } from '../paxos/state.ts'
 
-/** When the wall clock is behind, log time runs at this rate until they meet. It never stops. */
+/** While the wall clock is behind log time, log time runs at this rate, so that it never stops. */
 const SLOW_RATE = 0.5
 
 export class LogTime {
@@ -43,6 +44,7 @@ export class LogTime {
     this.seenAt = micros
   }
 
+  /** The ms that have passed on the monotonic clock since `seenAt`. */
   private measured(micros: number): number {
     return Math.max(0, micros - this.seenAt) / 1000
   }

@@ -20,7 +20,10 @@ export const COMPARE_MESSAGES = {
 export const RULES_MESSAGES = {
   /** Polls the supported cluster version, and requests a version marker for `mark` (0: none). */
   rules: message({ mark: uint }, ['rulesTold']),
-  /** The newest version that the sender supports, and the version of its durable marker. */
+  /**
+   * The response to `rules`. `knows` is the newest version that the sender supports, and `marked`
+   * the version of its durable marker.
+   */
   rulesTold: message({ knows: uint, marked: uint }),
 }
 

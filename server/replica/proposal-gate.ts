@@ -21,7 +21,10 @@ export class ProposalGate {
     this.replica = replica
   }
 
-  /** A write that waits here was admitted, so its retry must not be told that it had no effect. */
+  /**
+   * The group's disk space, reported as `draining` instead of `full` while writes wait here. Such a
+   * write may still take effect, so its retry must not be told that it had none.
+   */
   get space(): Space {
     const space = this.replica.space()
     return space === 'full' && this.waiting.length > 0 ? 'draining' : space
@@ -52,7 +55,7 @@ export class ProposalGate {
 
   private forward({ command, waiter }: Queued): Taken {
     if (this.paused !== this.peer.leadership) return 'notLeader'
-    // The disks may have filled during the pause: the client's retry is admitted anew.
+    // The disks may have filled during the pause. Reject the write, so its retry is checked again.
     if (waiter !== null && this.replica.space() !== 'free') return 'overloaded'
     return this.replica.propose(command, waiter)
   }

@@ -69,7 +69,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private readonly context: MachineContext<Reply>
   private readonly rules: GroupRules
   private readonly queue = new CommandQueue()
-  /** Whether this step's inputs added commands, so the next step's may too. */
+  /** Whether this step's inputs added commands, which suggests that the next step will add more. */
   private isGrowing = false
   /** Whether the next batch is delayed for one more event-loop turn. */
   private isGathering = false
@@ -127,7 +127,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /**
-   * The last applied slot. Reading it from LMDB would keep a reader open for an event-loop turn.
+   * The last applied slot, from memory. Reading it from LMDB would keep a read transaction open for
+   * an event-loop turn.
    */
   get applied(): Slot {
     return this.peer.applied
@@ -299,8 +300,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   /**
    * Notifies the state machine when leadership changes. For the machine, a leadership begins once
-   * all inherited slots are applied. Leadership objects are compared because a replica can step
-   * down and be re-elected between two calls, losing its proposals.
+   * the slots of earlier leaders are applied. Leadership objects are compared because a replica can
+   * step down and be re-elected between two calls, losing its proposals.
    */
   private noteLeadership(): void {
     const { leadership, applied } = this.peer

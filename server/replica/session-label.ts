@@ -1,7 +1,8 @@
 // Session labels. Clients choose their own names in `Idempotency-Key`, so two tenants may choose
-// the same one. A label distinguishes them: `#scope` for the token's key prefix, then `#digest` if
-// one name stands for a whole batch. In the log, the label is appended to the client's name. A
-// session keeps the label of the request that created it.
+// the same one. A label tells them apart. It consists of `#scope`, which identifies the token's key
+// prefix, followed by `#digest`, a hash of the batch, if the name stands for a whole batch. In the
+// log, the label is appended to the client's name. A session keeps the label of the request that
+// created it.
 
 /** The syntax of a label, as the source of a regular expression. */
 export const LABEL_PATTERN = '(?:#[A-Za-z0-9_-]{1,16}){1,2}'

@@ -11,17 +11,20 @@ import { labelOf } from './session-label.ts'
  * Identifies a request. The client has all replies up to number `acked`, and will not retry them.
  */
 export type RequestId = {
-  /** 1–64 characters of `A-Za-z0-9._-`; in a shardkv log, followed by its label. */
+  /** The client's name: 1–64 characters of `A-Za-z0-9._-`. In a shardkv log, its label follows. */
   readonly client: string
-  /** 1 … 2^53 − 1, increasing for each client. */
+  /** The request's number, from 1 to 2^53 − 1. Each client's numbers increase. */
   readonly number: number
   readonly acked: number
-  /** Set on the way to a shardkv replica, which appends it to `client`: session-label.ts. */
+  /**
+   * The label that separates tenants (session-label.ts). A shardkv replica appends it to `client`.
+   */
   readonly label?: string
 }
 
 type StoredReply<Reply> = {
   readonly number: number
+  /** A hash of the request's content, which detects a number reused for another request. */
   readonly fingerprint: number
   readonly reply: Reply
 }
@@ -89,8 +92,9 @@ export function remember(
   return decodeSession(open.encode())
 }
 
-/** The approximate memory overhead of a session, and of each stored reply. */
+/** The approximate memory overhead of a session. */
 const SESSION_BYTES = 300
+/** The approximate memory overhead of each stored reply. */
 const REPLY_BYTES = 150
 
 /**
@@ -110,6 +114,7 @@ export class OpenSession<Reply> {
   private newest = 0
   /** The total size of the stored replies. */
   private bytes = 0
+  /** Whether any request of this client has been executed here. */
   private isBegun: boolean
 
   constructor(session: Session | null, codec: ReplyCodec<Reply>) {
@@ -210,14 +215,18 @@ export class OpenSession<Reply> {
     this.first += 1
   }
 
-  /** The usual case after a batch. Avoids touching the replies, which have left the CPU caches. */
+  /**
+   * Drops all replies, as is usual after a batch. It does not read them, since they have left the
+   * CPU caches.
+   */
   private forgetAll(): void {
     this.first = this.kept.length
     this.bytes = 0
   }
 
   /**
-   * Compacts the array. Doing so for each dropped reply would move a long list on every request.
+   * Removes the dropped replies from the array. This is done in bulk, since removing each one would
+   * move a long list on every request.
    */
   private dropForgotten(): void {
     if (this.first === this.kept.length) this.kept.length = 0
