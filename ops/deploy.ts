@@ -1,4 +1,5 @@
-// `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see docs/operate/deploy.md.
+// The entry point of `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see
+// docs/operate/deploy.md.
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
@@ -9,7 +10,7 @@ import { run } from './deploy/run.ts'
 const COMMANDS = new Map(Object.entries({ init, add, replace, remove, renew }))
 const [name = '', ...argv] = process.argv.slice(2)
 
-// `run` prints a log, which may be lost, and passes signals on to its processes.
+// `run` needs no guard against failed output: it only prints a log, and handles signals itself.
 if (name !== 'run') guardOutput(detail => console.error(`shardglass ${name}: ${detail}`))
 try {
   const command = COMMANDS.get(name)

@@ -56,8 +56,9 @@ async function main(): Promise<void> {
 }
 
 /**
- * Wraps a command as a commander action, with its session and exit code. `parts` are the command's
- * declared arguments, then its flags.
+ * Wraps a command as a commander action, which opens its connections (`Session`) and sets the exit
+ * code. `parts` are the command's declared arguments, then its flags. `offline` may handle the
+ * command without a cluster.
  */
 function run<Parts extends readonly unknown[]>(
   work: (session: Session, ...parts: Parts) => Promise<number>,
@@ -83,7 +84,10 @@ function run<Parts extends readonly unknown[]>(
   }
 }
 
-/** Under --json a failure is the only line on standard error, so a warning waits for success. */
+/**
+ * Prints a warning. With --json it is printed only on success, because a failure must be the only
+ * line on standard error.
+ */
 function warn(text: string): void {
   const print = (): void => say(`shardctl: warning: ${text}`)
   if (isJson) process.once('exit', code => code === CODE.ok && print())

@@ -25,10 +25,12 @@ import { followCluster } from './membership/follow-cluster.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000
-/** Time at shutdown for the batches in flight. */
-const REQUESTS_MS = 500
+/** How long a shutdown waits for the requests in flight. */
+const SHUTDOWN_GRACE_MS = 500
 
-/** Replicas on the same machine take precedence: traces can wait, client requests should not. */
+/**
+ * Lowers the CPU priority in favor of replicas on this machine: traces can wait, clients cannot.
+ */
 function lowerPriority({ log }: Lifecycle): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
@@ -70,7 +72,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const metrics = new ArchiveMetrics(archive, version)
   const onFault = (error: unknown): void =>
     lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
-  const following = await followCluster('archive', tokens, {
+  const follower = await followCluster('archive', tokens, {
     folder: data,
     shardmasters: options.shardmasters,
     nodes: [],
@@ -100,8 +102,8 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })
   return {
     stop: async () => {
-      following.stop()
-      await server.close({ graceMs: REQUESTS_MS })
+      follower.stop()
+      await server.close({ graceMs: SHUTDOWN_GRACE_MS })
       metrics.stop()
       await archive.close()
     },

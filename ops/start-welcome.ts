@@ -1,5 +1,5 @@
-// Prints the welcome screen of `npm start` where the Procfile runs without it, as under `foreman
-// start`. The dashboard's supervisor starts it, and it exits once the cluster is announced.
+// Prints the welcome screen when the Procfile is run without `npm start`, as by `foreman start`.
+// The dashboard's supervisor starts this program, which exits once it has printed the screen.
 
 import { describe, isAlive } from '../server/process/lifecycle.ts'
 import { announce } from './local/announce.ts'

@@ -17,13 +17,13 @@ import { ensureSecrets } from './local/setup.ts'
 import { applyLocalEnv } from './local/variables.ts'
 
 /**
- * The longest that the other processes wait for the first nodes, if these are slow or fail to
- * start.
+ * The longest time for which the spare group and the dashboard wait for the first nodes to be
+ * ready.
  */
 const LOADING_MS_MAX = 20_000
 const LOADING_POLL_MS = 250
 
-/** Set by `shardglass`: the folder where it was called. */
+/** The folder in which the `shardglass` command was called; undefined under `npm start`. */
 const SHARDGLASS_HOME = process.env.SHARDGLASS_HOME || undefined
 const COMMAND = SHARDGLASS_HOME === undefined ? 'npm start' : 'npx shardglass start'
 
@@ -50,7 +50,7 @@ async function main(): Promise<void> {
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
   await untilFirstNodesReady(cluster, isOver)
   rmSync(cluster.loading, { force: true })
-  // Imported late, because it takes as long to load as a node.
+  // Import this only now, because loading it takes as long as loading a node.
   const { announce } = await import('./local/announce.ts')
   await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND, isQuiet })])
   process.exitCode = await stopped

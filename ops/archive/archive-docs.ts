@@ -93,8 +93,8 @@ export const STATUS_DOC: OperationDoc = {
 const binary = { schema: { type: 'string', format: 'binary' } }
 
 /**
- * OTLP reports an error as a Status in the encoding of the request. A request in neither encoding
- * gets problem+json.
+ * Documents an error response of the export route. OTLP reports an error as a Status message in the
+ * request's encoding; a request that is neither JSON nor protobuf gets problem+json.
  */
 const exportError = (description: string) => ({
   description,

@@ -1,4 +1,4 @@
-// The archive's metrics: one source for each of its families in the metric catalog.
+// The archive's metrics: supplies the values of each archive family in the metric catalog.
 
 import { Histogram, LATENCY_SECONDS } from '../../server/base/histogram.ts'
 import {

@@ -17,10 +17,13 @@ import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 const GB = 1024 ** 3
 const UNITS: Readonly<Record<string, number>> = { K: 1024, M: 1024 ** 2, G: GB, T: 1024 * GB }
 
-/** The smallest allowed archive holds a few of the largest batches. */
+/** The lower limit of --keep-bytes: enough for a few of the largest batches. */
 const BYTES_MIN = 16 * 1024 ** 2
 
-/** A JSON body is decoded as one string, and Node's strings end at about twice this size. */
+/**
+ * The upper limit of --body-bytes. A JSON body is decoded as one string, and Node's longest string
+ * has about twice this size.
+ */
 const BODY_BYTES_LIMIT = 256 * 1024 ** 2
 
 export const ARCHIVE_FLAGS = {

@@ -18,7 +18,9 @@ const NAME = /^[\w.:/ {}-]{1,128}$/
 
 export type Listing = { readonly filter: Filter; readonly page: Page }
 
-/** Parses the parameters of all lists. Each route declares the subset that it accepts. */
+/**
+ * Parses the filter and paging parameters of any list route. Each route accepts a subset of them.
+ */
 export function listingOf(query: Query, nowMs: number): Listing | Problem {
   const times = interval(query, nowMs)
   if (isProblem(times)) return times
@@ -77,7 +79,7 @@ export function scanOf(query: Query, nowMs: number): ArchiveQuery | Problem {
   return { type: 'scan', filter, limit, after, isReverse: reverse === 'true' }
 }
 
-/** The two numbers at the end of a path, such as `1/4711`. */
+/** Parses the two numbers that follow `prefix` in a path, such as `1/4711`. */
 export function twoNumbers(path: string, prefix: string): readonly [number, number] | Problem {
   const match = /^(\d{1,16})\/(\d{1,16})$/.exec(path.slice(prefix.length))
   const [one, two] = [Number(match?.[1]), Number(match?.[2])]
@@ -85,7 +87,7 @@ export function twoNumbers(path: string, prefix: string): readonly [number, numb
   return problem('bad-request', 'the path must end in two whole numbers')
 }
 
-/** 32 hex digits at the end of a path. */
+/** Parses the trace id (32 hex digits) that follows `prefix` in a path. */
 export function traceIdOf(path: string, prefix: string): string | Problem {
   // The router also matches the path without its last segment.
   if (!path.startsWith(prefix)) return problem('not-found', 'there is no such resource')

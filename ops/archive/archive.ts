@@ -33,9 +33,14 @@ export type ArchiveOptions = WriterData & {
   readonly onWritten?: (seconds: number) => void
 }
 
-/** Bytes queued for the writer. A single batch may exceed this; rejected exporters retry. */
+/**
+ * The most bytes queued for the writer, except that a single batch may be larger. Further batches
+ * are rejected as overloaded, and their exporters retry.
+ */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
-/** Queries queued for the reader: about as many as it completes within a client's timeout. */
+/**
+ * The most queries queued for the reader: about as many as it completes before a client times out.
+ */
 const QUERIES_MAX = 64
 const CLOSE_MS_MAX = 2_500
 
@@ -53,7 +58,7 @@ export class Archive {
   private readonly reader: Worker
   private readonly pendingStores = new Map<number, (result: StoreResult) => void>()
   private readonly pendingQueries = new Map<number, (result: FromReader) => void>()
-  /** Span counts by outcome; `fates` is the field's released name in the status. */
+  /** Span counts by outcome. The status API calls them `fates`. */
   private readonly fates = { stored: 0, duplicate: 0, rejected: 0, expired: 0 }
   private segments: readonly SegmentView[] = []
   private waitingBytes = 0
@@ -125,7 +130,7 @@ export class Archive {
     }
   }
 
-  /** Writes the queued batches first. */
+  /** Stops both threads, after the writer has stored the queued batches. */
   async close(): Promise<void> {
     this.isClosing = true
     const ended = [this.writer, this.reader].map(
@@ -199,7 +204,7 @@ export class Archive {
           before[at]?.number === number && before[at]?.isActive === isActive,
       )
     if (isSame) return
-    // An active segment may still get spans of any time.
+    // An active segment can still receive spans with any start time, so every search includes it.
     const anyTime = { startMin: 0, startMax: Number.MAX_SAFE_INTEGER }
     const readable = segments.map(segment =>
       segment.isActive ? { ...segment, ...anyTime } : segment,

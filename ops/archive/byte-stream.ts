@@ -14,7 +14,7 @@ export class ByteWriter {
     return this.buffer.subarray(0, this.length)
   }
 
-  /** A varint: an integer from 0 to 2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1 as a varint. */
   number(value: number): void {
     this.reserve(8)
     const { buffer } = this
@@ -27,7 +27,7 @@ export class ByteWriter {
     buffer[this.length++] = rest
   }
 
-  /** A zigzag varint (0, -1, 1, -2, …): an integer whose magnitude is below 2^52. */
+  /** Writes an integer whose magnitude is below 2^52 as a zigzag varint (0, -1, 1, -2, …). */
   signed(value: number): void {
     this.number(value < 0 ? -2 * value - 1 : 2 * value)
   }

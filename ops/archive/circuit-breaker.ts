@@ -3,10 +3,13 @@
 
 import type { Found } from './client.ts'
 
-/** A quicker failure, such as a refused connection, is cheap to retry and does not count. */
+/**
+ * A query counts as hung if it fails after this long. A quicker failure, such as a refused
+ * connection, is cheap to retry and does not open the breaker.
+ */
 const HUNG_MS = 250
 const COOLDOWN_MS = 5_000
-/** A recovered archive responds within this time. A slower response still closes the breaker. */
+/** How long the caller of a probe waits. A response that arrives later still closes the breaker. */
 const PROBE_MS = 250
 
 const TIMED_OUT: Found<never> = {

@@ -9,10 +9,10 @@ import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
 
-/** Longer than the archive spends on any search. */
+/** The default timeout of a call, which is longer than the archive spends on any search. */
 const TIMEOUT_MS = 2_000
-/** A dashboard page may run several queries at once. */
-const CONNECTIONS = 4
+/** The size of the connection pool. A dashboard page may run several queries at once. */
+const CONNECTIONS_MAX = 4
 
 export type Found<T> =
   | { readonly type: 'found'; readonly value: T }
@@ -25,7 +25,7 @@ export type Found<T> =
       readonly reason: string
     }
 
-/** `from`, `to`: ms since 1970, ISO 8601, or a time ago such as `1h`, `30m`. */
+/** A time range. Each end is in ms since 1970, ISO 8601, or a duration ago such as `30m`. */
 type Interval = {
   readonly from?: string | number | undefined
   readonly to?: string | number | undefined
@@ -78,7 +78,10 @@ export type ArchiveClientOptions = {
   readonly url: string
   readonly token: string
   readonly timeoutMs?: number
-  /** Shared by all clients of one archive. Without it, every query waits for its own timeout. */
+  /**
+   * A breaker shared by all clients of one archive. Without one, every query to a hung archive
+   * waits for the full timeout.
+   */
   readonly breaker?: CircuitBreaker
 }
 
@@ -87,7 +90,7 @@ export class ArchiveClient {
   private readonly headers: Readonly<Record<string, string>>
   private readonly timeoutMs: number
   private readonly breaker: CircuitBreaker | null
-  private readonly connections = new Connections({ perNode: CONNECTIONS })
+  private readonly connections = new Connections({ perNode: CONNECTIONS_MAX })
 
   constructor(options: ArchiveClientOptions) {
     this.url = options.url
@@ -96,7 +99,7 @@ export class ArchiveClient {
     this.breaker = options.breaker ?? null
   }
 
-  /** `traceId` has 32 hex digits. */
+  /** Fetches all spans of a trace. `traceId` has 32 hex digits. */
   trace(traceId: string): Promise<Found<shape.TraceAnswer>> {
     return this.get(`/v1/traces/${encodeURIComponent(traceId)}`, {}, shape.traceAnswer)
   }
@@ -125,12 +128,14 @@ export class ArchiveClient {
     return this.get('/v1/spans', query, shape.spansAnswer)
   }
 
-  /** An archive of an earlier release lacks this route, which gives `absent`. */
+  /** Lists slow and failed requests. The result is `absent` if the archive is too old for this. */
   slowRequests(query: SlowRequestsQuery = {}): Promise<Found<shape.SlowRequestsAnswer>> {
     return this.get('/v1/slow-requests', query, shape.slowRequestsAnswer)
   }
 
-  /** An archive of an earlier release lacks this route, which gives `absent`. */
+  /**
+   * Reads whole spans in storage order. The result is `absent` if the archive is too old for this.
+   */
   scan(query: ScanQuery = {}): Promise<Found<shape.ScanAnswer>> {
     return this.get('/v1/archive/spans', query, shape.scanAnswer)
   }

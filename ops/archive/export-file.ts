@@ -6,7 +6,10 @@ import Database from 'better-sqlite3'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT } from '../../server/telemetry/otlp/span-model.ts'
 
-/** SQLite's `user_version`. Adding tables or columns does not raise it. */
+/**
+ * The version of the file's format, stored as SQLite's `user_version`. Adding tables or columns
+ * does not raise it.
+ */
 const EXPORT_VERSION = 1
 
 type Column = readonly [name: string, attribute: string, type: 'number' | 'string' | 'boolean']
@@ -57,17 +60,18 @@ CREATE INDEX events_by_span ON events (span);
 CREATE INDEX links_by_span ON links (span);`
 
 export class ExportFile {
-  /** Spans written so far, without duplicates. */
+  /** The number of spans written so far, not counting duplicates. */
   count = 0
   private readonly db: Database.Database
   private readonly inserts = new Map<string, Database.Statement<[readonly Cell[]]>>()
 
-  /** `path` must be a new temporary file. Writing is not crash-safe, and ends with `finish`. */
+  /** `path` must be a new temporary file, because it is incomplete until `finish` returns. */
   constructor(path: string) {
     this.db = new Database(path)
     this.db.pragma('synchronous = OFF')
     this.db.pragma(`user_version = ${EXPORT_VERSION}`)
-    // One transaction: new pages need no journal, and SQLite spills them when its cache is full.
+    // Write the whole file in one transaction. It may be of any size: new pages need no journal,
+    // and SQLite writes them out whenever its cache is full.
     this.db.exec(`BEGIN; ${TABLES}`)
   }
 
@@ -123,7 +127,9 @@ function definitions(columns: readonly Column[]): string {
   return [...own, 'attributes TEXT NOT NULL'].join(',\n  ')
 }
 
-/** One cell per column, then the remaining attributes. */
+/**
+ * Returns one cell per column, followed by a JSON object with the attributes that have no column.
+ */
 function cells(columns: readonly Column[], attributes: Attributes): readonly Cell[] {
   const rest = new Map(Object.entries(attributes))
   const own = columns.map(([, attribute, type]) => {
@@ -145,7 +151,7 @@ function acceptorsOf({ events, attributes }: ArchivedSpan): string | null {
   )
 }
 
-/** UTC, in the format of SQLite's date functions. */
+/** Formats a time in UTC, as SQLite's date functions expect it. */
 function sqliteTime(micros: number): string {
   return new Date(micros / 1000).toISOString().replace('T', ' ').slice(0, -1)
 }

@@ -17,7 +17,10 @@ export class ScanFailure extends Error {
   }
 }
 
-/** All pages of a scan. The first fixes the interval, so that `1h` and `now` do not drift. */
+/**
+ * Yields all pages of a scan. Later requests reuse the absolute interval of the first response, so
+ * that relative times such as `1h` and `now` do not drift.
+ */
 export async function* scanPages(
   archive: ArchiveClient,
   query: ScanQuery,
@@ -59,7 +62,10 @@ export async function writeExport(
   }
 }
 
-/** SQLite is an optional dependency, which no other shardctl command loads. */
+/**
+ * Loads SQLite on demand and creates the file. SQLite is an optional dependency, which shardctl
+ * needs only for exports.
+ */
 async function createFile(path: string): Promise<ExportFile> {
   try {
     return new (await import('./export-file.ts')).ExportFile(path)

@@ -1,6 +1,6 @@
-// Restores the events of instance spans that were sent without them. Nodes pack the events into one
-// array of numbers or, under pressure, summarize them in attributes (span-model.ts). Readers then
-// need to handle only one shape.
+// Restores the events of Paxos instance spans that were sent in a compact form. Nodes pack the
+// events into one array of numbers or, under load, summarize them in attributes
+// (server/telemetry/otlp/span-model.ts). Code that reads spans then sees ordinary events only.
 
 import type { AttributeValue } from '../../server/telemetry/otlp/archive-responses.ts'
 import {
@@ -38,10 +38,14 @@ function summaryEvents(span: OtlpSpan): readonly OtlpEvent[] {
   return [...accepted, ...others]
 }
 
-/** Numbers per acceptor in the packed array. */
+/** The packed array has five numbers per acceptor: its replica id and four timings. */
 const NUMBERS_PER_ACCEPTOR = 5
 
-/** Returns no events if the array is malformed. */
+/**
+ * Unpacks the events, or returns none if the array is malformed. The array starts with the times of
+ * `queued`, `proposed`, `decided` and `applied`, each in µs after the span's start plus 1; 0 means
+ * that the event is absent. The acceptors' numbers follow.
+ */
 function packedEvents(span: OtlpSpan, packed: AttributeValue): readonly OtlpEvent[] {
   if (!Array.isArray(packed) || !packed.every(isMicros)) return []
   const quorum = attributeOf(span, ATTR.quorum)
@@ -78,8 +82,10 @@ function acceptedAttributes(
 }
 
 /**
- * Parses `replica:arrived/durable/answered[/asked]`, in µs. `arrived` counts from the span's start;
- * `asked` is present if the accept was sent late.
+ * Parses one acceptor's summary, `replica:arrived/durable/answered[/asked]`, with times in µs.
+ * `arrived` is when the leader got the response, counted from the span's start. `durable` and
+ * `answered` are how long the acceptor took to sync and to respond. `asked` is the delay of an
+ * accept that the leader sent late.
  */
 function acceptedEvent(
   text: string,

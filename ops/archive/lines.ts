@@ -132,7 +132,7 @@ export function handoffLine(
     bytes: max(ATTR.shardBytes),
     chunks: max(ATTR.chunks),
     outcome: outcomes.find(outcome => outcome !== 'ok') ?? outcomes[0] ?? null,
-    // `giver` and `taker` are the released names of source and destination.
+    // The API calls the source `giver` and the destination `taker`.
     giver: handoffSide(side('giver')),
     taker: handoffSide(side('taker')),
   }
@@ -156,7 +156,10 @@ export function timelineLine(span: OtlpSpan): TimelineLine {
   }
 }
 
-/** `Object.fromEntries` creates own properties, so an attribute named `__proto__` is safe. */
+/**
+ * Converts a list of alternating names and values to an object. `Object.fromEntries` creates own
+ * properties, so an attribute named `__proto__` is safe.
+ */
 function toRecord(list: AttributeList): Attributes {
   const entries: [string, AttributeValue][] = []
   for (let at = 0; at < list.length; at += 2) {

@@ -34,7 +34,7 @@ import { exact } from '../../server/telemetry/otlp/protobuf.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
-/** Throws BadBody. */
+/** Decodes the body of an export request. Throws BadBody if it is malformed or too large. */
 export function decodeJsonSpans(body: Buffer): Received {
   const request = parseBody(body)
   const received = newReceived()
@@ -143,7 +143,7 @@ function readValue(value: unknown, depth: number): AttributeValue | null {
   return typeof bytesValue === 'string' ? cut(bytesValue, TEXT_LENGTH_MAX) : null
 }
 
-/** Nested arrays are converted to strings. */
+/** Reads an array value. Arrays nested inside it are converted to strings. */
 function readArray(values: unknown, depth: number): AttributeValue | null {
   if (depth > VALUE_DEPTH_MAX) return null
   const found: (string | number | boolean)[] = []
@@ -169,13 +169,13 @@ function integerFrom(value: unknown): number | string | null {
   return typeof value === 'string' && /^-?\d{1,20}$/.test(value) ? exact(BigInt(value)) : null
 }
 
-/** The JSON mapping writes NaN and Infinity as strings. */
+/** Reads a double. The JSON mapping writes NaN and Infinity as strings, which are kept as such. */
 function doubleFrom(value: unknown): number | string | null {
   if (typeof value === 'number') return finite(value)
   return typeof value === 'string' && /^(?:NaN|-?Infinity)$/.test(value) ? value : null
 }
 
-/** Converts nanoseconds, which are exact only as a string. Returns NaN for an invalid time. */
+/** Converts nanoseconds, given as a string or a (rounded) number, to µs. Returns NaN if invalid. */
 function microsFrom(nanos: unknown): number {
   if (typeof nanos === 'string') {
     return /^\d{1,20}$/.test(nanos) ? Number(nanos.slice(0, -3)) : Number.NaN

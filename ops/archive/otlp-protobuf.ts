@@ -41,7 +41,7 @@ const KEY_VALUE = { key: 1, value: 2 } as const
 const ANY = { text: 1, bool: 2, int: 3, double: 4, array: 5, list: 6, bytes: 7 } as const
 const VALUES = { values: 1 } as const
 
-/** Throws BadBody. */
+/** Decodes the bodies of export requests. Throws BadBody if one is malformed or too large. */
 export class ProtobufDecoder {
   private readonly texts = newTextTable()
 
@@ -56,7 +56,7 @@ export class ProtobufDecoder {
   }
 }
 
-/** Takes two passes, because the resource may follow its spans. */
+/** Reads one resource and its spans, in two passes because the resource may follow the spans. */
 function readResourceSpans(reader: ProtobufReader, received: Received): void {
   const outer = reader.enter()
   const start = reader.at
@@ -306,7 +306,7 @@ function skipped(reader: ProtobufReader): null {
   return null
 }
 
-/** Nested arrays are converted to strings. */
+/** Reads an array value. Arrays nested inside it are converted to strings. */
 function readArray(reader: ProtobufReader, depth: number): AttributeValue {
   const outer = reader.enter()
   const values: (string | number | boolean)[] = []

@@ -4,12 +4,12 @@
 import { ByteWriter } from './byte-stream.ts'
 
 export type PartialSuccess = {
-  /** Spans that were not stored and never will be. */
+  /** The number of spans that were not stored, and that a retry would not store either. */
   readonly rejected: number
   readonly reason: string
 }
 
-/** An empty response means that all spans were stored. */
+/** Encodes the response to an accepted request. It is empty if no span was rejected. */
 export function exportResponse(
   encoding: 'json' | 'protobuf',
   partial: PartialSuccess,
@@ -17,7 +17,9 @@ export function exportResponse(
   return encoding === 'json' ? asJson(partial) : asProtobuf(partial)
 }
 
-/** A Status with a message only: clients act on the HTTP status code. */
+/**
+ * Encodes an error as a Status. Only the message is set, because clients act on the HTTP status.
+ */
 export function statusResponse(encoding: 'json' | 'protobuf', message: string): string | Buffer {
   if (encoding === 'json') return JSON.stringify({ message })
   const status = new ByteWriter()
@@ -26,6 +28,7 @@ export function statusResponse(encoding: 'json' | 'protobuf', message: string): 
   return Buffer.from(status.bytes())
 }
 
+// This and the constants below are protobuf tags: (field number << 3) | wire type.
 const STATUS_MESSAGE = (2 << 3) | 2
 
 function asJson({ rejected, reason }: PartialSuccess): string {

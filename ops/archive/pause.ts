@@ -1,5 +1,6 @@
-// How long a shard was unavailable during a handoff. This takes the spans of both sides: the source
-// learns late that the destination serves, and the destination does not know when the source froze.
+// Computes how long a shard was unavailable during a handoff. That needs the spans of both groups:
+// the source learns late that the destination serves, and the destination does not know when the
+// source froze the shard.
 
 import { EVENT } from '../../server/telemetry/otlp/span-model.ts'
 
@@ -14,7 +15,7 @@ export function pauseOf(spans: readonly WithEvents[]): number | null {
       ...spans.flatMap(({ events }) => events.filter(event => event.name === name)).map(atOf),
     )
   const [froze, served] = [first(EVENT.frozen), first(EVENT.installed)]
-  // Clocks of two machines may differ by more than a short pause.
+  // The two machines' clocks may differ by more than the pause, which would make it negative.
   return Number.isFinite(served - froze) ? Math.max(0, served - froze) : null
 }
 

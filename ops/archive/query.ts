@@ -1,4 +1,5 @@
-// The archive's queries, and how each is executed against the segments.
+// The archive's queries, and how each is executed against the segments (the SQLite files that hold
+// the spans).
 
 import type {
   HandoffAnswer,
@@ -43,13 +44,19 @@ export type ArchiveQuery =
   | ({ readonly type: 'slowRequests' } & SlowRequests)
   | ({ readonly type: 'scan' } & Scan)
 
-/** Linked traces returned for one request, which may have been part of many batches. */
+/**
+ * The most linked traces that are looked up for one request, which may link to many Paxos
+ * instances.
+ */
 const LINKED_TRACES_MAX = 64
 
 /** A query's time budget over all its searches. It may overrun by one segment's search. */
 const QUERY_MS_MAX = 1_000
 
-/** Returns null if the requested item does not exist. A list is empty instead. */
+/**
+ * Runs a query. A lookup of one item returns null if the item does not exist; a list query returns
+ * an empty list.
+ */
 export function runQuery(
   search: Search,
   query: ArchiveQuery,
@@ -84,7 +91,10 @@ function trace(search: Search, traceId: string): TraceAnswer | null {
   return found.length === 0 ? null : { traceId, spans: inOrder(found) }
 }
 
-/** A group that was formed anew has another log, with its own trace. The newest log comes first. */
+/**
+ * Returns the spans of one slot, newest log first. A group that was recovered or reset has had
+ * several logs, each with its own trace for the slot.
+ */
 function instance(search: Search, gid: number, slot: number): InstanceAnswer | null {
   const found = paxosSpansOf(search, gid, slot)
   if (found.length === 0) return null
@@ -96,7 +106,7 @@ function instance(search: Search, gid: number, slot: number): InstanceAnswer | n
   return { gid, slot, spans: ordered.flatMap(inOrder) }
 }
 
-/** Filters by name, because the spans of changes and snapshots also carry a slot. */
+/** Returns a slot's instance and accept spans. Other spans, such as snapshots, carry a slot too. */
 function paxosSpansOf(search: Search, gid: number, slot: number): readonly OtlpSpan[] {
   return search
     .ofSlot(gid, slot)
@@ -127,7 +137,10 @@ function request(search: Search, traceId: string, isTimeUp: IsTimeUp): RequestAn
   return { traceId, spans: inOrder(found), instances: inOrder([...bySpan.values()]), isPartial }
 }
 
-/** A node of another group records the slot of a write, but cannot link to that slot's trace. */
+/**
+ * Finds the Paxos spans of the slot that decided a forwarded write. The forwarding node records the
+ * group and slot, but cannot link to the trace of another group's slot.
+ */
 function decidedIn(search: Search, span: OtlpSpan): readonly OtlpSpan[] {
   const gid = numberAt(span.attributes, ATTR.decidedGroup)
   const slot = numberAt(span.attributes, ATTR.decidedSlot)

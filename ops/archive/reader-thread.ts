@@ -21,7 +21,7 @@ parentPort?.on('message', (message: ToReader) => {
   }
 })
 
-/** A damaged segment fails only the query that reads it. */
+/** Runs one query and catches its errors, so that a damaged segment file fails only that query. */
 function execute({ id, query }: Extract<ToReader, { readonly type: 'query' }>): FromReader {
   try {
     const found = runQuery(search, query)

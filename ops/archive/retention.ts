@@ -19,28 +19,31 @@ export type Bounds = {
   /** The total size of all segment files. */
   readonly bytesMax: number
   /**
-   * The retention period. Classes without a reserved share are evicted sooner if space runs out.
+   * The retention period. Spans of classes without a reserved share are evicted sooner if space
+   * runs out.
    */
   readonly ageMsMax: number
 }
 
-/** The threshold at which nodes, too, regard an instance or an accept as slow. */
+/** A span of this duration or more is slow. Nodes use the same threshold for their Paxos spans. */
 export const SLOW_MICROS = 50_000
 
 export const RESERVED_CLASSES = ['rare', 'failed', 'slow'] as const
 export type ReservedClass = (typeof RESERVED_CLASSES)[number]
 
-/** Fractions of `bytesMax`. Ordinary spans use whatever these leave free. */
+/**
+ * Each class's reserved share, as a fraction of `bytesMax`. Ordinary spans use what is left free.
+ */
 export const SHARES: Readonly<Record<ReservedClass, number>> = { rare: 0.2, failed: 0.1, slow: 0.2 }
 
 /**
- * A class may use this fraction of its share at once, and as much again per retention period. The
- * remainder covers the oldest segment, which outlives the period, and the error of
- * `estimatedBytes`.
+ * The size of a class's token bucket, as a fraction of its share; the bucket refills once per
+ * retention period. A class thus admits at most 80 % of its share per period. The other 20 % cover
+ * its oldest segment, which outlives the period, and the error of `estimatedBytes`.
  */
 const BURST = 0.4
 
-/** Spans whose number does not grow with the request rate. */
+/** The names of the rare spans: those whose number does not grow with the request rate. */
 const RARE_NAMES: ReadonlySet<string> = new Set([
   SPAN.election,
   SPAN.leadership,
@@ -59,18 +62,22 @@ export function isReserved(name: RetentionClass): name is ReservedClass {
   return name in SHARES
 }
 
-/** Spans of other applications are ordinary: they must not use up the cluster's reserved space. */
+/**
+ * Picks a span's class. Spans of other applications are always ordinary, so that they cannot use up
+ * the cluster's reserved space.
+ */
 export function classOf(span: OtlpSpan): ReservedClass | 'ordinary' {
   const { name } = span
   if (!OWN_NAMES.has(name)) return 'ordinary'
   if (RARE_NAMES.has(name)) return 'rare'
   if (isFailed(span)) return 'failed'
-  // A lagging replica catches up again and again.
+  // Catch-ups count as slow rather than rare, because a lagging replica produces many of them.
   return span.durationMicros >= SLOW_MICROS || name === SPAN.catchUp ? 'slow' : 'ordinary'
 }
 
 /**
- * An error, an abandoned instance or a rejected accept. A failed condition is a normal response.
+ * Whether the span records an error, an abandoned instance or a rejected accept. A conditional
+ * write whose condition was false does not count.
  */
 export function isFailed({ name, status, attributes }: OtlpSpan): boolean {
   if (status === STATUS_ERROR) return true
@@ -103,11 +110,11 @@ export function admit(
   const admitted: OtlpSpan[] = []
   const overflow: OtlpSpan[] = []
   for (const span of spans) {
-    const left = credit - estimatedBytes(span)
-    if (left < burst * headroom(name, span)) overflow.push(span)
+    const creditAfter = credit - estimatedBytes(span)
+    if (creditAfter < burst * headroom(name, span)) overflow.push(span)
     else {
       admitted.push(span)
-      credit = left
+      credit = creditAfter
     }
   }
   return { admitted, overflow }
@@ -117,7 +124,7 @@ export function admit(
 function headroom(name: ReservedClass, span: OtlpSpan): number {
   switch (name) {
     case 'rare': {
-      // These can come by the thousand: handoffs, lost elections, refused changes.
+      // Handoffs, lost elections and refused changes can come by the thousand.
       const outcome = textAt(span.attributes, ATTR.outcome) ?? 'ok'
       const isAttempt = span.name === SPAN.election || span.name === SPAN.change
       const isLost = isAttempt && outcome !== 'won' && outcome !== 'ok'
@@ -132,14 +139,14 @@ function headroom(name: ReservedClass, span: OtlpSpan): number {
 }
 
 /**
- * A span's size on disk, with indexes. Only the current batch is estimated; later ones see the real
- * size.
+ * Estimates a span's size on disk, with indexes. The estimate is used only within one batch; the
+ * next batch starts from the real sizes of the segments.
  */
 function estimatedBytes({ events, links }: OtlpSpan): number {
   return 200 + 16 * events.length + 24 * links.length
 }
 
-/** The contents of each class, for the archive's status. */
+/** Sums up the spans, bytes and oldest start time of each class, for the archive's status. */
 export function retentionOf(
   segments: readonly (Extent & { readonly class: RetentionClass; readonly bytes: number })[],
 ): ClassRetention[] {

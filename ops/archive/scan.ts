@@ -12,7 +12,7 @@ export type Scan = {
   readonly limit: number
   /** Where the previous page ended. Id 0 stands for the beginning of its segment. */
   readonly after: SpanPosition | null
-  /** The most recently stored first. */
+  /** Read backwards: the most recently stored span comes first. */
   readonly isReverse: boolean
 }
 

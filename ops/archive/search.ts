@@ -1,5 +1,5 @@
-// Searches across all segments. Each segment's time range is known in advance, so a search by time
-// leaves most segments unopened.
+// Searches across all segments, the SQLite files that hold the spans. Each segment's time range is
+// known in advance, so a search by time leaves most segments unopened.
 
 import { existsSync } from 'node:fs'
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -40,7 +40,7 @@ export type FoundPage = {
 /** Whether a query has used up its time budget. Checked between the steps of a search. */
 export type IsTimeUp = () => boolean
 
-/** Segments kept open. Each takes three file descriptors. */
+/** The most segments that are kept open. Each takes three file descriptors. */
 const READERS_MAX = 160
 
 export class Search {
@@ -112,8 +112,9 @@ export class Search {
     for (const segment of within) {
       const last = found.length > limit ? found[limit] : undefined
       if (last !== undefined && last.startMicros > segment.startMax) break
-      // Segments of different classes overlap in time. The results are complete down to this
-      // segment's end, which must lie below the cursor for the next page to make progress.
+      // Stop when time is up. Segments overlap in time, so the results are complete only for spans
+      // newer than this segment's `startMax`. Stopping is allowed only if that is below the cursor;
+      // otherwise the next page would make no progress.
       if (segment.startMax < top - 1 && isTimeUp()) return cutAt(found, segment.startMax, limit)
       found.push(...(this.reader(segment)?.newest(filter, { before, limit: limit + 1 }) ?? []))
       found.sort(newerFirst)
@@ -152,7 +153,10 @@ export class Search {
     return found.slice(0, LOOKUP_SPANS_MAX)
   }
 
-  /** Returns null if the segment was just removed and `update` has not reported that yet. */
+  /**
+   * Returns the segment's cached reader, opening it if needed. Returns null if the file was just
+   * removed and `update` has not reported that yet.
+   */
   reader(segment: ReadableSegment): SegmentReader | null {
     const known = this.readers.get(segment.number)
     const reader = known ?? this.open(segment)

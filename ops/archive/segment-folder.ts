@@ -1,4 +1,5 @@
-// The archive's directory: its lock, the numbering of segment files, and the errors of the disk.
+// The archive's directory: its lock, the numbered SQLite files that hold the spans (segments), and
+// the classification of disk errors.
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,6 +18,7 @@ export class SegmentFolder {
   /** Numbers of the segments that existed at startup, ascending. */
   readonly existing: readonly number[]
   readonly options: OpenOptions
+  /** Writes a message to the operator's log. */
   readonly note: (text: string) => void
   private readonly folder: string
   /** Held for the lifetime of the process, so that no second archive writes to the folder. */

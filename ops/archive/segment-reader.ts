@@ -1,4 +1,5 @@
-// Read-only queries on one segment, which the writer thread may be appending to.
+// Read-only queries on one segment: a SQLite file of spans, described in segment-schema.ts. The
+// writer thread may be appending to the file meanwhile.
 
 import type Database from 'better-sqlite3'
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
@@ -7,7 +8,7 @@ import { COMMON_NAMES, type Db, openForReading } from './segment-schema.ts'
 import { traceKey } from './segment-writer.ts'
 import { Block } from './span-block.ts'
 
-/** An undefined field matches any span. Times are in µs since 1970, both ends included. */
+/** Selects spans; an undefined field matches any span. Times are in µs since 1970, inclusive. */
 export type Filter = {
   readonly fromMicros: number
   readonly toMicros: number
@@ -93,7 +94,10 @@ export class SegmentReader {
     return ids.map(id => this.span(id))
   }
 
-  /** Spans of a rare name, such as both sides of a handoff. */
+  /**
+   * Finds a shard's spans in one configuration, such as both sides of a handoff. `name` must not be
+   * one of COMMON_NAMES, which the index omits.
+   */
   ofShard(name: string, config: number, shard: number): readonly OtlpSpan[] {
     const rare = COMMON_NAMES.length
     const text = `SELECT id FROM spans WHERE shard = ? AND config = ? AND name > ${rare} AND name = ?`
@@ -106,7 +110,7 @@ export class SegmentReader {
     return this.block(first).span(id - first)
   }
 
-  /** Ids of matching spans in storage order, from the one after `afterId`. */
+  /** Returns the ids of matching spans in storage order, starting after `afterId`. */
   scan(
     filter: Filter,
     query: { afterId: number | null; isReverse: boolean; limit: number },
@@ -127,7 +131,7 @@ export class SegmentReader {
   ): readonly SpanPosition[] {
     const condition = this.condition(filter, query.before)
     if (condition === null) return []
-    // Ignore names that this segment lacks; the index of rare spans still serves the others.
+    // Drop the names that this segment lacks. If none of the rest is common, an index can be used.
     const numbers = (filter.names ?? []).flatMap(name => this.textId(name) ?? [])
     const isRare = numbers.length > 0 && numbers.every(number => number > COMMON_NAMES.length)
     // Read in one transaction, so that concurrent appends do not change the list of blocks.
@@ -162,8 +166,8 @@ export class SegmentReader {
   }
 
   /**
-   * Instances have no duration index: walk the blocks, slowest first, until none can improve the
-   * result.
+   * Finds the slowest Paxos instances. They have no duration index, so this walks the blocks, the
+   * one with the slowest instance first, until no block can improve the result.
    */
   private slowestByBlock(condition: Condition, limit: number): readonly SpanPosition[] {
     const found: SpanPosition[] = []
@@ -187,7 +191,8 @@ export class SegmentReader {
   }
 
   /**
-   * Blocks are nearly in order of time: walked from the newest until none can hold a newer span.
+   * Finds the newest matches without an index. Blocks are stored nearly in time order, so this
+   * walks them from the newest until no block can hold a newer match.
    */
   private newestByBlock(
     filter: Filter,
@@ -284,12 +289,16 @@ export class SegmentReader {
     return block
   }
 
+  /** The segment's base time, from which its `start` columns count; null while it is empty. */
   private base(): number | null {
     this.baseMicros ??= this.one("SELECT value FROM facts WHERE key = 'base'", [])
     return this.baseMicros
   }
 
-  /** Misses are not cached, because an active segment gains texts. */
+  /**
+   * Looks up the id of a span name, outcome or origin. Misses are not cached, because the writer
+   * may add the text later.
+   */
   private textId(text: string): number | null {
     const known = this.texts.get(text)
     if (known !== undefined) return known
@@ -317,7 +326,9 @@ export class SegmentReader {
   }
 }
 
-/** Spans returned for one trace, slot or handoff. A hostile trace may have any number. */
+/**
+ * The most spans returned for one trace, slot or handoff. A sender can put any number in a trace.
+ */
 export const LOOKUP_SPANS_MAX = 2_000
 
 function isBelow(found: readonly SpanPosition[], limit: number, micros: number): boolean {

@@ -17,7 +17,7 @@ export const COMMON_NAMES = [SPAN.instance, SPAN.request, SPAN.accept] as const
  * - texts: ids for span names, outcomes and origins.
  * - blocks: the spans' contents (span-block.ts). `first` is the id of the block's first span.
  * - spans: the searchable columns. `start` is in µs after the base time, `trace` is the first 48
- *   bits of the trace id, and `name > 3` selects the rare spans.
+ *   bits of the trace id, and `name > 3` selects the spans whose name is not in COMMON_NAMES.
  */
 export const MIGRATIONS: readonly string[] = [
   `CREATE TABLE facts (key TEXT PRIMARY KEY, value INTEGER NOT NULL) STRICT, WITHOUT ROWID;
@@ -60,15 +60,16 @@ export type OpenOptions = {
    * power cut loses the last seconds.
    */
   readonly sync: 'normal' | 'full'
-  /** The size at which the segment is sealed. */
+  /** The size at which the segment is sealed, which means that it accepts no more spans. */
   readonly bytesMax: number
   readonly migrations?: readonly string[]
 }
 
 const PAGE_BYTES = 4096
 /**
- * SQLite's log is checkpointed at half the segment's size, so that a hot page is written back once
- * and the total size stays bounded. This cap limits how much a restart must read.
+ * The most pages that SQLite's write-ahead log holds before a checkpoint, which limits how much a
+ * restart must read. Below this cap, the log is checkpointed at half the segment's size: seldom
+ * enough that a hot page is written back once, and often enough to bound the total size.
  */
 const CHECKPOINT_PAGES_MAX = 4_000
 const CACHE_KIB = 32 * 1024
@@ -103,7 +104,10 @@ export function lockFolder(path: string): Db {
   return db
 }
 
-/** Many segments are open at once, so each gets a small cache and relies on memory mapping. */
+/**
+ * Opens a segment read-only. Many are open at once, so each gets a small cache and relies on memory
+ * mapping.
+ */
 export function openForReading(path: string): Db {
   const db = new Database(path, { readonly: true, fileMustExist: true })
   db.pragma('cache_size = -512')
@@ -111,7 +115,9 @@ export function openForReading(path: string): Db {
   return db
 }
 
-/** Each migration is one transaction, so a crash leaves the file at a complete version. */
+/**
+ * Applies the missing migrations. Each is one transaction, so a crash leaves a complete version.
+ */
 function migrate(db: Db, migrations: readonly string[]): void {
   const version = versionOf(db)
   if (version > migrations.length) {

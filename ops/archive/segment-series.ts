@@ -1,4 +1,5 @@
-// The segments of one retention class: the sealed ones, oldest first, and at most one active one.
+// The segments (SQLite files of spans) of one retention class; see retention.ts. At most one is
+// active and receives new spans. Once large or old enough, it is sealed and never changes again.
 
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
@@ -26,12 +27,13 @@ type Active = {
 }
 
 /**
- * Segments per retention period: of 7 days, 6 hours each, or a day in a reserved class. Fewer are
- * faster, because a lookup by id opens them all.
+ * How many segments a retention period is divided into. With 7 days, a segment covers up to 6
+ * hours, or a day in a reserved class. The counts are low because a lookup by id opens every
+ * segment.
  */
-const SEGMENTS_PER_AGE = 28
-const RESERVED_SEGMENTS_PER_AGE = 7
-/** Sealed segments kept open for duplicate checks. */
+const SEGMENTS_PER_PERIOD = 28
+const RESERVED_SEGMENTS_PER_PERIOD = 7
+/** The most sealed segments that are kept open (as `probes`) for duplicate checks. */
 const PROBES_MAX = 4
 
 export class SegmentSeries {
@@ -47,10 +49,14 @@ export class SegmentSeries {
   constructor(name: RetentionClass, folder: SegmentFolder, ageMsMax: number) {
     this.name = name
     this.folder = folder
-    this.activeMsMax = ageMsMax / (isReserved(name) ? RESERVED_SEGMENTS_PER_AGE : SEGMENTS_PER_AGE)
+    this.activeMsMax =
+      ageMsMax / (isReserved(name) ? RESERVED_SEGMENTS_PER_PERIOD : SEGMENTS_PER_PERIOD)
   }
 
-  /** Takes over an existing segment at startup. Call it newest first: that one may stay active. */
+  /**
+   * Takes over an existing segment at startup. Pass the segments newest first, because only the
+   * newest may stay active.
+   */
   adopt(number: number, writer: SegmentWriter, nowMs: number): void {
     const isNewest = this.active === null && this.sealed.length === 0
     if (isNewest && this.name !== 'unclassified' && !this.isFull(writer, nowMs)) {
@@ -58,7 +64,7 @@ export class SegmentSeries {
       return
     }
     writer.close()
-    // A copy of the directory may have lost the modification times.
+    // Also consider the newest span's time, because a copied directory may have wrong file times.
     const sealedMs = Math.max(this.folder.modifiedMs(number), writer.extent.startMax / 1000)
     this.sealed = [this.asSealed(number, writer, sealedMs), ...this.sealed]
   }
@@ -76,7 +82,7 @@ export class SegmentSeries {
     })
   }
 
-  /** The `spans` that are already stored. Goes segment by segment, to open each at most once. */
+  /** Returns those of `spans` that are already stored. Each segment is opened at most once. */
   duplicates(spans: readonly OtlpSpan[]): readonly OtlpSpan[] {
     const found = spans.filter(
       span => this.active?.spanIds.has(span.spanId) && this.activeHas(span),
@@ -91,7 +97,10 @@ export class SegmentSeries {
     return found
   }
 
-  /** True if it sealed the active segment. Throws DiskFull. */
+  /**
+   * Seals the active segment if it is large or old enough, and returns whether it did. Throws
+   * DiskFull.
+   */
   sealIfFull(nowMs: number): boolean {
     if (this.active === null || !this.isFull(this.active.writer, nowMs)) return false
     const { number, writer } = this.active
@@ -155,7 +164,10 @@ export class SegmentSeries {
     }
   }
 
-  /** On damage, report "not stored": a duplicate is better than crashing on every resend. */
+  /**
+   * Whether a sealed segment has the span. A damaged segment counts as not having it: storing a
+   * duplicate is better than crashing on every resend.
+   */
   private sealedHas(segment: Sealed, { traceId, spanId }: OtlpSpan): boolean {
     try {
       return this.probe(segment).has(traceId, spanId)

@@ -1,7 +1,7 @@
-// All segments of the archive, in one series per retention class. Spans are deduplicated by trace
-// id and span id, so a resent batch adds nothing. Eviction by age or size deletes whole segment
-// files, which is quick and frees the space at once; deleting rows would write as many index pages
-// as inserting them did.
+// Stores spans in segments (SQLite files), with one series of segments per retention class
+// (retention.ts). Spans are deduplicated by trace id and span id, so a resent batch adds nothing.
+// Eviction by age or size deletes whole segment files, which is quick and frees the space at once;
+// deleting rows would write as many index pages as inserting them did.
 
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AHEAD_MS_MAX, type OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
@@ -29,6 +29,7 @@ export type SegmentStoreOptions = Bounds & {
   readonly onNote?: (text: string) => void
 }
 
+/** The spans of one batch, counted by outcome. */
 export type Stored = {
   readonly stored: number
   readonly duplicate: number
@@ -42,11 +43,12 @@ type FilterState = {
   readonly nowMs: number
   /** Ids of spans that are stored already, or are in `fresh`. */
   readonly known: Set<string>
+  /** The new spans found so far. */
   readonly fresh: OtlpSpan[]
 }
 
 /** A segment holds 1/64 of the archive, within these limits. */
-const SEGMENTS_PER_BYTES = 64
+const SEGMENTS_PER_ARCHIVE = 64
 const SEGMENT_BYTES_MIN = 64 * 1024
 const SEGMENT_BYTES_MAX = 64 * 1024 * 1024
 
@@ -59,7 +61,7 @@ export class SegmentStore {
   constructor(options: SegmentStoreOptions) {
     this.options = options
     const { folder, sync, ageMsMax, onNote = () => undefined } = options
-    const share = Math.floor(options.bytesMax / SEGMENTS_PER_BYTES)
+    const share = Math.floor(options.bytesMax / SEGMENTS_PER_ARCHIVE)
     const bytesMax = Math.min(SEGMENT_BYTES_MAX, Math.max(SEGMENT_BYTES_MIN, share))
     this.folder = new SegmentFolder(folder, { sync, bytesMax }, onNote)
     const seriesOf = (name: RetentionClass): SegmentSeries =>
@@ -186,7 +188,8 @@ export class SegmentStore {
   }
 
   /**
-   * Null if the archive fits. A class exceeds its reserved share only if `bytesMax` was lowered.
+   * Returns the segment to evict next for lack of space, or null if there is none. A reserved class
+   * loses a segment only if it exceeds its share, which happens after `bytesMax` was lowered.
    */
   private nextToEvict(): Sealed | null {
     const { bytesMax } = this.options
@@ -199,12 +202,15 @@ export class SegmentStore {
     return candidates.sort((one, other) => one.startMax - other.startMax)[0] ?? null
   }
 
-  /** Segments of earlier releases mix all classes: copy out the reserved ones before eviction. */
+  /**
+   * Before an `unclassified` segment is evicted, copies its rare, failed and slow spans into their
+   * own classes. Earlier releases wrote such segments, which mix all classes.
+   */
   private salvage(segment: Sealed, nowMs: number): void {
     try {
       for (const block of this.series.unclassified.blocksOf(segment)) {
         const notable = block.filter(span => classOf(span) !== 'ordinary')
-        // A crash may have interrupted an earlier attempt.
+        // Skip spans that are already copied: a crash may have interrupted an earlier attempt.
         const copied = new Set(
           RESERVED_CLASSES.flatMap(name => this.series[name].duplicates(notable)),
         )

@@ -1,4 +1,5 @@
-// Writes spans into one segment: their contents in blocks, plus one small searchable row per span.
+// Writes spans into one segment (a SQLite file; see segment-schema.ts): their contents in
+// compressed blocks, plus one small searchable row per span.
 
 import type Database from 'better-sqlite3'
 import {
@@ -10,11 +11,11 @@ import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { bytesOf, type Db, type OpenOptions, openSegment } from './segment-schema.ts'
 import { BLOCK_SPANS_MAX, Block, BlockEncoder } from './span-block.ts'
 
-/** Distinct texts (names, outcomes) that get an id in one segment. Any more are likely noise. */
+/** The most distinct texts (names, outcomes) that get an id in a segment. More are likely noise. */
 const TEXTS_MAX = 1_000
 const TEXT_LENGTH_MAX = 64
 
-/** A segment's span count and time range, kept in memory so that it need not be opened. */
+/** A segment's span count and time range, kept in memory so that the file need not be opened. */
 export type Extent = {
   readonly spans: number
   /** The range of start times, in µs; +∞ and −∞ for an empty segment. */
@@ -41,7 +42,8 @@ export function extentOf(segments: readonly Extent[]): Extent {
 }
 
 /**
- * Stored in the `facts` table. Earlier releases ignore it, and their segments are `unclassified`.
+ * A segment's retention class and creation time, stored in its `facts` table. Earlier releases
+ * write no label, so their segments count as `unclassified`.
  */
 export type SegmentLabel = { readonly class: RetentionClass; readonly createdMs: number }
 
@@ -66,6 +68,7 @@ export class SegmentWriter {
   private readonly idsOfTrace: Database.Statement<[number], number>
   private readonly blockOf: Database.Statement<[number], { first: number; data: Buffer }>
   private nextId = 1
+  /** The time from which the `start` columns count; null until the first span is stored. */
   private baseMicros: number | null = null
 
   /** Pass `label` only when creating the file. */
@@ -96,7 +99,9 @@ export class SegmentWriter {
     return bytesOf(this.db)
   }
 
-  /** Atomic. Once this returns, the spans survive a crash of the process. */
+  /**
+   * Appends the spans in one transaction. Once this returns, they survive a crash of the process.
+   */
   append(spans: readonly OtlpSpan[]): void {
     const before = { nextId: this.nextId, base: this.baseMicros, extent: this.extent }
     const known = new Map(this.texts)

@@ -1,5 +1,5 @@
-// Marks the spans that did not come from a node. The mark is stored as part of the span, so every
-// query, export and earlier release sees it.
+// Marks the spans that did not come from a node with the name of their sender. The mark is an
+// ordinary attribute, so queries, exports and earlier releases all show it.
 
 import { ATTRIBUTES_MAX, type OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
@@ -7,7 +7,9 @@ import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 export type Sender = {
   /** The name of the sender's token. */
   readonly name: string
-  /** An admin token, with which a collector may forward the nodes' own spans. */
+  /**
+   * Whether the token has the admin role, with which a collector may forward the nodes' own spans.
+   */
   readonly mayForward: boolean
 }
 

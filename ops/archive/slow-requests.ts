@@ -1,5 +1,6 @@
-// Finds failed or slow requests, by time or by key hash. Status and key hash are not columns, so
-// the candidates must be decoded; skipping the ordinary class keeps them few.
+// Finds failed or slow requests, by time or by key hash. A span's status and key hash are not SQL
+// columns, so each candidate must be decoded. To keep the candidates few, the search skips the
+// retention classes that cannot hold a match (retention.ts).
 
 import {
   type ArchivedSpan,
@@ -22,10 +23,10 @@ export type SlowRequests = {
   readonly keyHash?: string | undefined
 }
 
-/** Candidates per search, once the first search has not filled the page. */
-const CANDIDATES = 1_000
+/** How many candidates each further search fetches if the first has not filled the page. */
+const CANDIDATES_PER_SEARCH = 1_000
 
-/** A page that ran out of time is short, and has a `next`. */
+/** Returns one page of matches. If time runs out, the page is short and `next` continues it. */
 export function slowRequests(
   search: Search,
   query: SlowRequests,
@@ -44,7 +45,7 @@ export function slowRequests(
       return { requests, next: cursorText(position), isPartial }
     }
     if (next === null || isTimeUp()) return { requests, next: next && cursorText(next), isPartial }
-    page = { ...page, before: next, limit: CANDIDATES }
+    page = { ...page, before: next, limit: CANDIDATES_PER_SEARCH }
   }
 }
 
@@ -76,7 +77,10 @@ function hasShard({ attributes }: OtlpSpan, shard: number): boolean {
   return textAt(attributes, ATTR.shards)?.split(',').includes(String(shard)) === true
 }
 
-/** A large batch lists its shards but not its keys, so it may have any key. */
+/**
+ * Whether the request may involve the key. The span of a large batch lists no keys, so it always
+ * may.
+ */
 function mayHaveKey({ attributes }: OtlpSpan, keyHash: string): boolean {
   const hashes = textAt(attributes, ATTR.keyHashes) ?? textAt(attributes, ATTR.keyHash)
   if (hashes !== null) return hashes.split(',').includes(keyHash)

@@ -1,7 +1,7 @@
 // The storage format of spans: deflated blocks of up to 256. Strings are indexes into the block's
-// table, times are deltas, and integers are varints, so an instance with its events takes about 100
-// bytes. The ids, which do not compress, precede the deflated part, so a span can be found without
-// inflating.
+// table, times are deltas, and integers are varints, so the span of a Paxos instance takes about
+// 100 bytes. The ids, which do not compress, precede the deflated part, so a span can be found
+// without inflating. An author is the process that wrote a span.
 //
 //   block  = count, count × (trace id 16, span id 8), deflated(strings, authors, lengths, spans)
 //   varint = 7 bits per byte, lowest first, the high bit set on all bytes but the last
@@ -19,11 +19,15 @@ import { ByteReader, ByteWriter } from './byte-stream.ts'
 
 export const BLOCK_SPANS_MAX = 256
 const ID_BYTES = 24
-/** Fits a block of the largest accepted spans. Anything larger means that the file was altered. */
+/**
+ * The limit on a block's inflated size. A block of the largest accepted spans fits, so a larger one
+ * means that the file was altered.
+ */
 const BLOCK_BYTES_MAX = 512 * 1024 * 1024
 /** Deflate level 1 achieves most of the compression in a fifth of the default's time. */
 const LEVEL = 1
 
+/** The type tag of an attribute value, stored in the low 3 bits of its first varint. */
 const VALUE = { text: 0, natural: 1, negative: 2, double: 3, yes: 4, no: 5, array: 6 } as const
 
 export class BlockEncoder {
@@ -209,7 +213,9 @@ type Inflated = {
   readonly reader: ByteReader
   readonly texts: readonly string[]
   readonly authors: readonly Author[]
+  /** Where each span begins in the inflated bytes. */
   readonly offsets: readonly number[]
+  /** Each span's start time, in µs since 1970. */
   readonly starts: readonly number[]
 }
 
@@ -222,8 +228,8 @@ function inflate(packed: Buffer, count: number): Inflated {
   const authors = repeat(reader.number(), () => {
     const [node, service, namespace] = [text(), text(), text()]
     const [gid, replica] = [reader.number(), reader.number()]
-    const orNull = (number: number): number | null => (number === 0 ? null : number - 1)
-    return { node, service, namespace, gid: orNull(gid), replica: orNull(replica) }
+    const decodeId = (number: number): number | null => (number === 0 ? null : number - 1)
+    return { node, service, namespace, gid: decodeId(gid), replica: decodeId(replica) }
   })
   const lengths = repeat(count, () => reader.number())
   let offset = reader.at
@@ -293,7 +299,7 @@ function readScalar(reader: ByteReader, texts: readonly string[], tag: number) {
 }
 
 function repeat<T>(count: number, make: () => T): T[] {
-  const made: T[] = []
-  for (let index = 0; index < count; index++) made.push(make())
-  return made
+  const items: T[] = []
+  for (let index = 0; index < count; index++) items.push(make())
+  return items
 }

@@ -9,8 +9,8 @@ import type { Bounds, SegmentView, Stored } from './segment-store.ts'
 import type { Sender } from './sender.ts'
 
 /**
- * Decoded spans buffered before a write, since a small request can decode to many spans. One more
- * request may exceed the limit.
+ * The writer stores its decoded spans once it holds this many, since a small request can decode to
+ * many spans. The last request decoded may take it over the limit.
  */
 export const HELD_SPANS_MAX = 20_000
 
@@ -19,15 +19,15 @@ export type Delivery = {
   readonly id: number
   readonly encoding: 'json' | 'protobuf'
   readonly isGzip: boolean
-  /** Sent with the peer token. Only such spans are evidence for the audit. */
+  /** Whether the batch came with the peer token. The audit trusts only such spans. */
   readonly isFromNode?: boolean
-  /** Set for any token other than the peer token. */
+  /** The sender, unless the batch came with the peer token. */
   readonly sender?: Sender | undefined
   readonly body: Uint8Array
 }
 
 export type DeliveryResult =
-  /** Durable; `rejected` includes what was malformed, and `reason` says why. */
+  /** The batch is written. `rejected` includes its malformed spans, and `reason` says why. */
   | ({ readonly type: 'stored'; readonly reason: string } & Stored)
   | { readonly type: 'bad'; readonly isTooLarge: boolean; readonly reason: string }
   | { readonly type: 'noRoom' }

@@ -42,7 +42,10 @@ export function withNumericZone(text: string, localMs: number): string {
     })
 }
 
-/** Splits off a final name of the IANA database; null if there is none. */
+/**
+ * Splits a trailing IANA zone name off the wall-clock time before it; null if there is no such
+ * name.
+ */
 export function splitNamedZone(text: string): { wall: string; offsetAt: Offset } | null {
   const [, wall, timeZone] = /^(.*\d[:-]\d.*) ([a-z]+\/[\w/+-]+)$/.exec(text) ?? []
   if (wall === undefined) return null

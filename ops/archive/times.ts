@@ -46,7 +46,10 @@ export function standardForm(text: string, localMs: number): string {
   return withNumericZone(withIsoDate(plain), localMs)
 }
 
-/** Handles `date`, `date -R`, `git log` and HTTP dates, which differ only in word order. */
+/**
+ * Rewrites the dates of `date`, `date -R`, `git log` and HTTP as ISO 8601. These forms differ only
+ * in word order.
+ */
 function withIsoDate(text: string): string {
   const words = text.replace(WEEKDAY, '').split(/[\s,]+/)
   const take = (pattern: RegExp): string | undefined => {
@@ -81,7 +84,10 @@ export function endOf(text: string, startMicros: number, nowMicros: number): num
   return isEarly && /^\d\d?:\d\d/.test(standardForm(text, 0)) ? end + DAY : end
 }
 
-/** The number of digits gives the unit (s, ms, µs or ns) for any time from 1973 to 2286. */
+/**
+ * Converts a Unix timestamp to µs. The number of digits gives its unit (s, ms, µs or ns) for any
+ * time from 1973 to 2286.
+ */
 function sinceEpoch(digits: string): number {
   const count = Number(digits)
   if (digits.length <= 11 || digits.includes('.')) return Math.round(count * SECOND)

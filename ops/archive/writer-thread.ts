@@ -22,7 +22,9 @@ import {
 const BATCH_MS = 20
 /** This many queued bytes are written without waiting for BATCH_MS. */
 const BATCH_BYTES = 1024 * 1024
-/** Like HELD_SPANS_MAX, in decompressed bytes. */
+/**
+ * Decoded batches are stored once they hold this many decompressed bytes, or HELD_SPANS_MAX spans.
+ */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** The interval between checks for expired segments. */
 const MAINTENANCE_MS = 5_000
@@ -93,7 +95,8 @@ class Writer {
         ? inflate(body, this.bodyBytesMax)
         : Buffer.from(body.buffer, body.byteOffset, body.length)
       const received = encoding === 'json' ? decodeJsonSpans(bytes) : this.protobuf.decode(bytes)
-      // Before storing, so that the audit also sees spans that the store rejects for their times.
+      // Post the evidence first, so that the audit also sees spans that are too old or too new to
+      // store.
       if (isFromNode) post({ type: 'evidence', evidence: evidenceIn(received.spans) })
       const spans = sender ? received.spans.map(span => withSender(span, sender)) : received.spans
       return { id, received: { ...received, spans }, bytes: bytes.length }
@@ -121,7 +124,10 @@ class Writer {
     })
   }
 
-  /** Sealing fails on a full disk. Eviction comes first and still works, so try again next time. */
+  /**
+   * Evicts and seals segments, and returns whether any changed. On a full disk sealing fails, and
+   * is retried by the next call; eviction runs first and still works.
+   */
   private maintain(): boolean {
     try {
       return this.store.maintain()
@@ -150,7 +156,7 @@ function reasonOf({ expired, rejected }: Stored): string {
   return expired > 0 ? 'a span is older than the retention period' : ''
 }
 
-/** Stops at `bytesMax`, which guards against decompression bombs. */
+/** Decompresses a gzip body. Stops at `bytesMax`, which guards against decompression bombs. */
 function inflate(body: Uint8Array, bytesMax: number): Buffer {
   try {
     return gunzipSync(body, { maxOutputLength: bytesMax })

@@ -1,4 +1,5 @@
-// The audit's checker: evidence in, violations and coverage out. It has no clock and no I/O, so the
+// The audit checks the cluster's safety invariants against the evidence in its spans (evidence.ts),
+// and reports violations and how much it has checked. This class has no clock and no I/O, so the
 // archive and the simulation run the same code. A violation needs proof; missing evidence only
 // counts as unseen.
 
@@ -14,7 +15,7 @@ import { RecentMap } from './recent-map.ts'
 import { type AuditReport, type Check, checkName, type Violation } from './report.ts'
 import { type Occurrence, savedViolations, Violations } from './violations.ts'
 
-/** Span ids and handoffs that are remembered, to recognize a batch that is sent again. */
+/** How many span ids and handoffs are remembered, to recognize a batch that is sent again. */
 const RECENT_MAX = 16_384
 
 export const savedAudit = z.object({
@@ -34,17 +35,24 @@ export class Auditor {
   private readonly coverage: Coverage
   private readonly configurations: Configurations
   private readonly ownership: Ownership
+  /** When the audit began, in ms since 1970. */
   private readonly since: number
   private readonly checked: Record<Check, number>
   private readonly spanIds = new RecentMap<string, true>(RECENT_MAX)
   /** Handoff → whether its checksum has arrived. */
   private readonly handoffs = new RecentMap<string, boolean>(RECENT_MAX)
   private uncheckedHandoffs: number
+  /** The id of this process run, which is part of each stamp. */
   private readonly run: string
+  /** The logical clock: the number of batches observed in this run. */
   private clock = 0
+  /** The occurrences of violations found in the current batch. */
   private readonly raised: Occurrence[] = []
 
-  /** `run` must be unique to this start, because earlier runs' stamps refer to another clock. */
+  /**
+   * `run` must be unique to this process run, so that stamps of an earlier run, whose logical clock
+   * was a different one, can be ignored.
+   */
   constructor(run: string, nowMs: number, saved?: SavedAudit) {
     const raise = (occurrence: Occurrence): void => void this.raised.push(occurrence)
     this.run = run
@@ -63,12 +71,15 @@ export class Auditor {
     this.ownership = new Ownership(raise, report => this.configurations.clusterOf(report))
   }
 
-  /** The logical time. A node that echoes it has acted after all evidence observed so far. */
+  /**
+   * The current logical time, which the archive returns to exporting nodes. A report that echoes a
+   * stamp was made after all evidence observed up to that stamp.
+   */
   get stamp(): string {
     return `${this.run}:${this.clock}`
   }
 
-  /** Returns the new violations. */
+  /** Checks a batch of evidence, and returns the new violations. */
   observe(batch: readonly Evidence[], nowMs: number): readonly Violation[] {
     this.clock += 1
     for (const evidence of batch) {
@@ -101,7 +112,8 @@ export class Auditor {
   }
 
   /**
-   * The result shares objects with the live state: serialize it at once. Ownership is not saved.
+   * Returns the state to persist, which omits the ownership check. The result shares objects with
+   * the live state, so serialize it at once.
    */
   save(): SavedAudit {
     const { since, checked, uncheckedHandoffs } = this

@@ -1,7 +1,7 @@
-// Checks that a configuration number has only one content within a cluster. An archive can outlive
-// a cluster or serve several of one name, so clusters are told apart by evidence: two logs are
-// related if one was recovered from the other, or if a chain of shared configurations connects
-// them.
+// Checks that, within one cluster, a configuration number always stands for the same content. An
+// archive can outlive a cluster or serve several with the same name, so cluster names cannot be
+// trusted. Instead, two logs count as one cluster if one was recovered from the other, or if they
+// are linked, directly or through other logs, by reporting an identical configuration.
 
 import * as z from 'zod'
 import { rootLogId } from '../../server/paxos/forced-recovery.ts'
@@ -12,16 +12,17 @@ import { citation } from './report.ts'
 import { groupName, type Occurrence } from './violations.ts'
 
 export const CONFIGS_MAX = 1_024
-/** Contents remembered per configuration number, over all clusters. */
+/** The most contents remembered per configuration number, over all clusters. */
 const CONTENTS_MAX = 8
 /** A rebuild of the shardmasters skips at least this many numbers. */
 const SKIPPED_MIN = 1_000
 
 const content = z.object({
   digest: z.string(),
-  /** The first log that reported this content, under its name before any recovery. */
+  /** The first log that reported this content, by its root name: its id before any recovery. */
   root: z.string(),
   citation,
+  /** Whether this content has already been raised as a violation. */
   isReported: z.boolean(),
 })
 
@@ -30,11 +31,11 @@ export const savedConfigurations = z.object({
   clusters: z.array(z.tuple([z.string(), z.string()])),
 })
 
-type Content = z.infer<typeof content>
+type ReportedContent = z.infer<typeof content>
 type Log = { readonly gid: number; readonly log: string }
 
 export class Configurations {
-  private readonly contents: RecentMap<number, Content[]>
+  private readonly contents: RecentMap<number, ReportedContent[]>
   /** Union-find: each root log → the root log that represents its cluster. */
   private readonly clusters: RecentMap<string, string>
   private readonly raise: (occurrence: Occurrence) => void
@@ -45,7 +46,9 @@ export class Configurations {
     this.clusters = new RecentMap(LOGS_MAX, saved?.clusters)
   }
 
-  /** Returns whether the configuration is new to the audit. */
+  /**
+   * Records a log's report of a configuration. Returns whether that content is new to the audit.
+   */
   onClaim(claim: EvidenceOf<'configuration' | 'ownership'>): boolean {
     const { config, digest, gid, log, node, traceId } = claim
     // Configuration 0 assigns nothing, and is identical in unrelated clusters.
@@ -77,8 +80,9 @@ export class Configurations {
     for (const [num, contents] of [...this.contents].sort(([a], [b]) => a - b)) {
       for (const cluster of new Set(contents.map(({ root }) => this.find(root)))) {
         const step = num - (previous.get(cluster) ?? num - 1)
-        // A large step is a rebuild's jump. It can look shorter than SKIPPED_MIN, because the audit
-        // may know later numbers than the rebuild did.
+        // A large step means that the shardmasters were rebuilt, not that reports are missing. It
+        // can be less than SKIPPED_MIN, because the audit may know later numbers than the rebuild
+        // did.
         if (step < SKIPPED_MIN / 2) unseen += step - 1
         previous.set(cluster, num)
       }
@@ -94,7 +98,7 @@ export class Configurations {
     return this.clusters.get(root) ?? root
   }
 
-  /** Merges two clusters, then checks again: their differing contents now prove a fork. */
+  /** Merges the clusters of two logs and checks again: contents that differ are now a violation. */
   private relate(root: string, other: string): void {
     const [from, to] = [this.find(root), this.find(other)]
     if (from === to) return
@@ -103,7 +107,7 @@ export class Configurations {
     for (const [num, contents] of this.contents) this.check(num, contents)
   }
 
-  private check(num: number, contents: readonly Content[]): void {
+  private check(num: number, contents: readonly ReportedContent[]): void {
     for (const later of contents) {
       const first = contents.find(({ root }) => this.find(root) === this.find(later.root))
       if (first === undefined || first === later || later.isReported) continue

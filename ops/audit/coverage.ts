@@ -8,7 +8,10 @@ import { RecentMap } from './recent-map.ts'
 import { type LogCoverage, logCoverage, type SlotRange } from './report.ts'
 
 export const LOGS_MAX = 2 * GROUPS_MAX
-/** Gaps kept per log. A dropped gap stays counted as missing, even if its spans arrive later. */
+/**
+ * The most gaps (ranges of unseen slots) kept per log. A dropped gap stays counted as missing, even
+ * if its spans arrive later.
+ */
 const GAPS_MAX = 256
 const GAPS_SHOWN = 5
 
@@ -36,7 +39,10 @@ export class Coverage {
     return run.isVerified ? added : 0
   }
 
-  /** Slots up to the previous report should have arrived by now, so unseen ones become gaps. */
+  /**
+   * Handles a leader's periodic ownership report. The spans of all slots up to its previous report
+   * should have arrived by now, so the unseen ones become gaps.
+   */
   onReport(report: EvidenceOf<'ownership'>, nowMs: number): void {
     const log = this.logOf(report, report.slot + 1, nowMs)
     extend(log, { from: log.firstSlot, to: log.reportedSlot })
@@ -49,7 +55,7 @@ export class Coverage {
     this.logOf(comparison, comparison.slot + 1, nowMs).comparedAt = nowMs
   }
 
-  /** Sorted by group, with each group's current log first. */
+  /** Returns each log's coverage, sorted by group, with each group's current log first. */
   report(): LogCoverage[] {
     const logs = [...this.logs.values()].map(({ reportedSlot: _, ...log }) => {
       const missing = log.lastSlot + 1 - log.firstSlot - log.checked - log.unverifiable

@@ -17,7 +17,7 @@ const whole = z.int().min(0)
 const text = z.string().max(512)
 const configuration = z.object({ log: text, config: whole, digest: z.string().max(64) })
 
-/** The fields are keys of ATTR. */
+/** The span attributes that each type of claim needs. Field names are keys of ATTR. */
 const FIELDS = {
   configuration,
   ownership: configuration.extend({
@@ -54,12 +54,14 @@ type Claim<Type extends keyof typeof FIELDS> = Source &
   z.infer<(typeof FIELDS)[Type]> & { readonly type: Type }
 
 /**
- * Consecutive slots of one log. `logId` is the group and the prefix of its instances' trace ids.
+ * A run of consecutive decided slots of one log. `logId` is the gid plus the prefix that the trace
+ * ids of that log's instances share.
  */
 type Decisions = {
   readonly type: 'decisions'
   readonly gid: number
   readonly logId: string
+  /** Whether the spans name the voters, so that the quorums could be checked. */
   readonly isVerified: boolean
   readonly from: number
   to: number
@@ -73,7 +75,10 @@ export type Evidence =
       readonly voters: readonly number[]
       readonly acceptors: readonly number[]
     })
-  /** `kept`: served without a break since the previous report; `fresh`: the other served shards. */
+  /**
+   * A leader's report of the shards that its group serves. `kept` lists those served without a
+   * break since its previous report, and `fresh` the others.
+   */
   | (Claim<'ownership'> & Readonly<Record<'logId' | 'kept' | 'fresh', string>>)
   | Claim<'configuration'>
   | (Claim<'comparison'> & { readonly logId: string })
@@ -97,13 +102,16 @@ export function evidenceIn(spans: readonly OtlpSpan[]): readonly Evidence[] {
   return found
 }
 
-/** Counts quorums in the writer thread, so that only ranges of slots are posted to the main one. */
+/**
+ * Checks an instance's quorum, and adds its slot to the last run of decisions. This runs in the
+ * writer thread, so that only ranges of slots are posted to the main thread.
+ */
 function addDecision(found: Evidence[], span: OtlpSpan, gid: number): void {
   const { attributes } = span
   const slot = attribute(attributes, ATTR.slot)
   if (typeof slot !== 'number' || !Number.isSafeInteger(slot) || slot < 1) return
   if (attribute(attributes, ATTR.outcome) !== 'ok') return
-  // Another leader counted the votes, and has a span of its own.
+  // Skip a slot that this leader only learned: another leader counted the votes and traced them.
   if (attribute(attributes, ATTR.reason) === 'learned') return
   const votes = votesOf(span)
   const [logId, isVerified] = [logIdOf(gid, span.traceId), votes !== null]
@@ -117,7 +125,10 @@ function addDecision(found: Evidence[], span: OtlpSpan, gid: number): void {
   found.push({ type: 'minority', ...sourceOf(span, gid), slot, ...votes })
 }
 
-/** Acceptances after the decision do not count. Both times use the leader's monotonic clock. */
+/**
+ * Returns the voters and the replicas that had accepted by the time of the decision, or null if the
+ * span lacks them. All times compared are from the leader's monotonic clock.
+ */
 function votesOf(span: OtlpSpan): { voters: number[]; acceptors: number[] } | null {
   const voters = attribute(span.attributes, ATTR.voters)
   if (typeof voters !== 'string' || !VOTERS.test(voters)) return null

@@ -1,4 +1,4 @@
-// Violations that a single span proves.
+// Describes the violations that a single span proves.
 
 import type { EvidenceOf } from './evidence.ts'
 import { groupName, type Occurrence } from './violations.ts'

@@ -1,7 +1,10 @@
-// Checks that only one log serves each shard at a time, using the audit's logical clock. A group
-// began to serve a shard before its first report of that shard arrived, and still served it after
-// the stamp that its latest report echoes. Two such intervals that intersect prove an overlap;
-// delay and loss can only shorten them.
+// Checks that only one log (one group) serves each shard at a time.
+//
+// Wall clocks cannot prove an overlap, so the check uses the audit's logical clock. The archive
+// returns its logical time to each exporting node, and leaders echo it in their periodic reports of
+// the shards that they serve. A group has therefore provably served a shard from the arrival of its
+// first report of that shard until the time that its latest report echoes. Two such intervals that
+// intersect prove an overlap; delayed and lost reports can only shorten them.
 
 import { AUDITED_SHARDS_MAX } from '../../server/base/ownership.ts'
 import { LOGS_MAX } from './coverage.ts'
@@ -10,15 +13,16 @@ import { RecentMap } from './recent-map.ts'
 import type { Citation } from './report.ts'
 import type { Occurrence } from './violations.ts'
 
-/** Logs that are remembered for one shard, over all clusters. */
+/** The most logs that are remembered as owners of one shard, over all clusters. */
 const TENURES_MAX = 8
-/** Leaders report every 5 s. */
+/** A shard counts as unseen after this long without a report. Leaders report every 5 s. */
 export const SILENT_MS = 30_000
 const SHARDS_NAMED = 8
 
 type Report = Omit<EvidenceOf<'ownership'>, 'kept' | 'fresh'> & Times
 
 type Times = {
+  /** The logical time at which the report arrived. */
   readonly arrival: number
   /** The logical time that the report echoes; 0 if there is none. */
   readonly until: number
@@ -45,7 +49,8 @@ export class Ownership {
     const isSameLeader = previous?.ballot === report.ballot
     if (isSameLeader && report.sequence <= previous.sequence) return
     this.latest.set(nameOf(report), report)
-    // A shard may have left and returned in a report that is missing.
+    // Extend the previous report only if none is missing in between: a shard may have left and
+    // returned meanwhile.
     const continued = isSameLeader && report.sequence === previous.sequence + 1 ? previous : null
     const shared = new Map<Report, number[]>()
     for (const shard of shardsIn(fresh)) this.extend(shard, report, null)
@@ -70,7 +75,10 @@ export class Ownership {
     return Math.max(0, unseen)
   }
 
-  /** Returns the other logs' reports with which the newly proven time overlaps. */
+  /**
+   * Extends the tenure of the report's log for this shard, or starts a new one. Returns the reports
+   * of other logs whose tenures overlap the added time.
+   */
   private extend(shard: number, report: Report, continued: Report | null): readonly Report[] {
     const tenures = this.tenures.get(shard) ?? []
     const own = tenures.find(tenure => tenure.report === continued)

@@ -5,7 +5,7 @@ import { AUDIT_CHECKS } from '../../server/telemetry/otlp/span-model.ts'
 
 export const checkName = z.enum(AUDIT_CHECKS)
 
-/** `claim` restates the span, which the archive may have dropped since. */
+/** A span cited as evidence. `claim` restates its content, since the archive may evict the span. */
 export const citation = z.object({ traceId: z.string(), node: z.string(), claim: z.string() })
 
 export const violation = z.object({

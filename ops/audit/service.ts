@@ -1,4 +1,4 @@
-// Runs the auditor in the archive's process, and keeps its results in a file beside the segments.
+// Runs the auditor in the archive's process, and keeps its results in the archive's directory.
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync } from 'node:fs'
@@ -12,7 +12,10 @@ import type { AuditReport, Violation } from './report.ts'
 
 const FILE = 'audit.json'
 const UNREADABLE = `${FILE}.unreadable`
-/** A crash loses this much of the counts. Violations and acknowledgements are saved at once. */
+/**
+ * The interval between saves, and so how much of the counts a crash can lose. New violations and
+ * acknowledgements are saved at once.
+ */
 const SAVE_MS = 10_000
 
 export class AuditService {
@@ -61,7 +64,7 @@ export class AuditService {
     this.save()
   }
 
-  /** A damaged file must not keep the archive from starting. */
+  /** Reads the saved results. An unreadable file is renamed, so that the archive still starts. */
   private load(): SavedAudit | undefined {
     const file = join(this.folder, FILE)
     if (!existsSync(file)) return undefined

@@ -4,7 +4,10 @@
 import * as z from 'zod'
 import { type Check, type Violation, violation } from './report.ts'
 
-/** Per check, so that a flood of one kind hides no other. */
+/**
+ * The most violations kept per check. The limit is per check so that a flood of one kind hides no
+ * other.
+ */
 export const VIOLATIONS_MAX = 50
 
 /** Occurrences with the same check and subject are one violation. */
@@ -25,7 +28,7 @@ export class Violations {
     this.state = saved ?? { list: [], lastId: 0, omitted: 0 }
   }
 
-  /** Returns the violation if it is a new one. */
+  /** Records an occurrence. Returns the violation if this opens a new one, otherwise null. */
   add(occurrence: Occurrence, nowMs: number): Violation | null {
     const { state } = this
     const alike = state.list.filter(({ check }) => check === occurrence.check)
@@ -50,7 +53,7 @@ export class Violations {
     return added
   }
 
-  /** Idempotent. Returns null if there is no such violation. */
+  /** Acknowledges a violation; repeating that changes nothing. Returns null for an unknown id. */
   acknowledge(id: number, by: string, at: number): Violation | null {
     const found = this.state.list.find(one => one.id === id)
     if (found === undefined) return null

@@ -8,6 +8,7 @@ type Wording = {
   readonly rule: string
   /** What is counted, in the singular. */
   readonly unit: string
+  /** How to describe what the check has not seen. */
   readonly unseen: readonly [unit: string, why: string]
   readonly remedy: string
 }
@@ -52,7 +53,7 @@ export const WORDING: Readonly<Record<Check, Wording>> = {
 
 export type Summary = { readonly status: 'clean' | 'violated' | 'unknown'; readonly text: string }
 
-/** An audit that receives nothing is not clean. */
+/** Summarizes a report. Without a recent report from any leader, the status is `unknown`. */
 export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport): Summary {
   const open = violations.filter(isOpen).length
   if (open > 0) {
@@ -70,7 +71,7 @@ export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport
   return { status: 'clean', text: text + caveat }
 }
 
-/** The rule, what was checked, and what was not seen. */
+/** Returns a check's table cells: its rule, what was checked, and what was not seen. */
 export function checkCells({ check, checked, unseen }: AuditReport['checks'][number]) {
   const {
     rule,

@@ -34,7 +34,7 @@ const BUNDLED_PACKAGES = [
   'zod',
 ]
 
-/** Keeps all other packages external. */
+/** An esbuild plugin that leaves all packages external except BUNDLED_PACKAGES. */
 const packages: Plugin = {
   name: 'packages',
   setup: ({ onResolve }) => {

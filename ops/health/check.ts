@@ -7,18 +7,21 @@ import { roleOf, scrape, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type HealthCheckOptions = {
-  /** Base URLs. */
+  /** The shardmasters' base URLs. */
   readonly shardmasters: readonly string[]
   readonly archive: string | null
   readonly token: string
-  /** Names for findings. These nodes also list the cluster while the shardmasters are down. */
+  /** Known nodes. They supply names for findings, and list the cluster if no shardmaster does. */
   readonly nodes: readonly { readonly name: string; readonly url: string }[]
 }
 
 const SETTLE_INTERVAL_MS = 2_000
 const NODES_QUERIED_MAX = 12
 
-/** Scrapes twice, and for longer while a possibly transient condition is on probation. */
+/**
+ * Scrapes the cluster twice and returns the verdict. If a problem may be transient, keeps scraping
+ * until it is confirmed or gone (see conditions.ts).
+ */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
   const { archive, token } = options
   const replicas = await discover(options)

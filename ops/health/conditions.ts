@@ -1,9 +1,9 @@
-// Tracks which alert conditions hold, and for how long.
+// Tracks which alert rules match, and for how long. A condition is one rule matching one series.
 //
-// A condition becomes a finding once it has held for its `findingSeconds`. A condition that already
-// holds when observation starts may have held for hours, so it only needs a short probation. During
-// that it must hold between every two scrapes, so that one slow request in the first second does
-// not count for minutes.
+// A condition becomes a finding once it has held for its alert's `findingSeconds`. A condition that
+// already holds when observation starts may have held for hours, so it only needs to pass a short
+// probation. During probation it must hold between every two scrapes, so that one slow request in
+// the first second does not count for minutes.
 
 import type { Alert } from '../observe/alert.ts'
 import { ALERTS } from '../observe/alert-rules.ts'
@@ -14,13 +14,17 @@ import { type Series, signatureOf } from './promql/series.ts'
 const PROBATION_MS = 10_000
 const RECENT_MS = 60_000
 const ON_PROBATION = ALERTS.filter(({ skipsProbation }) => !skipsProbation)
+/** Alerts whose range window keeps them matching for a while after the problem has ended. */
 const LINGERING = ALERTS.filter(({ lingers }) => lingers)
 
 type Match = { readonly key: string; readonly alert: Alert; readonly series: Series }
 
 export type Condition = Match & {
   readonly since: number
-  /** pending: began too recently to report. probation: began at an unknown time. */
+  /**
+   * A `pending` condition began too recently to report, one on `probation` began at an unknown
+   * time, and a `confirmed` one is reported.
+   */
   readonly state: 'pending' | 'probation' | 'confirmed'
   /** The rule still matches, but only because of samples more than a minute old. */
   readonly hasEnded?: boolean
@@ -35,12 +39,12 @@ export class Conditions {
   private readonly rules = rulesOf(this.engine)
   /** The same rules over the last two scrapes only; null once every probation is over. */
   private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0), ON_PROBATION)
-  /** The lingering rules over the last minute; null while none of them holds. */
+  /** The LINGERING rules evaluated over the last minute only; null while none of them matches. */
   private recent: { readonly rules: Rules; readonly since: number } | null = null
   private holding = new Map<string, Condition>()
   private scrapes = 0
 
-  /** Rates need two scrapes. */
+  /** Whether there have been enough scrapes to evaluate every rule. Rates need two. */
   get isComplete(): boolean {
     return this.scrapes > (this.engine.needsHistory ? 1 : 0)
   }

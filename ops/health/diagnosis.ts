@@ -1,4 +1,5 @@
-// Turns the conditions that hold into ranked causes, each with its symptoms.
+// Turns the conditions (alert rules that currently match; see conditions.ts) into findings: ranked
+// causes, each with its symptoms.
 
 import { anchorOf, KINDS } from '../observe/alert.ts'
 import { CAUSES, ERRORS } from '../observe/inhibitions.ts'
@@ -9,7 +10,7 @@ import { type Finding, type Level, worstOf } from './verdict.ts'
 
 export type Diagnosis = {
   readonly findings: readonly Finding[]
-  /** A condition on probation that could become the first finding. */
+  /** A condition that is not confirmed yet, but could become the first finding. */
   readonly suspect: Finding | null
 }
 
@@ -43,7 +44,7 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
   return { findings, suspect: suspect === undefined ? null : findingOf(suspect, observation) }
 }
 
-/** Conditions of equal urgency keep the order of their declaration. */
+/** Orders by kind, then severity. Ties keep the order in which the alerts are declared. */
 function byUrgency({ alert: one }: Condition, { alert: other }: Condition): number {
   return (
     KINDS.indexOf(one.kind) - KINDS.indexOf(other.kind) ||
@@ -69,7 +70,8 @@ function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Conditio
 }
 
 /**
- * Conditions with one key merge into one finding, as when a busy machine slows all its processes.
+ * Returns the key by which conditions merge into one finding. Some alerts merge across processes,
+ * as when a busy machine slows all of its processes.
  */
 function keyOf({ alert, key, hasEnded }: Condition): string {
   if (hasEnded) return `${alert.name} ended`
@@ -93,7 +95,7 @@ function listOf(symptoms: readonly Condition[], observation: Observation): reado
   )
 }
 
-/** The worst of several instances of a condition stands for all. */
+/** Merges several conditions of one alert into one finding, with the text of the worst. */
 function summaryOf(group: readonly [Condition, ...Condition[]], observation: Observation): Finding {
   const sign = group[0].alert.isLowerWorse ? -1 : 1
   const worst = group.reduce((one, other) =>

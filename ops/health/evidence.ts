@@ -30,6 +30,7 @@ export class Evidence {
   readonly observation: Observation
   /** Null unless the series concerns a group or one of its replicas. */
   readonly gid: number | null
+  /** The scraped processes with the series' role and group. */
   readonly replicas: readonly Scraped[]
   /**
    * The process at fault. A series with the label `peer` is a leader's report about that replica.
@@ -47,12 +48,12 @@ export class Evidence {
     this.target = this.replicas.find(one => String(one.replica) === peer)
   }
 
-  /** `Group 1`, or `The shardmasters`. */
+  /** The group's name at the start of a sentence: `Group 1`, or `The shardmasters`. */
   get group(): string {
     return this.gid === 0 ? 'The shardmasters' : `Group ${this.gid}`
   }
 
-  /** `Group 1: kv1a`, or `The archive`. */
+  /** The process's name at the start of a sentence: `Group 1: kv1a`, or `The archive`. */
   get process(): string {
     const { role, replica, peer = replica } = this.series.labels
     return this.gid === null ? `The ${role}` : `${this.group}: ${this.nameOf(peer)}`
@@ -66,7 +67,7 @@ export class Evidence {
     return this.replicas.find(one => String(one.replica) === replica)?.name ?? `replica ${replica}`
   }
 
-  /** The series of this group that have the given labels. */
+  /** Returns the series of a detail query that belong to this group and have the given labels. */
   ofGroup(detail: Detail, labels: Labels = {}): Vector {
     const wanted = Object.entries({ ...labels, group: String(this.gid) })
     return this.observation

@@ -28,7 +28,7 @@ export function sampleParser(names: readonly string[]): (text: string) => Iterab
   }
 }
 
-/** Escapes in the values are left as they are. */
+/** Parses the text between a sample's braces. Escapes in the values are left as they are. */
 export function parseLabels(labelText: string): Labels {
   return Object.fromEntries([...labelText.matchAll(LABEL)].map(match => match.slice(1)))
 }

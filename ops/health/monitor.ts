@@ -24,14 +24,15 @@ export class HealthMonitor {
   private results = new Map<string, Vector>()
   /** Process names by URL, as of the last scrape. */
   private names = new Map<string, string>()
+  /** The last scrape's findings about what could not be checked. */
   private gaps: readonly Finding[] = []
 
-  /** Whether a condition is about to become a finding. */
+  /** Whether an alert rule matches that will become a finding if it keeps matching. */
   get hasPending(): boolean {
     return this.conditions.hasPending
   }
 
-  /** `at`: ms since 1970. */
+  /** Evaluates one scrape of all targets, taken at `at` (ms since 1970). */
   observe(at: number, targets: readonly Scraped[]): Verdict {
     const snapshot = this.reader.read(at, targets)
     this.results = new Map(this.queries.map(([name, query]) => [name, query(snapshot)]))
@@ -53,7 +54,7 @@ export class HealthMonitor {
     return verdictOf(at, all, allWellText(observation))
   }
 
-  /** The values that the rules compare with their thresholds, as of the last scrape. */
+  /** Returns a replica's values that the rules compare with thresholds, as of the last scrape. */
   figures(gid: number, replica: number): NodeFigures {
     const isOwn = ({ labels, value }: Series): boolean =>
       labels.role === roleOf(gid) &&
@@ -67,7 +68,10 @@ export class HealthMonitor {
     return Object.fromEntries(figures.filter(([, series]) => series !== undefined))
   }
 
-  /** Names each address-only target from its metrics, and remembers the name while it is down. */
+  /**
+   * Gives each target that is known only by its address the name from its metrics, and remembers
+   * that name while the target is down.
+   */
   private named(targets: readonly Scraped[]): readonly Scraped[] {
     const named = targets.map(one => ({
       ...one,
@@ -86,7 +90,8 @@ function ownNameOf(target: Scraped): string | null {
 }
 
 /**
- * The rules mistake a process that rejects our token for a dead one, so such findings are dropped.
+ * Whether a finding concerns a process that denied the scrape. The rules mistake such a process for
+ * a dead one, so these findings are dropped.
  */
 function isAboutDeniedTarget({ nodes }: Finding, targets: readonly Scraped[]): boolean {
   return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))

@@ -19,7 +19,10 @@ export type ScrapeResult =
 
 export type Scraped = Target & ScrapeResult
 
-/** As in the shipped Prometheus configuration. A mostly frozen process takes seconds to respond. */
+/**
+ * The same timeout as in the shipped Prometheus configuration. It is long because a process that is
+ * frozen most of the time takes seconds to respond.
+ */
 export const SCRAPE_TIMEOUT_MS = 5_000
 
 export function serviceTarget(role: 'archive' | 'dashboard', url: string): Target {
@@ -30,7 +33,7 @@ export function roleOf(gid: number): Target['role'] {
   return gid === 0 ? 'shardmaster' : 'shardkv'
 }
 
-/** Never rejects. */
+/** Fetches a target's metrics. Never rejects: failures are results. */
 export async function scrape(
   target: Target,
   call: Pick<NodeCall, 'token' | 'connections'>,
@@ -49,7 +52,10 @@ export async function scrape(
   return isFrom(target, text) ? { type: 'up', text } : { type: 'down' }
 }
 
-/** A mistyped address may belong to another program, or to a node of another group. */
+/**
+ * Whether the metrics come from a Shardglass process of the expected group. A mistyped address may
+ * belong to another program or group.
+ */
 function isFrom({ gid }: Target, text: string): boolean {
   const named = /^shardglass_node_info\{.*\bgid="(\d+)"/m.exec(text)?.[1]
   return named === undefined ? /^shardglass_/m.test(text) : Number(named) === gid

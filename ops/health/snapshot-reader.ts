@@ -41,7 +41,7 @@ export class SnapshotReader {
 }
 
 function addLabelSet(known: LabelSets, text: string, own: Labels): Labels {
-  // A substring would keep the whole scrape in memory.
+  // Copy the text, because a cached substring would keep the whole scrape in memory.
   const copy = Buffer.from(text).toString()
   const labels = { ...parseLabels(copy), ...own }
   known.set(copy, labels)

@@ -3,7 +3,7 @@
 export type Level = 'bad' | 'warn' | 'unknown' | 'note'
 
 export type Finding = {
-  /** Stable for as long as the finding lasts. */
+  /** An id that stays the same for as long as the finding lasts. */
   readonly key: string
   /** The name of an alert; for level `unknown`, the kind of missing data. */
   readonly condition: string
@@ -17,9 +17,11 @@ export type Finding = {
   readonly nodes: readonly string[]
   /** When this observer first saw the condition, in ms since 1970. */
   readonly since: number
-  /** `href`, `runbook` and `recovery` are paths on the dashboard. */
+  /** The dashboard path of the page with the details. */
   readonly href: string | null
+  /** The dashboard path of the runbook entry. */
   readonly runbook: string | null
+  /** The dashboard path of the recovery page, if a forced recovery may be needed. */
   readonly recovery?: string
   readonly symptoms: readonly Finding[]
 }
@@ -31,7 +33,7 @@ export type Verdict = {
   readonly headline: string
   /** Causes, the most urgent first. Empty only if the status is good. */
   readonly findings: readonly Finding[]
-  /** Worth knowing, but no reason to act now. */
+  /** Findings that are worth knowing, but no reason to act now. */
   readonly notes: readonly Finding[]
 }
 

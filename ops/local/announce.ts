@@ -19,14 +19,19 @@ const REPORT_INTERVAL_MS_MAX = 300_000
 /** Groups 1 and 2 join at the first start, each with a configuration of its own. */
 const FIRST_CONFIG = 2
 
-/** Startup progress. `config` is null until each of its groups has a leader that knows it. */
+/**
+ * Startup progress. `config` is null until each of its groups has a leader that has adopted it.
+ * `missing` names what is still awaited.
+ */
 type Progress = {
   readonly config: ConfigView | null
   readonly missing: readonly string[]
 }
 
 type AnnounceOptions = {
+  /** Whether the cluster has stopped. */
   readonly isOver: () => boolean
+  /** The command that started the cluster, such as `npm start`. */
   readonly command: string
   /** The logs go to their file only. */
   readonly isQuiet: boolean
@@ -45,13 +50,14 @@ export async function announce(
     while (!isOver()) {
       await sleep(POLL_MS)
       const { config, missing } = await progressNow(cluster, client)
-      // counts from process start, which is when the user began to wait
+      // This clock counts from the start of the process, which is when the user began to wait.
       const nowMs = performance.now()
       servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
       if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > STRAGGLER_MS_MAX)) {
         const link = await loginLink(cluster)
-        const left = missing.length === 0 ? [] : (await progressNow(cluster, client)).missing
-        console.log(welcome({ cluster, config, missing: left, link, command, isQuiet }))
+        const stillMissing =
+          missing.length === 0 ? [] : (await progressNow(cluster, client)).missing
+        console.log(welcome({ cluster, config, missing: stillMissing, link, command, isQuiet }))
         return
       }
       if (nowMs < nextReportMs) continue

@@ -8,7 +8,7 @@ export type LocalNode = {
   /** `sm1` … `sm3`, `kv1a` … `kv3c`. */
   readonly name: string
   readonly kind: 'shardmaster' | 'shardkv'
-  /** 0 for shardmasters. */
+  /** The group id; 0 for shardmasters. */
   readonly gid: number
   readonly replica: number
   readonly port: number
@@ -21,26 +21,30 @@ export type LocalCluster = {
   readonly folder: string
   readonly basePort: number
   readonly nodes: readonly LocalNode[]
-  /** URLs, indexed by replica id. */
+  /** The shardmasters' URLs, indexed by replica id. */
   readonly shardmasters: readonly string[]
+  /** Paths of the files that the first start creates. */
   readonly files: {
     readonly adminToken: string
-    /** For Prometheus. */
+    /** The token with which Prometheus scrapes. */
     readonly readerToken: string
     readonly tokens: string
     readonly peerToken: string
     readonly cluster: string
     readonly basePort: string
   }
-  /** A file that exists until the first groups serve. The spare group and the dashboard wait. */
+  /**
+   * A marker file that exists until the first groups serve. The spare group and the dashboard delay
+   * their start until it is gone.
+   */
   readonly loading: string
   /** File with a link that logs in to the dashboard once. */
   readonly loginLink: string
   /** File with the output of all processes under `npm start`. */
   readonly log: string
-  /** Keeps the traces of all nodes. */
+  /** The trace archive, which keeps the spans of all nodes. */
   readonly archive: LocalService
-  /** Processes beside the nodes, one of each. */
+  /** The processes that are not nodes: the archive and the dashboard. */
   readonly services: readonly LocalService[]
   readonly ports: {
     readonly archive: number
@@ -54,10 +58,10 @@ const BASE_PORT = 4100
 const BASE_PORT_MAX = 65_200
 const REPLICAS = ['a', 'b', 'c']
 const GROUPS = [1, 2, 3]
-/** These join at the first start; the third group is a running spare. */
+/** The groups that join at the first start. Group 3 runs as a spare. */
 export const JOINING = new Set([1, 2])
 
-/** SHARDGLASS_BASE_PORT moves the ports, SHARDGLASS_DATA the folder (default `./data`). */
+/** Returns the layout. SHARDGLASS_BASE_PORT sets the ports, and SHARDGLASS_DATA the folder. */
 export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster {
   const base = basePort(env.SHARDGLASS_BASE_PORT)
   const folder = env.SHARDGLASS_DATA || 'data'
@@ -127,7 +131,7 @@ function archiveFlags({ archive, folder, files, shardmasters }: LocalCluster): r
   ]
 }
 
-/** Throws a RangeError whose message is meant for the user. */
+/** Parses SHARDGLASS_BASE_PORT. Throws a RangeError whose message is meant for the user. */
 function basePort(text: string | undefined): number {
   if (text === undefined || text.trim() === '') return BASE_PORT
   const port = Number(text)

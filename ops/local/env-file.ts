@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs'
 import { readTextFile } from '../../server/process/text-file.ts'
 
+/** One assignment. `place` is its `file:line`. */
 export type Setting = { readonly name: string; readonly value: string; readonly place: string }
 export type EnvFile = {
   readonly settings: readonly Setting[]
@@ -14,10 +15,12 @@ export type EnvFile = {
 const ASSIGNMENT = /^(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)$/
 const QUOTED = /^(?:"((?:[^"\\]|\\.)*)"|'([^']*)')\s*(?:#.*)?$/
 
-/** Variables read by Node, OpenTelemetry or the C library. */
+/** Variables read by Node, OpenTelemetry or the C library, which cause no warning. */
 const FOREIGN = /^(?:PATH|HOME|TZ|LANG|TMPDIR|NODE|(?:NODE|OTEL|UV|LC|LD|SSL|OPENSSL|MALLOC)_\w+)$/
 
-/** A missing file counts as empty. `known` lists the variables that Shardglass reads here. */
+/**
+ * Reads the file; a missing one counts as empty. `known` lists the variables that Shardglass reads.
+ */
 export function readEnvFile(path: string, known: ReadonlySet<string>): EnvFile {
   const settings = new Map<string, Setting>()
   const warnings: string[] = []

@@ -11,10 +11,16 @@ import { type OutputLine, parseOutput } from './output.ts'
 export const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
 
 const POLL_MS = 500
-/** The supervisors give their processes 4 s. After this, the whole process group is killed. */
+/**
+ * The time allowed for stopping, after which the whole process group is killed. It is a little more
+ * than the 4 s that ops/supervise.sh gives each process.
+ */
 const STOP_MS_MAX = 4_700
 
-/** Foreman gets its own process group, so Ctrl-C reaches only us and is forwarded exactly once. */
+/**
+ * Starts foreman in its own process group, so that Ctrl-C reaches only this process and is
+ * forwarded exactly once.
+ */
 export function startForeman(
   folder: string,
   variables: NodeJS.ProcessEnv,
@@ -28,8 +34,8 @@ export function startForeman(
     script,
     '--procfile',
     join(folder, 'Procfile'),
-    // `.env` is already applied. Foreman's parser would misread `export` and override our
-    // variables.
+    // Give foreman an empty env file: `.env` is already applied, and foreman's parser would misread
+    // `export` and override our variables.
     '--env',
     '/dev/null',
     'start',
@@ -50,8 +56,8 @@ export function startForeman(
 }
 
 /**
- * Resolves to the exit code once foreman and its descendants are gone. A daemon survives the end of
- * its login session.
+ * Stops foreman on a signal, or when the parent process exits. Resolves to the exit code once
+ * foreman and its descendants are gone. With `isDaemon`, SIGHUP and the parent's exit are ignored.
  */
 export function stopOnSignal(foreman: ChildProcess, { isDaemon = false } = {}): Promise<number> {
   return new Promise((resolve, reject) => {

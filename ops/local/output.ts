@@ -2,7 +2,8 @@
 // picks out the lines that need attention.
 
 /**
- * `10:41:07 AM kv1a.1 |  text`. The time depends on the locale; foreman's own lines lack the bar.
+ * Matches a line with foreman's prefix: `10:41:07 AM kv1a.1 |  text`. The time's format depends on
+ * the locale, and foreman's own messages lack the bar.
  */
 const PREFIXED = /^[^|[]+? ([a-z][\w-]*)\.\d+ +(\| {2})?(.*)$/
 const LOG_LINE = /^\d{4}-\S+Z (\S+) (error|warn|info|debug) (.*)$/
@@ -10,7 +11,7 @@ const FOREMAN_ROUTINE = /^\[(?:OKAY|DONE)\]|^\[WARN\] (?:No ENV file|Interrupted
 const FINDING = /^(?:finding|resolved): /
 
 export type OutputLine = {
-  /** For the full log. */
+  /** The line as it goes to the full log. */
   readonly text: string
   /** A short form for the terminal; null for a routine line. */
   readonly notice: string | null

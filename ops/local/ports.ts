@@ -84,6 +84,6 @@ function canConnect(port: number): Promise<boolean> {
     }
     socket.once('connect', () => finish(true))
     socket.once('error', () => finish(false))
-    socket.once('timeout', () => finish(true)) // held by something that does not answer
+    socket.once('timeout', () => finish(true)) // a program holds the port, but does not accept
   })
 }

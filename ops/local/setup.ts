@@ -15,7 +15,7 @@ import {
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster, localFlags } from './defaults.ts'
 
-/** Adds the flags that `--local NAME` stands for, except those that are given. */
+/** Adds the flags that `--local NAME` stands for. Flags already in `argv` take precedence. */
 export function expandLocal(argv: readonly string[]): readonly string[] {
   const name = lastValue(argv, '--local')
   if (name === undefined) return argv
@@ -58,7 +58,10 @@ function openFolder(folder: string): void {
   throw new Error(`${folder} cannot be used: ${problem}; change its owner to this user (chown -R)`)
 }
 
-/** Groups are registered under the ports of the first start, and would be unreachable on others. */
+/**
+ * Throws if the base port differs from that of the first start. The configuration holds the groups'
+ * original ports, so they would be unreachable on others.
+ */
 function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
   const first = createOnce(files.basePort, () => String(basePort))
   if (first === String(basePort)) return
@@ -68,7 +71,7 @@ function refuseOtherPorts({ basePort, folder, files }: LocalCluster): void {
   )
 }
 
-/** Only hashes are stored, so reading the file reveals no usable token. */
+/** Returns the content of the tokens file. It holds only hashes, so it reveals no usable token. */
 function tokenRecords(tokens: { readonly admin: string; readonly reader: string }): string {
   const records = Object.entries(tokens).map(([role, token]) => {
     return { name: role, role, hash: createHash('sha256').update(token).digest('hex') }

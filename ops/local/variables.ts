@@ -9,7 +9,10 @@ import { readEnvFile } from './env-file.ts'
 import { START_FLAGS } from './flags.ts'
 import { ROOT } from './foreman.ts'
 
-/** This folder may not import the dashboard's table; a test compares them. */
+/**
+ * Variables that only the dashboard reads. They are repeated here because ops/ may not import the
+ * dashboard's flags; a test compares the two lists.
+ */
 const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'READER_TOKEN_FILE', 'LINK_TOKEN_FILE']
 const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS']
 

@@ -15,6 +15,7 @@ export type AddressBookOptions = {
   /** Base URLs from the flags. */
   readonly shardmasters: readonly string[]
   readonly nodes: readonly string[]
+  /** Returns the token for the queries, or null if there is none at present. */
   readonly credential: () => string | null
   readonly log: Log
 }
@@ -29,7 +30,9 @@ const urls = z.array(z.string())
 const MEMBERS = z.object({
   cluster: z.string(),
   config: z.int(),
+  /** Base URLs by group id. */
   groups: z.record(z.string(), urls),
+  /** Base URLs of the groups whose replicas have changed; '0' means the shardmasters. */
   moved: z.record(z.string(), urls),
 })
 const SAVED = z.object({ flags: urls, members: MEMBERS })
@@ -39,6 +42,7 @@ export class AddressBook {
   private readonly options: AddressBookOptions
   private readonly timer: NodeJS.Timeout
   private members: Members | null
+  /** How many more refreshes to skip. */
   private skips = 0
   private nextNodeIndex = 0
 
@@ -68,7 +72,8 @@ export class AddressBook {
   }
 
   /**
-   * A removed shardmaster may still respond with stale addresses, so other nodes are queried too.
+   * Returns the shardmasters plus a few other nodes, taken in rotation. A removed shardmaster may
+   * still respond with stale addresses, so the shardmasters alone are not enough.
    */
   private urlsToQuery(): readonly string[] {
     const all = [...this.options.nodes, ...Object.values(this.members?.groups ?? {}).flat()]
@@ -85,14 +90,16 @@ export class AddressBook {
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }
 
-  /** Ignores the cache if the shardmasters in the flags have changed since it was written. */
+  /**
+   * Reads the cache file, unless the shardmasters in the flags have changed since it was written.
+   */
   private load(): Members | null {
     const { folder, shardmasters } = this.options
     try {
       const { flags, members } = SAVED.parse(jsonOf(readFileSync(join(folder, FILE))))
       return flags.join() === shardmasters.join() ? members : null
     } catch {
-      return null // only a cache
+      return null // the file is only a cache, so start without it
     }
   }
 

@@ -6,7 +6,10 @@ import { AddressBook, type AddressBookOptions } from './address-book.ts'
 
 export type Following = { shardmasters(): readonly string[]; stop(): void }
 
-/** `process` names the caller in the output of `shardctl token`. `options.folder` must exist. */
+/**
+ * Starts following. `process` is the caller's name in the output of `shardctl token`.
+ * `options.folder` must exist.
+ */
 export async function followCluster(
   process: string,
   tokens: AcceptedTokens,

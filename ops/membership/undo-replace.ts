@@ -1,23 +1,31 @@
-// A replace adds one replica and marks another for removal. Removing the new one before it votes
-// undoes the replace, so the old one gets its address back; otherwise the group would lose both.
+// Detects when removing a replica undoes a replacement. `shardctl replace` adds a new replica and
+// marks an old one for removal. If the new one is removed before it votes, the old one must get its
+// address back; otherwise the group would lose both.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
 
 export type Removal = {
   readonly gid: number
-  /** Base URLs by replica id, '' where there is none. */
+  /** The group's base URLs before the removal, by replica id; '' where there is no replica. */
   readonly before: readonly string[]
+  /** The same list after the removal. */
   readonly after: readonly string[]
   readonly voters: readonly number[]
   /** Recent configurations, newest first. */
   readonly history: readonly ConfigView[]
 }
 
-/** `url` is null for a shardmaster whose address appears in no configuration. */
+/**
+ * A replica that was to be replaced. `url` is null for a shardmaster whose address appears in no
+ * configuration.
+ */
 export type Replaced = { readonly id: number; readonly url: string | null }
 
-/** The replicas whose replacement this change removes. Callers keep any that still run. */
+/**
+ * Returns the old replicas whose successors this change removes. The caller keeps any of them that
+ * still run.
+ */
 export function replacedBy({ gid, before, after, voters, history }: Removal): readonly Replaced[] {
   const addsAnother = after.some((url, id) => url !== '' && !before[id])
   if (addsAnother || voters.length === 0) return []

@@ -33,29 +33,33 @@ export type Alert = {
   readonly action: string
   readonly kind: (typeof KINDS)[number]
   /**
-   * The delay before a finding; default `forSeconds`. Often shorter: showing costs less than
-   * paging.
+   * How long `expr` must hold before it is shown as a finding; default `forSeconds`. It is often
+   * shorter, because a finding wakes nobody up.
    */
   readonly findingSeconds?: number
   /** The finding's level until `forSeconds` have passed; default: the level of its severity. */
   readonly pendingLevel?: 'note' | 'bad'
   /**
-   * Wait the full delay even if the condition holds at startup: a few seconds give too few samples.
+   * Normally a rule that already matches when monitoring starts becomes a finding within seconds.
+   * Set this to wait the full delay instead, where a few seconds give too few samples.
    */
   readonly skipsProbation?: true
   /**
-   * The rule's window keeps it firing after the problem ends. A minute later the finding becomes a
-   * note.
+   * Set if the rule's range window keeps it matching after the problem ends. A minute after the
+   * end, the finding is then downgraded to a note.
    */
   readonly lingers?: true
   /**
    * Merge all instances into one finding, with the highest value (the lowest if `isLowerWorse`).
    */
   readonly isMerged?: true
+  /** A lower value of `expr` is worse, as with free disk space. */
   readonly isLowerWorse?: true
   /** Template for the dashboard path with the details; default: the page of the node or group. */
   readonly page?: string
+  /** The finding links to the group's recovery page. */
   readonly mayNeedRecovery?: true
+  /** Builds the finding's text where the templates above are not enough. */
   readonly explain?: (evidence: Evidence) => Explanation
   /** The Grafana board and the title of the panel that shows the condition. */
   readonly panel: readonly [board: string, title: string]

@@ -1,4 +1,5 @@
-// Generates Alertmanager's configuration: one notification per cluster, with causes only.
+// Generates Alertmanager's configuration, which sends one notification per cluster and suppresses
+// alerts that are symptoms of another.
 
 import { INHIBITIONS, type Inhibition } from './inhibitions.ts'
 

@@ -6,8 +6,8 @@ import { NODE_FIGURES } from './node-figures.ts'
 import { GROUP_LABELS, REPLICA_LABELS, REPLICAS_DOWN, UNLESS_LEFT } from './recording-rules.ts'
 
 /**
- * A ready replica proves a leader and a quorum, even if those are not scraped, as during a
- * replacement.
+ * Excludes groups with a ready replica. Such a replica proves that there is a leader and a quorum,
+ * even if they are not scraped, as can happen during a replacement.
  */
 const UNLESS_READY = `unless on (${GROUP_LABELS}) shardglass_paxos_is_ready == 1`
 
@@ -118,7 +118,8 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaHasNoVote',
-    // A replica that is copying a store, or refuses to start, has no Paxos metrics.
+    // The `up` term covers replicas without Paxos metrics: those copying a store or refusing to
+    // start.
     expr: `(shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 ${UNLESS_LEFT}`,
     forSeconds: 300,
     findingSeconds: 10,
@@ -136,7 +137,8 @@ export const QUORUM_ALERTS: readonly Alert[] = [
 export const REPLICA_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaCorrupt',
-    // The leader reports a corrupt replica while it is down; after a restart it reports itself.
+    // Two sources are needed: the leader reports a corrupt replica while that is down, and after a
+    // restart the replica reports its own quarantined store.
     expr: `count by (${REPLICA_LABELS}) (label_replace(max by (${GROUP_LABELS}, peer) (shardglass_state_is_diverged) == 1, "replica", "$1", "peer", "(.+)") or (shardglass_store_quarantine_age_seconds >= 0) < 86400)`,
     forSeconds: 0,
     kind: 'fault',
@@ -151,7 +153,8 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassStatesDiffer',
-    // Without a majority nothing is quarantined, so an observer that starts later needs the gauge.
+    // The counter shows a mismatch only to a monitor that saw it rise. The age gauge also shows it
+    // to one that starts later, even if no majority agreed and so nothing was quarantined.
     expr: `sum by (${GROUP_LABELS}) (increase(shardglass_state_comparisons_total{result!="equal"}[15m])) > 0 or min by (${GROUP_LABELS}) (shardglass_state_mismatch_age_seconds >= 0) < 900`,
     forSeconds: 0,
     lingers: true,
@@ -182,7 +185,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaSilent',
     expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${UNLESS_LEFT}`,
-    // Must not fire before ReplicaDown, which is the cause when both hold.
+    // The delay matches that of ReplicaDown, so that this symptom never fires before its cause.
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'degraded',
@@ -236,14 +239,15 @@ export const REPLICA_ALERTS: readonly Alert[] = [
 ]
 
 const BUILDS = 'shardglass_build_info{role=~"shardmaster|shardkv"}'
-const KNOWN = 'shardglass_rules_newest'
+/** The newest cluster version that each replica supports. */
+const NEWEST_SUPPORTED = 'shardglass_rules_newest'
 
 export const RELEASE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReleasesDiffer',
-    // The first release reports no cluster version, and shares its version string with later
-    // builds.
-    expr: `count by (cluster) (count by (cluster, version) (${BUILDS})) > 1 or max by (cluster) (${KNOWN}) > min by (cluster) (${KNOWN}) or count by (cluster) (${BUILDS}) > count by (cluster) (${KNOWN})`,
+    // The last term detects replicas of the first release, which reports no cluster version and has
+    // the same version string as some later builds.
+    expr: `count by (cluster) (count by (cluster, version) (${BUILDS})) > 1 or max by (cluster) (${NEWEST_SUPPORTED}) > min by (cluster) (${NEWEST_SUPPORTED}) or count by (cluster) (${BUILDS}) > count by (cluster) (${NEWEST_SUPPORTED})`,
     forSeconds: 86_400,
     findingSeconds: 0,
     kind: 'maintenance',
@@ -258,7 +262,7 @@ export const RELEASE_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReleaseTooOld',
-    expr: `sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0 or min by (cluster) (${KNOWN} or 0 * shardglass_paxos_is_voter) < max by (cluster) (shardglass_rules_current)`,
+    expr: `sum by (cluster) (increase(shardglass_transport_failures_total{reason="tooOld"}[10m])) > 0 or min by (cluster) (${NEWEST_SUPPORTED} or 0 * shardglass_paxos_is_voter) < max by (cluster) (shardglass_rules_current)`,
     forSeconds: 0,
     kind: 'fault',
     severity: 'warning',

@@ -4,7 +4,10 @@ import { CONTENDED_KEY, HOT_KEY } from '../../server/telemetry/keys/key-report.t
 import type { Alert } from './alert.ts'
 import { GROUP_LABELS } from './recording-rules.ts'
 
-/** The gauges are means over 10 s, so even a short burst shows for that long. */
+/**
+ * Settings of both alerts. The gauges are means over 10 s, so even a short burst shows for that
+ * long; `findingSeconds` is longer, to ignore such bursts.
+ */
 const SHARED = {
   forSeconds: 300,
   findingSeconds: 14,

@@ -11,9 +11,10 @@ const WHO = '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}'
 const BUDGET = 0.001
 
 /**
- * A multiwindow burn rate: the long window shows that it matters, the short one that it persists.
+ * Returns an expression that holds while the error budget is used `factor` times too fast in both
+ * windows. The long window shows that the errors matter, the short one that they continue.
  */
-function burns(factor: number, long: string, short: string): string {
+function budgetBurn(factor: number, long: string, short: string): string {
   const over = (window: string): string => {
     const name = `cluster:shardglass_request_errors:ratio_rate${window}` as RecordedName
     return `${name} > ${factor} * ${BUDGET}`
@@ -24,13 +25,16 @@ function burns(factor: number, long: string, short: string): string {
 const LATENCY_P99 = 'cluster_op:shardglass_request_duration_seconds:p99_rate5m'
 /** Operations whose latency grows with their size. All others have the stricter threshold. */
 const BULK_OPS: readonly RequestOp[] = ['batch', 'list', 'restore']
-/** `process_` metrics lack our prefix, and other jobs of the same Prometheus export them too. */
+/**
+ * Selects Shardglass processes. `process_` metrics lack our prefix, and other jobs of the same
+ * Prometheus export them too.
+ */
 const OWN_PROCESSES = 'role=~"shardmaster|shardkv|archive|dashboard"'
 
 export const CLIENT_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassErrorBudgetBurnsFast',
-    expr: burns(14.4, '1h', '5m'),
+    expr: budgetBurn(14.4, '1h', '5m'),
     forSeconds: 60,
     lingers: true,
     kind: 'symptom',
@@ -45,7 +49,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassErrorBudgetBurns',
-    expr: burns(6, '6h', '30m'),
+    expr: budgetBurn(6, '6h', '30m'),
     forSeconds: 300,
     lingers: true,
     kind: 'symptom',
@@ -60,7 +64,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassErrorBudgetLeaks',
-    expr: burns(1, '3d', '6h'),
+    expr: budgetBurn(1, '3d', '6h'),
     forSeconds: 3600,
     kind: 'symptom',
     severity: 'info',
@@ -100,7 +104,10 @@ export const CLIENT_ALERTS: readonly Alert[] = [
 ]
 
 const STARVED = `${NODE_FIGURES.loopLagP90} > 0.1`
-/** A background fsync waits for a CPU twice: in the thread pool, then in the event loop. */
+/**
+ * Holds if waiting for a CPU can explain the fsync time. A background fsync waits for a CPU twice:
+ * in the thread pool, then in the event loop.
+ */
 const FSYNC_WAITS_FOR_CPU = `max by (${REPLICA_LABELS}) (${NODE_FIGURES.fsyncMedian}) < 2 * histogram_quantile(0.9, sum by (${REPLICA_LABELS}, le) (rate(shardglass_event_loop_lag_seconds_bucket[1m])))`
 
 export const PROCESS_ALERTS: readonly Alert[] = [
@@ -201,7 +208,7 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassFsyncSlow',
-    // A process starved of CPU notices late that its fsync has finished.
+    // CPU-starved processes are excluded, because they notice late that an fsync has finished.
     expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${UNLESS_LEFT}`,
     forSeconds: 60,
     lingers: true,
@@ -216,8 +223,8 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    // The counter covers older releases, which lack the first gauge. Dead nodes lack it too, hence
-    // `unless up == 0`.
+    // The last term covers older releases, which lack the gauge `shardglass_disk_is_full`. Dead
+    // nodes lack it too, hence `unless up == 0`.
     expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full unless up == 0)',
     forSeconds: 0,
     kind: 'fault',

@@ -6,21 +6,25 @@ import type { Alert } from './alert.ts'
 const STUCK_SECONDS = 20
 const ARRIVAL_AGE = 'shardglass_handoff_arrival_age_seconds'
 
-/** A fallback for nodes of older releases, which lack the ARRIVAL_AGE gauge. */
+/**
+ * Holds if an incoming-handoff counter rose in the last minute. This is the fallback for nodes of
+ * older releases, which lack the ARRIVAL_AGE gauge.
+ */
 const arrived = (counter: string): string =>
   `sum by (cluster) (increase(shardglass_${counter}{direction="in"}[1m]) unless on (cluster, group, replica) ${ARRIVAL_AGE}) > 0`
 
 /**
- * Shards are copied one by one at a throttled rate, so the last of a large move, and any later
- * configuration, may wait for hours. That is fine while data arrives. Progress is measured at the
- * destination, because the source's counters include retransmissions.
+ * Silences an alert while shard data is still arriving anywhere in the cluster. Shards are copied
+ * one by one at a throttled rate, so the last of a large move, and any later configuration, may
+ * rightly wait for hours. Progress is measured at the destination, because the source's counters
+ * include retransmissions.
  */
 const UNLESS_ARRIVING = `unless on (cluster) ((${ARRIVAL_AGE} >= 0) < ${STUCK_SECONDS} or ${arrived('handoff_bytes_total')} or ${arrived('handoffs_total')})`
 
 export const SHARD_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassShardTwoOwners',
-    // Leaders only: a follower learns a little later that its group has given a shard away.
+    // Count only leaders, because a follower learns a little later that a shard has moved away.
     expr: 'count by (cluster, shard) (shardglass_shard_serving == 1 and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1) > 1',
     forSeconds: 60,
     findingSeconds: 15,
@@ -51,7 +55,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassHandoffStuck',
-    // A follower that is behind may still see a finished handoff.
+    // Ignore followers: one that is behind may still report a handoff that has finished.
     expr: `max by (cluster, group) (shardglass_handoff_oldest_age_seconds unless shardglass_paxos_is_leader == 0) > ${STUCK_SECONDS} ${UNLESS_ARRIVING}`,
     forSeconds: 40,
     findingSeconds: 0,

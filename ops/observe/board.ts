@@ -1,5 +1,5 @@
-// A description of a dashboard that is independent of Grafana's schema: rows of panels, each with
-// its queries and links. `dashboard.ts` turns it into Grafana's JSON.
+// The types that describe a Grafana dashboard (a board) independently of Grafana's schema: rows of
+// panels, each with its queries and links. `dashboard.ts` turns a board into Grafana's JSON.
 
 /** How values are shown; each is one of Grafana's units. */
 export type Unit =
@@ -35,7 +35,7 @@ export type Panel = {
   readonly description: string
   readonly unit: Unit
   readonly queries: readonly Query[]
-  /** In grid columns, of which the page has 24. */
+  /** The width in grid columns, of which the page has 24. */
   readonly width: 4 | 6 | 8 | 12 | 24
   readonly height?: number
   /** The admin dashboard's page with the details. */
@@ -47,20 +47,20 @@ export type Panel = {
   readonly badFrom?: number
   /** Where higher is better: red below the first value, yellow below the second. */
   readonly goodFrom?: readonly [warn: number, good: number]
-  /** Zero is worth seeing here, so a series that is always zero stays in the legend. */
+  /** Keep series that are always zero in the legend; by default they are hidden. */
   readonly keepsZeros?: true
-  /** For tiles: shown instead of "no data". */
+  /** For `number` panels: the text shown instead of "no data". */
   readonly emptyText?: string
-  /** For tables: the labels, from left to right. */
+  /** For `table` panels: the labels shown as columns, from left to right. */
   readonly columns?: readonly string[]
-  /** For states and tiles: the text and color shown for each value. */
+  /** For `states` and `number` panels: the text and color shown for each value. */
   readonly words?: readonly (readonly [value: number, text: string, color: string])[]
 }
 
 export type Row = { readonly title: string; readonly panels: readonly Panel[] }
 
 export type Board = {
-  /** Also the file's name below grafana/dashboards. */
+  /** The board's id, which is also its file name in grafana/dashboards. */
   readonly name: string
   readonly title: string
   readonly description: string

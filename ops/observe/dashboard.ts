@@ -12,7 +12,7 @@ const ROW_HEIGHT = 1
 const DATASOURCE: common.DataSourceRef = { type: 'prometheus', uid: `\${datasource}` }
 export const TAG = 'shardglass'
 
-/** The Grafana dashboard for a board. `address`: the base URL of the admin dashboard. */
+/** Builds the Grafana dashboard for a board. `address` is the base URL of the admin dashboard. */
 export function dashboardOf(board: Board, address: string): sdk.Dashboard {
   const builder = new sdk.DashboardBuilder(board.title)
     .uid(`shardglass-${board.name}`)
@@ -30,7 +30,7 @@ export function dashboardOf(board: Board, address: string): sdk.Dashboard {
 
 /** The SDK hides every link and annotation in a menu; this makes them visible. */
 function withoutMenus(dashboard: sdk.Dashboard): sdk.Dashboard {
-  // Legends have a placement too, and need it.
+  // Match the value too, because legends also have a `placement`, which must stay.
   const isMenu = (key: string, value: unknown) => key === 'placement' && value === 'inControlsMenu'
   return JSON.parse(
     JSON.stringify(dashboard, (key, value) => (isMenu(key, value) ? undefined : value)),
@@ -149,7 +149,10 @@ function variables(address: string): Parameters<sdk.DashboardBuilder['variables'
   ]
 }
 
-/** `up` exists for dead processes too, so they can still be selected. */
+/**
+ * The source of the group and replica choices. `up` also exists for dead processes, so those can
+ * still be selected.
+ */
 const IN_ROLE = 'up{cluster="$cluster", role=~"$role"}'
 
 function labelVariable(name: string, label: string, query: string): sdk.QueryVariableBuilder {

@@ -12,7 +12,7 @@ import { prometheusConfig } from './prometheus-config.ts'
 import { RECORDING_GROUPS } from './recording-rules.ts'
 import { alertsText, recordingsText } from './rules-text.ts'
 
-/** Path in the project → content. `pages`: the base URL of the admin dashboard. */
+/** Returns each file's content by its path. `pages` is the base URL of the admin dashboard. */
 export function generatedFiles(pages = DASHBOARD_URL): ReadonlyMap<string, string> {
   const boards = BOARDS.map(board => {
     const json = `${JSON.stringify(dashboardOf(board, pages), null, 2)}\n`

@@ -1,5 +1,5 @@
-// Which conditions are symptoms of another. The verdict folds them under their cause, and
-// Alertmanager suppresses them while the cause fires. The relation has no cycles.
+// Declares which alerts are symptoms of others. The health check (ops/health/) lists symptoms under
+// their cause, and Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
 import { ALERTS } from './alert-rules.ts'
 
@@ -16,7 +16,7 @@ export type Inhibition = {
 const GROUP = ['cluster', 'role', 'group']
 const REPLICA = [...GROUP, 'replica']
 const CLUSTER = ['cluster']
-/** The same errors over ever longer windows. */
+/** The error budget alerts, which measure the same errors over ever longer windows. */
 export const ERRORS: readonly Name[] = [
   'ShardglassErrorBudgetBurnsFast',
   'ShardglassErrorBudgetBurns',
@@ -303,7 +303,10 @@ export const CAUSES: readonly Inhibition[] = [
   },
 ]
 
-/** A warning, which may wait until morning, must not suppress a page. */
+/**
+ * The rules for Alertmanager: CAUSES, except that only critical alerts may suppress a critical one.
+ * A warning may wait until morning, so it must not keep the on-call from being paged.
+ */
 export const INHIBITIONS: readonly Inhibition[] = CAUSES.map(rule => {
   const mayHidePages = rule.causes.every(isCritical)
   return { ...rule, effects: rule.effects.filter(name => mayHidePages || !isCritical(name)) }

@@ -9,12 +9,15 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { REPLICA_LABELS } from './recording-rules.ts'
 
-/** With `instance`, because a replica that has moved may be a target at its old address too. */
+/**
+ * Drops the series of targets that are down. It also matches on `instance`, because a replica that
+ * has moved may still be a target at its old address.
+ */
 const UNLESS_DOWN = `unless on (${REPLICA_LABELS}, instance) up == 0`
 
 /**
- * Filters each instant selector of a scraped metric. Ranges keep the samples from before the
- * failure.
+ * Adds UNLESS_DOWN to each instant selector of a scraped metric in `expr`. Range selectors are left
+ * alone, so they keep the samples from before the failure.
  */
 export function ofLiveTargets(expr: string): string {
   let result = ''
@@ -32,7 +35,10 @@ export function ofLiveTargets(expr: string): string {
   return result + expr.slice(copied)
 }
 
-/** Recorded names have a colon. */
+/**
+ * Whether a selector names a metric that targets export: not `up`, nor a recorded name (with a
+ * colon).
+ */
 function isScraped(selector: string): boolean {
   const [metric = ''] = selector.split('{')
   return metric !== 'up' && !metric.includes(':')

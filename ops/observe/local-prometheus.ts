@@ -4,13 +4,13 @@ import { join, resolve } from 'node:path'
 import type { LocalCluster } from '../local/defaults.ts'
 import { ALERTMANAGER, type ScrapePlan, type ScrapeTarget } from './prometheus-config.ts'
 
-/** In ops/, beside prometheus.yml. */
+/** The names of the rule files, which lie in ops/ beside prometheus.yml. */
 export const RULE_FILES = ['alerts.yml', 'recording.yml']
 export const INTERVAL_SECONDS = 5
-/** Groups that the Procfile's cluster joins at its first start; others run as spares. */
+/** The shardmasters (0) and the groups that join at the first start. Other groups run as spares. */
 const JOINING = new Set([0, 1, 2])
 
-/** For the committed ops/prometheus.yml: paths are relative to that file. */
+/** Returns the plan for the committed ops/prometheus.yml, with paths relative to that file. */
 export function committedPlan(cluster: LocalCluster): ScrapePlan {
   const tokenFile = join('..', cluster.files.readerToken)
   return {
@@ -22,7 +22,7 @@ export function committedPlan(cluster: LocalCluster): ScrapePlan {
   }
 }
 
-/** For a running local cluster, wherever its ports and data are. */
+/** Returns the plan for a running local cluster, with its actual ports and absolute paths. */
 export function runningPlan(cluster: LocalCluster, name: string, rulesFolder: string): ScrapePlan {
   const tokenFile = resolve(cluster.files.readerToken)
   const ruleFiles = RULE_FILES.map(file => join(rulesFolder, file))

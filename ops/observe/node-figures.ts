@@ -5,7 +5,7 @@ import { GROUP_LABELS, REPLICA_LABELS } from './recording-rules.ts'
 const p99 = (histogram: string, by: string): string =>
   `histogram_quantile(0.99, sum by (${by}, le) (rate(shardglass_${histogram}_bucket[5m])))`
 
-/** A leader also times its own acceptor, which measures its disk and not a peer. */
+/** Excludes the leader's timing of its own acceptor, which measures its disk and not a peer. */
 const UNLESS_LEADER = `unless on (${GROUP_LABELS}, peer) label_replace(shardglass_paxos_is_leader == 1, "peer", "$1", "replica", "(.+)")`
 
 export const NODE_FIGURES = {

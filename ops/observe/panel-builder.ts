@@ -33,7 +33,9 @@ type VisualizationBuilder =
   | table.PanelBuilder
   | timeseries.PanelBuilder
 
-/** The caller sets the id, title, queries and position. */
+/**
+ * Returns the builder for a panel's visualization. The caller sets id, title, queries and position.
+ */
 export function panelBuilder(panel: Panel): VisualizationBuilder {
   // The unit of a heatmap belongs to its axis; its cells are rates.
   const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
@@ -128,7 +130,7 @@ function lines(panel: Panel): timeseries.PanelBuilder {
   return builder.thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))
 }
 
-/** A panel without thresholds is not colored as good or bad. */
+/** Whether the panel has thresholds. Only such a panel is colored as good or bad. */
 function hasThresholds({ warnFrom, badFrom, goodFrom }: Panel): boolean {
   return warnFrom !== undefined || badFrom !== undefined || goodFrom !== undefined
 }
@@ -147,7 +149,10 @@ function byThresholds(): sdk.FieldColorBuilder {
   return new sdk.FieldColorBuilder().mode(sdk.FieldColorModeId.Thresholds)
 }
 
-/** Without this mapping, a missing value gets the color of the lowest threshold: usually green. */
+/**
+ * Shows a missing value in gray. Grafana would otherwise give it the color of the lowest threshold,
+ * which is usually green.
+ */
 function missingValue({ emptyText = NO_DATA }: Panel): sdk.ValueMapping {
   const result = { text: emptyText, color: UNKNOWN_COLOR }
   return {

@@ -11,13 +11,13 @@ export type ScrapePlan = {
   readonly targetFile?: string
   /** Static targets outside the configuration, such as a spare group and the archive. */
   readonly others: readonly ScrapeTarget[]
-  /** A token of the monitor or reader role. */
+  /** The path of a file with a token of the monitor or reader role. */
   readonly tokenFile: string
-  /** If set, all targets are scraped over TLS. */
+  /** The path of the CA certificate. If set, all targets are scraped over TLS. */
   readonly caFile?: string
   readonly ruleFiles: readonly string[]
   readonly intervalSeconds: number
-  /** host:port. Absent: alerts are only shown on Prometheus's own page. */
+  /** Alertmanager's host:port. Without it, alerts are only shown on Prometheus's own page. */
   readonly alertmanager?: string
 }
 
@@ -80,7 +80,10 @@ function discovery(url: string, plan: ScrapePlan): string {
 ${authorization(plan, '        ')}`
 }
 
-/** The type is explicit, because the discovery of Prometheus 2.42 otherwise sends none. */
+/**
+ * Returns the YAML for the token and the CA. The type `Bearer` is explicit, because the HTTP
+ * discovery of Prometheus 2.42 otherwise sends none.
+ */
 function authorization({ tokenFile, caFile }: ScrapePlan, indent: string): string {
   const lines = ['authorization:', '  type: Bearer', `  credentials_file: ${tokenFile}`]
   if (caFile !== undefined) lines.push('tls_config:', `  ca_file: ${caFile}`)

@@ -37,7 +37,7 @@ export function rateOf(metric: SeriesName, matchers = ''): string {
   return `rate(${selected(metric, matchers)}[${WINDOW}])`
 }
 
-/** Empty `labels` give a single total. */
+/** Sums `expr` by the comma-separated `labels`, or to a single total if `labels` is empty. */
 export function sumBy(labels: string, expr: string): string {
   return labels === '' ? `sum(${expr})` : `sum by (${labels}) (${expr})`
 }
@@ -49,7 +49,7 @@ export function maxBy(labels: string, expr: string): string {
 /** The state of a replica that cannot be scraped, as an entry of `Panel.words`. */
 export const DOWN = [-2, 'down', 'dark-red'] as const
 
-/** One state per replica. A dead replica gets `DOWN` instead of a gap. */
+/** Returns `expr` as one state per replica. A dead replica gets `DOWN` instead of a gap. */
 export function stateOrDown(expr: string): string {
   const down = `(${selected('up', 'role=~"shardmaster|shardkv"')} == 0) + ${DOWN[0]}`
   return maxBy('role, group, replica', `(${expr}) or ${down}`)

@@ -39,14 +39,17 @@ export const REPLICA_LABELS = `${GROUP_LABELS}, replica`
  */
 export const UNLESS_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:max`
 
-/** A replica that moved may still have its old target, so one responding target is enough. */
+/**
+ * Selects the replicas that are down. A replica that has moved may still have a target at its old
+ * address, so it counts as up if any of its targets responds.
+ */
 export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${UNLESS_LEFT}`
 
 const requestRate = (matchers: string): string =>
   `sum by (cluster) (rate(shardglass_requests_total{${matchers}}[5m]))`
 const REQUEST_RATE = requestRate('op!="other"')
 
-/** In dependency order: a rule may use those above it. */
+/** The rules over at most five minutes, in dependency order: a rule may use those above it. */
 const SHORT_WINDOW_RULES: readonly Recording[] = [
   {
     record: 'cluster:shardglass_requests:rate5m',
@@ -126,7 +129,8 @@ const SHORT_WINDOW_RULES: readonly Recording[] = [
 ]
 
 /**
- * Averages the recorded series: the raw ones would be hundreds of millions of samples at 100 nodes.
+ * The error ratios over long windows. They average the recorded five-minute rates, because the raw
+ * series would be hundreds of millions of samples at 100 nodes.
  */
 const LONG_WINDOW_RULES: readonly Recording[] = LONG_WINDOWS.map(window => {
   const mean = (of: string): string => `avg_over_time(${of}[${window}])`
@@ -140,7 +144,7 @@ const LONG_WINDOW_RULES: readonly Recording[] = LONG_WINDOWS.map(window => {
 
 export type RecordingGroup = {
   readonly name: string
-  /** Null: the global evaluation interval. */
+  /** The evaluation interval; null for Prometheus's global one. */
   readonly intervalSeconds: number | null
   readonly recordings: readonly Recording[]
 }

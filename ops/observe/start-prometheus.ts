@@ -1,5 +1,5 @@
-// `npm run observe`, and a line of Procfile.observe: runs Prometheus, if installed, for the local
-// cluster. Either may be started first.
+// Runs Prometheus, if it is installed, for the local cluster. Started by `npm run observe` or by
+// Procfile.observe, before or after the cluster.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -24,7 +24,7 @@ import { alertsText, recordingsText } from './rules-text.ts'
 import { followTargets } from './target-file.ts'
 
 const RETENTION = ['--storage.tsdb.retention.time=15d', '--storage.tsdb.retention.size=1GB']
-const ABSENT = 'Prometheus is not installed (Debian: apt-get install prometheus)'
+const NOT_INSTALLED = 'Prometheus is not installed (Debian: apt-get install prometheus)'
 
 /**
  * Candidates for the alerts page: Debian's package has only the classic UI, 3.0 only the new one.
@@ -34,9 +34,9 @@ const READY_MS_MAX = 60_000
 
 async function start({ log, onFatal }: Lifecycle): Promise<Running> {
   if (spawnSync('prometheus', ['--version']).status !== 0) {
-    if (process.env.SHARDGLASS_SUPERVISOR === undefined) throw new Refusal(ABSENT)
-    log('warn', `${ABSENT}: the cluster runs without it`)
-    // stay alive, or the supervisor would keep restarting us
+    if (process.env.SHARDGLASS_SUPERVISOR === undefined) throw new Refusal(NOT_INSTALLED)
+    log('warn', `${NOT_INSTALLED}: the cluster runs without it`)
+    // Stay alive, or the supervisor would keep restarting this process.
     const idle = setInterval(() => undefined, 60_000)
     return { stop: async () => clearInterval(idle) }
   }
@@ -53,7 +53,7 @@ async function start({ log, onFatal }: Lifecycle): Promise<Running> {
   const address = `127.0.0.1:${cluster.ports.prometheus}`
   const paths = writeConfig(cluster)
   const { shardmasters, files } = cluster
-  const following = followTargets({
+  const targetUpdater = followTargets({
     ...{ path: paths.targetFile, shardmasters, token: () => readSecret(files.readerToken) },
     intervalMs: INTERVAL_SECONDS * 1000,
   })
@@ -67,7 +67,7 @@ async function start({ log, onFatal }: Lifecycle): Promise<Running> {
   const announce = (page: string): void => log('info', 'Prometheus scrapes the cluster', { page })
   void alertsPageUrl(`http://${address}`).then(announce)
   const stop = (): Promise<void> => {
-    following.stop()
+    targetUpdater.stop()
     child.off('close', onEnd)
     child.kill('SIGTERM')
     return ended

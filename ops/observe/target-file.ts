@@ -9,12 +9,12 @@ import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/
 
 export type TargetFile = {
   readonly path: string
-  /** Base URLs. */
+  /** The shardmasters' base URLs. */
   readonly shardmasters: readonly string[]
   /** Returns a token of the monitor role. */
   readonly token: () => string
   readonly intervalMs: number
-  /** Called when the file stops being updated, and with null when it is updated again. */
+  /** Called with the cause when updates start to fail, and with null when they succeed again. */
   readonly onProblem?: (cause: string | null) => void
 }
 
@@ -46,7 +46,7 @@ export function followTargets(options: TargetFile): { stop(): void } {
   }
 }
 
-/** Resolves to the number of targets; null if no node responds. */
+/** Updates the file once. Resolves to the number of targets, or to null if no node responds. */
 export async function updateTargets(
   options: Omit<TargetFile, 'intervalMs'>,
 ): Promise<number | null> {
@@ -56,13 +56,19 @@ export async function updateTargets(
   return found?.length ?? null
 }
 
-/** Prometheus must not send its token in clear text where this process would not. */
+/**
+ * Switches a target to HTTPS unless plain HTTP to its host is allowed, so that Prometheus never
+ * sends its token in clear text where this process would not.
+ */
 function withSafeScheme(group: TargetGroup): TargetGroup {
   const isAllowed = isPlainAllowed({ protocol: 'http:', host: group.targets[0] ?? '' })
   return isAllowed ? group : { ...group, labels: { ...group.labels, __scheme__: 'https' } }
 }
 
-/** The file's first nodes, shardmasters first, in case all the given ones have been replaced. */
+/**
+ * Returns the URLs of the first nodes in the existing file, which lists the shardmasters first.
+ * They are queried too, in case all the configured shardmasters have been replaced.
+ */
 function nodesIn(path: string): readonly string[] {
   const text = existsSync(path) ? readFileSync(path) : Buffer.from('')
   const list = text.length === 0 ? [] : jsonOf(text)
@@ -78,7 +84,10 @@ export function urlOfTarget({ targets: [host], labels }: TargetGroup): string {
   return `${labels.__scheme__}://${host}${labels.__metrics_path__?.replace(/\/metrics$/, '')}`
 }
 
-/** Returns null if no shardmaster responds; the caller then keeps its previous list. */
+/**
+ * Queries the given nodes, and returns the target list of the newest configuration; null if none
+ * responds.
+ */
 export async function newestTargets(
   options: Pick<TargetFile, 'shardmasters' | 'token'>,
   timeoutMs = QUERY_MS_MAX,

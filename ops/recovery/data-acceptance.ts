@@ -1,6 +1,7 @@
-// Recovery of a group whose data directories are not the ones on record at the shardmasters: either
-// empty directories, or the original ones after the group began empty. The operator accepts the
-// current directories as the group's data.
+// Recovery of a group that runs on other data directories than the shardmasters have on record.
+// Either the group started on empty directories, or its original ones were mounted again after it
+// had been allowed to begin empty. The operator accepts the current directories as the group's
+// data.
 
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
@@ -19,12 +20,13 @@ type Target = {
   readonly gid: number
   readonly formation: string
   readonly urls: readonly string[]
+  /** True for empty directories, false for the group's earlier ones. */
   readonly isEmpty: boolean
 }
 
 const SERVING_MS = 30_000
 
-/** Null unless the group's leader reports that its data is missing. */
+/** Returns the procedure, or null unless the group's leader reports that its data is missing. */
 export async function acceptanceProcedure(
   access: ClusterAccess,
   gid: number,
@@ -128,7 +130,7 @@ async function accept(
       if (error instanceof ShardglassError && error.status === 409) return error.detail
       throw error
     })
-  // Replicas that have just stopped count as alive for a few seconds.
+  // Retry a transient rejection: replicas that have just stopped count as alive for a few seconds.
   const decision = await poll(
     decide,
     result => typeof result !== 'string' || !isTransientRejection(result),

@@ -1,5 +1,5 @@
 // Forced recovery of a group over HTTP, for shardctl and the dashboard: preview it, confirm it, and
-// reopen lost shards.
+// reopen lost shards. The group continues from one remaining replica, the survivor.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
@@ -25,14 +25,14 @@ export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly
 
 export type RecoveryResult = {
   readonly type: 'decided'
-  /** False: the survivor has exited and is not back yet. */
+  /** Whether the survivor leads the group. If false, it has exited and not been restarted yet. */
   readonly isLeading: boolean
   readonly lost: readonly number[]
-  /** Shards that are still suspended or awaited. */
+  /** Shards not served yet: they are being reconciled with other groups, or have yet to arrive. */
   readonly pending: readonly number[]
 }
 
-/** Long enough for the survivor's two requests to the shardmasters. */
+/** The timeout of the recovery request, during which the survivor calls the shardmasters twice. */
 const REQUEST_MS = 10_000
 const POLL_MS = 100
 const RESTART_MS = 30_000
@@ -40,8 +40,8 @@ const RESTART_MS = 30_000
 const RECONCILE_MS = 10_000
 
 /**
- * Changes nothing. Rejects with a ShardglassError if this process or the survivor cannot reach the
- * shardmasters.
+ * Previews the recovery without changing anything. Rejects with a ShardglassError if this process
+ * or the survivor cannot reach the shardmasters.
  */
 export async function previewGroupRecovery(
   { shardmasters, token }: ClusterAccess,
@@ -90,7 +90,7 @@ export async function confirmGroupRecovery(
   if (!leads(await poll(read, leads, RESTART_MS))) return { ...result, isLeading: false }
   await onLeading?.()
   if (!reconciles) {
-    // With its addresses on record, the survivor promotes the replicas that come back empty.
+    // Record the group's addresses, so that the survivor promotes replicas that come back empty.
     await shardmasters.address(gid, places, { reason: why })
     return result
   }
@@ -132,7 +132,10 @@ export async function reopenShards(
   return poll(read, lost => lost.length === 0, RESTART_MS)
 }
 
-/** Includes groups that have left, since they may still hold shards. `configs`: newest first. */
+/**
+ * Returns each group's latest addresses in `configs` (newest first). Groups that have left are
+ * included, since they may still hold shards.
+ */
 function everyGroupIn(configs: readonly ConfigView[]): ConfigView['groups'] {
   const groups: Record<string, readonly string[]> = {}
   for (const config of configs) {

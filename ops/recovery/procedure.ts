@@ -4,7 +4,7 @@ export type Procedure = {
   readonly type: 'procedure'
   /** An imperative, such as "Rebuild the shardmasters". */
   readonly title: string
-  /** The first row is the heading; empty if there is nothing to list. */
+  /** A table for the preview, whose first row is the heading; empty if there is nothing to list. */
   readonly table: readonly (readonly string[])[]
   /** Paragraphs that say what is lost and what to switch off first. */
   readonly lines: readonly string[]
@@ -12,7 +12,7 @@ export type Procedure = {
   readonly json: object
   /** What the operator confirms. If this changes after the preview, a new preview is required. */
   readonly consequences: unknown
-  /** Rejects with a ShardglassError. */
+  /** Performs the recovery. Rejects with a ShardglassError if a request fails. */
   run(options: RunOptions): Promise<ProcedureResult>
 }
 
@@ -23,6 +23,9 @@ export type RunOptions = {
 }
 
 export type ProcedureResult =
-  /** `decided`: the recovery will finish by itself, but nothing is served yet. */
+  /**
+   * `done` means that the group serves again; `decided`, that the recovery is irreversible but
+   * nothing is served yet.
+   */
   | { readonly type: 'done' | 'decided'; readonly lines: readonly string[] }
   | { readonly type: 'refused'; readonly detail: string }

@@ -7,7 +7,10 @@ import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { previewLines, resultLines } from './recovery-text.ts'
 import { shardmasterProcedure } from './shardmaster-recovery.ts'
 
-/** Changes nothing. `from`: the id of the survivor. Rejects with a ShardglassError. */
+/**
+ * Returns the procedure without running it. `from` is the id of the replica to recover from.
+ * Rejects with a ShardglassError if a request fails.
+ */
 export async function chooseRecovery(
   access: ClusterAccess,
   gid: number,

@@ -8,12 +8,16 @@ import type { NodeView } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 
+/** A reachable replica with data, from which the group could be recovered. */
 export type Survivor = {
   readonly url: string
   readonly replica: number
+  /** The last slot that the replica knows to be decided. */
   readonly decided: number
+  /** The last slot in its log. */
   readonly accepted: number
   readonly formation: string
+  /** The number of voters in the group, according to this replica. */
   readonly voters: number
 }
 
@@ -22,6 +26,7 @@ export type RecoveryPreview = {
   readonly gid: number
   /** Base URLs of the group by replica id, '' where there is none. */
   readonly places: readonly string[]
+  /** The replica to recover from. */
   readonly chosen: Survivor
   /** The reachable replicas with data, including `chosen`. */
   readonly left: readonly Survivor[]
@@ -31,10 +36,15 @@ export type RecoveryPreview = {
    */
   readonly switchOff: readonly { readonly replica: number; readonly url: string }[]
   readonly shards: ShardOutcomes
+  /** The groups without a reachable leader on which `shards.waiting` depends. */
   readonly waitsFor: readonly number[]
   /** Shards, of any group, with transactions in progress. */
   readonly unfinished: readonly number[]
-  /** False below cluster version 3: versions do not jump, and lost shards stay awaited. */
+  /**
+   * Whether the group will reconcile its shards with the other groups. False for the shardmasters,
+   * and below cluster version 3, where key versions may be issued again and lost shards stay
+   * awaited.
+   */
   readonly reconciles: boolean
 }
 
@@ -45,7 +55,7 @@ export type RecoveryInputs = {
   /** The id of the replica to recover from; default: the most up to date. */
   readonly from?: string | undefined
   readonly places: readonly string[]
-  /** In any order. Should reach back to before the survivor's configuration. */
+  /** Recent configurations, in any order. They should reach back to before the survivor's. */
   readonly configs: readonly ConfigView[]
   /** The nodes of all groups, including groups that have left. */
   readonly views: readonly NodeView[]
@@ -123,6 +133,7 @@ function whyUnnecessary(
   return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost, they will elect a leader`
 }
 
+/** Whether the replica knows that a recovery has replaced its log. */
 function isFenced({ machine }: NodeStatus): boolean {
   return machine.recovery?.isFenced === true
 }

@@ -78,7 +78,7 @@ export function resultLines(
   ]
 }
 
-/** For `shardctl status`; empty unless a recovery has left something to do. */
+/** Returns the notes of `shardctl status` on lost and suspended shards; '' if there are none. */
 export function recoveryNotes(views: readonly NodeView[]): string {
   const lost = lostIn(views)
   const notes = [...line('LOST', lost, reopenHint(lost))]

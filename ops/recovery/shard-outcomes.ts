@@ -23,18 +23,20 @@ export type ShardOutcomes = {
 }
 
 type Inputs = {
+  /** The replica from which the group is recovered. */
   readonly survivor: NodeStatus
   /** The leaders of the other groups. */
   readonly leaders: readonly NodeStatus[]
-  /** Oldest first. */
+  /** The configurations, oldest first. */
   readonly configs: readonly ConfigView[]
 }
 
+/** The configuration that a group has adopted, and the shards that it holds. */
 type Holdings = { readonly adopted: number; readonly shards: ReadonlyMap<number, HeldShard> }
 /** From configuration `config` on, the shard belongs to group `gid`. */
 type Assignment = { readonly config: number; readonly gid: number }
 
-/** `waitsFor`: the groups on which the waiting shards depend. */
+/** Sorts the affected shards by outcome. `waitsFor` lists the groups that `waiting` depends on. */
 export function shardOutcomes({ survivor, leaders, configs }: Inputs): {
   readonly shards: ShardOutcomes
   readonly waitsFor: readonly number[]
@@ -64,7 +66,7 @@ export function shardOutcomes({ survivor, leaders, configs }: Inputs): {
   return { shards, waitsFor: [...waitsFor].sort((one, other) => one - other) }
 }
 
-/** Null if no responding group has the shard's current data. */
+/** Returns one shard's outcome, or null if no responding group has the shard's current data. */
 function outcomeOf(inputs: {
   readonly shard: number
   readonly gid: number
@@ -87,6 +89,7 @@ function outcomeOf(inputs: {
   return isIncoming ? 'fetched' : 'dropped'
 }
 
+/** Whether the shard's next owner responds and has not installed the shard yet. */
 function isPending(
   shard: number,
   exit: Assignment,

@@ -17,7 +17,7 @@ import { previewLines, resultLines } from './recovery-text.ts'
 const SURVEY_MS = 30_000
 const ALL_LOST = 'if all their disks are lost, start all shardmasters with empty directories first'
 
-/** Null if a shardmaster runs a release that cannot rebuild. */
+/** Returns the procedure, or null if a shardmaster runs a release that cannot rebuild. */
 export async function shardmasterProcedure(
   access: ClusterAccess,
   from?: string,

@@ -14,7 +14,7 @@ export class Bundle {
   private readonly files = new Map<string, string>()
   private scratchFiles = 0
 
-  /** Scratch files go beside `path`; the caller removes them. */
+  /** `path` is the .tar.gz to write. Scratch files go beside it, and the caller removes them. */
   constructor(path: string) {
     this.path = path
   }
@@ -23,7 +23,7 @@ export class Bundle {
     return [...this.files.keys()].sort()
   }
 
-  /** Never rejects. */
+  /** Runs `collect`. If that fails, lists the part as missing instead of rejecting. */
   async attempt(part: string, collect: () => Promise<void>): Promise<void> {
     try {
       await collect()

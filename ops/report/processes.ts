@@ -10,10 +10,13 @@ import { addTraces, type TraceSelection } from './traces.ts'
 
 export type Access = { readonly token: string; readonly timeoutMs: number }
 
-/** Leaves room in a tar header for the folders around it. */
+/** Host names in folder names are cut to this length, so that the whole path fits a tar header. */
 const HOST_LENGTH_MAX = 36
 
-/** Any of the `seeds` that is up lists the others, with or without a quorum. */
+/**
+ * Adds every node's status and metrics. Any one of the `seeds` that is up can list the other nodes,
+ * even without a quorum.
+ */
 export async function addNodes(
   bundle: Bundle,
   seeds: readonly string[],

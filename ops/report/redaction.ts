@@ -8,20 +8,20 @@ import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 const SPAN_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
 const ATTRIBUTES: ReadonlySet<string> = new Set(Object.values(ATTR))
 
-/** Null for a span that no node wrote. */
+/** Returns the span without free text and unknown attributes, or null if no node wrote it. */
 export function redactSpan(span: ArchivedSpan): ArchivedSpan | null {
   if (!SPAN_NAMES.has(span.name) || span.gid === null) return null
-  const attributes = known(span.attributes)
+  const attributes = knownAttributes(span.attributes)
   const { [ATTR.reason]: _reason, [ATTR.actor]: _actor, ...withoutFreeText } = attributes
   return {
     ...span,
     statusMessage: null,
     attributes: span.name === SPAN.change ? withoutFreeText : attributes,
-    events: span.events.map(event => ({ ...event, attributes: known(event.attributes) })),
+    events: span.events.map(event => ({ ...event, attributes: knownAttributes(event.attributes) })),
   }
 }
 
-function known(attributes: Attributes): Attributes {
+function knownAttributes(attributes: Attributes): Attributes {
   return Object.fromEntries(Object.entries(attributes).filter(([name]) => ATTRIBUTES.has(name)))
 }
 

@@ -8,7 +8,7 @@ import { createGzip } from 'node:zlib'
 
 const BLOCK_BYTES = 512
 const NAME_LENGTH_MAX = 100
-/** Eleven octal digits. */
+/** The largest size that fits the header's eleven octal digits. */
 const FILE_BYTES_MAX = 8 ** 11 - 1
 const OFFSET = {
   mode: 100,
@@ -21,7 +21,7 @@ const OFFSET = {
   magic: 257,
 }
 
-/** `files`: name in the archive → path on disk. */
+/** Writes the .tar.gz to `target`. `files` maps each name in it to a path on disk. */
 export function writeTarGz(target: string, files: ReadonlyMap<string, string>): Promise<void> {
   return pipeline(blocks(files), createGzip(), createWriteStream(target))
 }

@@ -1,5 +1,5 @@
-// The traces of a report: the latest spans of each retention class, so that its size is bounded and
-// ordinary instances do not displace the elections.
+// Adds traces to a support report. Takes the latest spans of each retention class separately, so
+// that the size is bounded and common spans do not displace rare ones such as elections.
 
 import { RETENTION_CLASSES } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { ArchiveClient, ScanQuery } from '../archive/client.ts'
@@ -29,19 +29,22 @@ export function addTraces(
   )
 }
 
-/** Resolves to messages about spans that could not be read. */
+/**
+ * Copies up to `limit` spans of one class. Resolves to messages about spans that were unreadable.
+ */
 async function copyClass(
   file: ExportFile,
   archive: ArchiveClient,
   { limit, ...query }: ScanQuery & { readonly limit: number },
 ): Promise<ReadonlySet<string>> {
   const gaps = new Set<string>()
-  let left = limit
+  let spansLeft = limit
   for await (const page of scanPages(archive, query)) {
-    for (const span of page.spans.slice(0, left).map(redactSpan)) if (span !== null) file.add(span)
+    for (const span of page.spans.slice(0, spansLeft).map(redactSpan))
+      if (span !== null) file.add(span)
     for (const gap of page.gaps) gaps.add(gap)
-    left -= page.spans.length
-    if (left >= 0) continue
+    spansLeft -= page.spans.length
+    if (spansLeft >= 0) continue
     file.note('truncated', `only the latest ${limit} ${query.class} spans`)
     break
   }

@@ -1,5 +1,5 @@
-// Handoffs in progress, as reported by the groups' leaders. The archive cannot list them, because
-// it receives a handoff's span only when the handoff ends.
+// Lists the handoffs in progress, as reported by the groups' leaders. The archive cannot list them,
+// because it receives a handoff's span only when the handoff ends.
 
 import type { NodeView } from './cluster-view.ts'
 import { bytesText, plural } from './format.ts'

@@ -6,7 +6,10 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 
-/** Describes a `cancel` or `cancelled` cause; null for any other cause. */
+/**
+ * Describes a configuration caused by a request to cancel moves (`cancel`) or by a group's
+ * confirmation of it (`cancelled`). Returns null for any other cause.
+ */
 export function cancellationText({
   op,
   gid,

@@ -41,7 +41,9 @@ export function nodeViews(urls: readonly string[], token: string): Promise<reado
   return Promise.all(urls.map(url => readStatus(url, { token, timeoutMs: STATUS_TIMEOUT_MS })))
 }
 
-/** `gid` is a string, as in the keys of a configuration; '0' means the shardmasters. */
+/**
+ * Finds a group's leader. `gid` is a string, as in a configuration's keys; '0' is the shardmasters.
+ */
 export function leaderOf(gid: string, views: readonly NodeView[]): NodeView | undefined {
   return views.find(({ status }) => String(status?.gid) === gid && status?.role === 'leader')
 }
@@ -158,7 +160,10 @@ export function haveAdopted(views: readonly NodeView[], num: number): boolean {
   return views.every(({ status }) => (status?.machine.config ?? -1) >= num)
 }
 
-/** A shard frozen for group 0 has no destination until a group joins, so it is not in transit. */
+/**
+ * Returns the shards in transit. A shard that is frozen because no group owns it (peer 0) has no
+ * destination, and does not count.
+ */
 function movingShards(shards: readonly HeldShard[]): readonly number[] {
   return shards
     .filter(

@@ -13,7 +13,10 @@ export function shardOfKey(key: string, config: ConfigView): number {
   return shardOf(keyBytes(key), config.partitioner, config.shards.length)
 }
 
-/** Null if no key is found: partitioning by first byte leaves shards that no ASCII key reaches. */
+/**
+ * Returns a key that belongs to one of `shards`, or null if none is found: partitioning by first
+ * byte leaves shards that no ASCII key reaches.
+ */
 export function probeKeyIn(shards: ReadonlySet<number>, config: ConfigView): string | null {
   if (shards.size === 0) return null
   const count = config.partitioner === 'hash' ? CANDIDATES_PER_SHARD * config.shards.length : ASCII

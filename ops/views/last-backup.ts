@@ -2,7 +2,9 @@
 
 import type { NodeStatus } from './node-status.ts'
 
-/** Older releases do not report `jobs`. */
+/**
+ * The time and alert deadline of the last backup, overall and per job. Older releases omit `jobs`.
+ */
 export type LastBackup = NonNullable<NodeStatus['machine']['lastBackup']>
 
 /** Takes the newest report, since a lagging shardmaster reports an older backup. */

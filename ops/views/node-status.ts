@@ -5,13 +5,13 @@ import * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
 
 const count = z.number().catch(0)
-const known = z.number().nullable().catch(null)
+const numberOrNull = z.number().nullable().catch(null)
 
 const member = z.object({
   replica: z.number(),
   incarnation: z.string().catch(''),
-  lagSlots: known,
-  silentMicros: known,
+  lagSlots: numberOrNull,
+  silentMicros: numberOrNull,
 })
 
 const heldShard = z.object({
@@ -22,8 +22,11 @@ const heldShard = z.object({
   peer: count,
   keys: count,
   bytes: count,
+  /** A forced recovery has lost the shard's data. */
   isLost: z.boolean().optional(),
+  /** The shard is not served until it has been reconciled after a recovery. */
   isSuspended: z.boolean().optional(),
+  /** The number of transaction locks, and of commits that have not reached all participants. */
   unfinished: z.number().optional(),
 })
 
@@ -40,10 +43,11 @@ const transfer = z.object({
 const deadline = z.object({ at: count, alertAfterMs: count })
 
 const machine = z.object({
-  config: known,
+  config: numberOrNull,
   shards: z.array(heldShard).catch([]),
-  shardCount: known,
+  shardCount: numberOrNull,
   handoffs: z.array(transfer).catch([]),
+  /** The group's last forced recovery. `isFenced` means that it has replaced this replica's log. */
   recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
   lastBackup: deadline
     .extend({ jobs: z.array(deadline.extend({ name: z.string() })).optional() })
@@ -53,7 +57,10 @@ const machine = z.object({
   problem: z.string().nullable().catch(null),
 })
 
-/** A shardmaster's `shards` is a number, a group's a list. */
+/**
+ * Adds `shardCount` to the machine's status. A shardmaster reports `shards` as a number, a group's
+ * replica as a list.
+ */
 const countedMachine = z.preprocess(value => {
   const fields = isRecord(value) ? value : {}
   const { shards } = fields
@@ -86,7 +93,7 @@ const status = z.object({
   incarnation: z.string().catch(''),
   /** The role `stranger` means a learner. */
   role: z.string(),
-  leader: known,
+  leader: numberOrNull,
   ballot: z.string().catch(''),
   /** The cluster version in use and the newest supported. Null in the first release. */
   rules: z.object({ current: count, newest: count }).nullable().catch(null),
@@ -98,7 +105,7 @@ const status = z.object({
   /** Identifies the group's log; a forced recovery or a start on empty disks changes it. */
   formation: z.string().nullable().catch(null),
   /** Progress of a snapshot being received from another replica. */
-  snapshot: z.object({ bytes: count, total: known }).nullable().catch(null),
+  snapshot: z.object({ bytes: count, total: numberOrNull }).nullable().catch(null),
   disk: disk.nullable().catch(null),
   isGroupFull: z.boolean().catch(false),
   machine: countedMachine,

@@ -107,7 +107,10 @@ function textIn({ attributes }: Event, key: string): string {
   return String(attributes[key] ?? '?')
 }
 
-/** Durations are measured on the acceptor's clock, from its receipt of the accept. */
+/**
+ * Describes an acceptance. The times to sync (`durable`) and to respond (`answered`) are measured
+ * on the acceptor's clock, from its receipt of the accept.
+ */
 function acceptedText({ attributes: of }: Event): string {
   const parts = [
     [of[ATTR.durable], 'durable'],
@@ -144,7 +147,7 @@ function acceptanceText(of: ArchivedSpan['attributes'], outcome: string): string
   return `itself: refused ballot ${String(of[ATTR.ballot] ?? '?')} (${outcome}${promised})`
 }
 
-/** One side of a shard's move. */
+/** Returns the steps of one side, source or destination, of a shard's handoff. */
 function handoffSteps(span: ArchivedSpan): readonly Step[] {
   let parts = 0
   return span.events.map(event => {
@@ -224,7 +227,7 @@ function lockWaitStep(span: ArchivedSpan): Step {
   }
 }
 
-/** For any other span: its start, its events and its end. */
+/** Returns the steps of any other span: its start, its events and its end. */
 function plainSteps(span: ArchivedSpan): readonly Step[] {
   const { startMicros, durationMicros } = span
   const actor = actorOf(span)

@@ -43,13 +43,13 @@ const report = z.object({
   contended: keyRows,
 })
 
-/** Never rejects: nodes that fail are listed in `missing`. */
+/** Queries all nodes and sums their reports. Never rejects: nodes that fail go into `missing`. */
 export async function readTop(
   urls: readonly string[],
   { limit, shard }: TopQuery,
   call: Omit<NodeCall, 'path'>,
 ): Promise<Top> {
-  // A key just below the limit on several nodes may be above it in the sum.
+  // Ask for extra rows: a key that just misses each node's top list may make the summed list.
   const rows = Math.min(2 * limit, TOP_LIMIT_MAX)
   const path = `/v1/top?limit=${rows}${shard === undefined ? '' : `&shard=${shard}`}`
   const results = await Promise.all(

@@ -15,8 +15,8 @@ import { waterfall } from './waterfall.ts'
 type Width = number | undefined
 
 /**
- * One section per leader that proposed in the slot, newest log first. Each section includes the
- * acceptors' spans of that ballot.
+ * Formats a slot's trace, with one section per leader that proposed in the slot, newest log first.
+ * Each section includes the acceptors' spans of that ballot.
  */
 export function instanceText(
   gid: number,
@@ -110,7 +110,7 @@ function originText(origin: string): string {
   }
 }
 
-/** Which part of an instance took most of its time. */
+/** Describes the part of a Paxos instance that took the most time. */
 export function slowestPart(line: InstanceLine): string {
   const { proposedMicros, decidedMicros, appliedMicros, durationMicros } = line
   if (decidedMicros === null) return `not decided: ${escaped(line.outcome ?? '?')}`

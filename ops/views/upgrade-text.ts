@@ -1,5 +1,6 @@
 // Describes an upgrade for the terminal: the cluster version that each replica supports, and what
-// to do next. Fields named `rules` hold a cluster version.
+// to do next. Fields named `rules` hold the cluster version in use; `newest` and `knows` hold the
+// highest one supported.
 
 import type { Address } from '../../server/base/contract.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'

@@ -15,7 +15,7 @@ const ACTOR_MAX = 18
 /** Steps beyond this are only counted: thousands of lines would be unreadable. */
 const STEPS_MAX = 400
 
-/** Set `isActorShown` if the steps come from several nodes. */
+/** Draws the steps, one per line. Set `isActorShown` if they come from several nodes. */
 export function waterfall(
   steps: readonly Step[],
   options: { readonly width?: number | undefined; readonly isActorShown: boolean },

@@ -18,7 +18,9 @@ import type { Labels, Vector } from './series.ts'
 /** One scrape of all targets: metric name → series. */
 export type Snapshot = { readonly at: number; readonly metrics: ReadonlyMap<string, Vector> }
 
-/** Must be called with every snapshot, in order: its range functions accumulate them. */
+/**
+ * A compiled query. Call it with every snapshot, in order, because range functions keep history.
+ */
 export type Query = (snapshot: Snapshot) => Vector
 
 type Evaluator = (snapshot: Snapshot) => Value
@@ -32,11 +34,13 @@ export class Engine {
   readonly metrics = new Set<string>()
   private readonly recordings: ReadonlyMap<string, string>
   private readonly rangeMsMax: number
-  /** By source text: an expression that several rules share is evaluated once. */
+  /** Evaluators by source text, so that an expression shared by several rules is evaluated once. */
   private readonly compiled = new Map<string, Evaluator>()
   private readonly windows: RangeWindow[] = []
 
-  /** `recordings`: recorded name → expression. */
+  /**
+   * `recordings` maps each recorded name to its expression. `rangeMsMax` caps every range window.
+   */
   constructor(recordings: ReadonlyMap<string, string>, rangeMsMax = Number.POSITIVE_INFINITY) {
     this.recordings = recordings
     this.rangeMsMax = rangeMsMax
@@ -47,7 +51,9 @@ export class Engine {
     return this.windows.some(window => !window.isEmpty)
   }
 
-  /** Throws SyntaxError. */
+  /**
+   * Compiles an expression. Throws SyntaxError if it is invalid or outside the supported subset.
+   */
   compile(expr: string): Query {
     const tree = trees.get(expr) ?? treeOf(parser.parse(expr).topNode, expr)
     trees.set(expr, tree)

@@ -29,7 +29,7 @@ const OPERATORS: Readonly<Record<string, Operator>> = {
 
 const AGGREGATIONS: Readonly<Record<string, (values: readonly number[]) => number>> = {
   sum: values => values.reduce((sum, value) => sum + value),
-  // NaN only if all values are.
+  // As in Prometheus, `min` and `max` are NaN only if all values are NaN.
   min: values => values.reduce((min, value) => (value < min || Number.isNaN(min) ? value : min)),
   max: values => values.reduce((max, value) => (value > max || Number.isNaN(max) ? value : max)),
   count: values => values.length,
@@ -91,7 +91,8 @@ export function aggregation(name: string, by: readonly string[]): (input: Vector
 }
 
 /**
- * Interpolates within a bucket. An empty histogram gives NaN. All series have the same label names.
+ * Computes `histogram_quantile`, interpolating within a bucket. An empty histogram gives NaN. All
+ * input series must have the same label names.
  */
 export function histogramQuantile(quantile: number, input: Vector): Vector {
   const names = Object.keys(input[0]?.labels ?? {}).filter(name => name !== 'le')

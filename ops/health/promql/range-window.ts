@@ -4,7 +4,10 @@
 import { unsupported } from './operators.ts'
 import { type Labels, type Series, signatureOf, type Vector } from './series.ts'
 
-/** A trend of a few seconds says nothing about the next hours. */
+/**
+ * With less history than this, `predict_linear` returns the last value: a trend of a few seconds
+ * says nothing about the next hours.
+ */
 const TREND_SECONDS_MIN = 300
 /** A series within this many sample intervals of the window's edge is extrapolated to that edge. */
 const EDGE_INTERVALS = 1.1
@@ -13,7 +16,7 @@ const EDGE_INTERVALS = 1.1
 type Samples = { readonly labels: Labels; readonly times: number[]; readonly values: number[] }
 type Bounds = { readonly start: number; readonly end: number }
 
-/** NaN: no result. */
+/** Computes a range function for one series. NaN means that the series has no result. */
 type RangeFunction = (samples: Samples, bounds: Bounds, argument: number) => number
 
 const FUNCTIONS: Readonly<Record<string, RangeFunction>> = {
@@ -31,6 +34,7 @@ export class RangeWindow {
   private readonly function: RangeFunction
   private readonly rangeMs: number
   private readonly series = new Map<string, Samples>()
+  /** The times of the first and the latest snapshot. */
   private observed: Bounds | null = null
 
   /** The window always reaches back to the previous snapshot, even with a range of 0. */

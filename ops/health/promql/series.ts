@@ -31,7 +31,7 @@ export function pick(labels: Labels, names: readonly string[]): Labels {
   return picked
 }
 
-/** Groups are in order of first appearance. */
+/** Groups items by key, in the order in which the keys first appear. */
 export function groupBy<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,

@@ -1,4 +1,4 @@
-// The row on the audit: its violations and its coverage.
+// The Grafana row that shows the archive's safety audit: its violations and how much it checked.
 
 import type { Panel, Row } from '../board.ts'
 import { inCluster } from '../query.ts'

@@ -1,4 +1,5 @@
-// The row about faults that processes detect and remember themselves.
+// The Grafana row for faults that the processes report themselves, such as freezes, slow disks and
+// corrupt stores.
 
 import type { Panel, Row } from '../board.ts'
 import { selected } from '../query.ts'

@@ -1,5 +1,6 @@
-// The tiles and alerts at the top of the overview. They cover the whole cluster, whatever group is
-// selected. A dead process reports nothing, so the queries start from what should exist.
+// The tiles and alert panels at the top of the Grafana overview. They cover the whole cluster,
+// whatever group is selected. A dead process reports nothing, so the queries start from the groups
+// and shards that should exist, and subtract the healthy ones.
 
 import type { Panel } from '../board.ts'
 import { inCluster, maxBy } from '../query.ts'
@@ -10,12 +11,18 @@ const ASSIGNED = inCluster('group:shardglass_configured:max')
 const SERVING = `${inCluster('paxos_is_leader', 'role="shardkv"')} == 1 unless ${inCluster('data_missing')} == 1`
 const UNRECOVERED = `sum by (group) (${inCluster('recovery_shards')} and on (instance) (${SERVING}))`
 
-/** Zero only while Prometheus has targets and evaluates the rules; otherwise no data. */
+/**
+ * Counts the series of `expr`. If there are none, the result is 0 as long as Prometheus has targets
+ * and evaluates the rules, and "no data" otherwise.
+ */
 function countOf(expr: string): string {
   return `count(${expr}) or 0 * count(${GROUPS})`
 }
 
-/** An alert about missing targets has no cluster label. */
+/**
+ * Selects the firing alerts of one severity, including the alert about missing targets, which has
+ * no cluster label.
+ */
 function firing(severity: string): string {
   const matchers = `alertname=~"Shardglass.+", alertstate="firing", severity="${severity}"`
   return `ALERTS{${matchers}, cluster="$cluster"} or ALERTS{${matchers}, cluster=""}`

@@ -115,7 +115,7 @@ const requests: readonly Panel[] = [
   },
 ]
 
-const more: readonly Panel[] = [
+const readsAndVersions: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Reads by consistency path',
@@ -234,6 +234,6 @@ export const OVERVIEW: Board = {
     { title: 'Alerts', panels: ALERT_PANELS },
     { title: 'Requests', panels: requests },
     PROBES,
-    { title: 'Reads, batches, versions', panels: more },
+    { title: 'Reads, batches, versions', panels: readsAndVersions },
   ],
 }

@@ -1,4 +1,5 @@
-// The row of the overview about the dashboard's prober and recorder.
+// The Grafana overview's row on the admin dashboard's own checks: its periodic test reads through
+// each group (probes), and its recording of the timeline.
 
 import type { Panel, Row } from '../board.ts'
 import { inCluster, maxBy, sumBy } from '../query.ts'

@@ -298,7 +298,7 @@ const shards: readonly Panel[] = [
     ],
     queries: [
       {
-        // Followers keep the rows red when no group has a leader.
+        // The `or` term yields 0 for a shard that no leader reports, so its row is red, not empty.
         expr: `${sumBy('shard', maxBy('group, shard', onLeaders(inCluster('shard_serving'))))} or 0 * ${maxBy('shard', inCluster('shard_serving'))}`,
         legend: 'shard {{shard}}',
       },
