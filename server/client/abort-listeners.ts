@@ -6,7 +6,7 @@ type Shared = { readonly listeners: Set<() => void>; readonly dispatch: () => vo
 
 const bySignal = new WeakMap<AbortSignal, Shared>()
 
-/** `listener` is not called for a signal that is already aborted. */
+/** Calls `listener` when the signal is aborted, unless the signal has been aborted already. */
 export function addAbortListener(signal: AbortSignal, listener: () => void): void {
   const known = bySignal.get(signal)
   if (known !== undefined) return void known.listeners.add(listener)

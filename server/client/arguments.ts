@@ -49,11 +49,11 @@ export const isBoolean: Check = value => (typeof value === 'boolean' ? null : 't
 
 export const isWhole: Check = value => (Number.isSafeInteger(value) ? null : 'a whole number')
 
-/** For key versions and configuration numbers. */
+/** Accepts a non-negative whole number, such as a key version or a configuration number. */
 export const isCount: Check = value =>
   Number.isSafeInteger(value) && Number(value) >= 0 ? null : 'a non-negative whole number'
 
-/** Accepts zero and less, as an exhausted budget: the call ends at once. Infinity: no limit. */
+/** Accepts any duration in ms. With zero or less the call ends at once; Infinity means no limit. */
 export const isMs: Check = value =>
   typeof value === 'number' && !Number.isNaN(value) ? null : 'a number of milliseconds'
 
@@ -74,7 +74,10 @@ export const isUrls: Check = value =>
     ? null
     : 'an array of URLs that begin with http:// or https://'
 
-/** Allows surrounding whitespace: a token read from a file often ends with a newline. */
+/**
+ * Accepts a one-line token. Surrounding whitespace is allowed, because a token read from a file
+ * often ends with a newline.
+ */
 export const isToken: Check = value =>
   typeof value === 'string' &&
   /^[\x21-\x7e\x80-\xff]+(?: +[\x21-\x7e\x80-\xff]+)*$/.test(value.trim())
@@ -90,7 +93,10 @@ export const isPositiveMs: Check = value =>
 /** PEM text with one or more CA certificates, or several such texts. */
 export type Ca = string | Uint8Array | readonly (string | Uint8Array)[]
 
-/** Node silently ignores anything but PEM text, such as a path, and then trusts no server. */
+/**
+ * Accepts only PEM text: Node silently ignores anything else, such as a path, and then trusts no
+ * server.
+ */
 export const isCa: Check = value => {
   const items = [value].flat()
   return items.length > 0 && items.every(item => pemOf(item).includes('BEGIN CERTIFICATE'))

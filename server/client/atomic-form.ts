@@ -1,5 +1,5 @@
-// The JSON of `POST /v1/atomic`, built from the arguments of `Clerk.atomic`, and the results in its
-// response.
+// Builds the JSON body of `POST /v1/atomic` from the arguments of `Clerk.atomic`, and reads the
+// results from the response.
 
 import {
   isTransactional,
@@ -33,7 +33,7 @@ export function checkOf(given: Check): Check {
   throw new ArgumentError(`a check must be { key, version }, not ${kindOf(given)}`)
 }
 
-/** Undefined members are dropped by `JSON.stringify`. */
+/** Validates an operation and returns its JSON form. `JSON.stringify` drops undefined members. */
 export function jsonOf(given: AtomicOperation): Json & { readonly key: string } {
   const operation = operationOfBatch(given)
   if (!isTransactional(operation)) {
@@ -59,7 +59,7 @@ function conditionJson(condition: WriteCondition | undefined): Json {
   return { version: 'ifVersion' in condition ? condition.ifVersion : 0 }
 }
 
-/** Null if the response contains no results. */
+/** The operations' results in a response body; null if the body contains none. */
 export function resultsIn(body: Buffer): readonly OperationResult[] | null {
   try {
     const { results } = JSON.parse(body.toString())

@@ -31,11 +31,15 @@ export type AtomicOptions = CallOptions & {
   readonly results?: boolean
 }
 
-/** If `isDone` is false, nothing was written: a check failed on `key`, which is at `version`. */
+/**
+ * The outcome of an atomic change. If `isDone` is true, all writes were committed. If it is false,
+ * nothing was written: a check failed on `key`, which is at `version`.
+ */
 export type AtomicResult =
   | { readonly isDone: true; readonly results?: readonly OperationResult[] }
   | { readonly isDone: false; readonly key: string; readonly version: number }
 
+/** The parts and settings of a Clerk that an atomic change uses. */
 export type AtomicSources = {
   readonly connections: Connections
   readonly numbering: Numbering
@@ -46,11 +50,14 @@ export type AtomicSources = {
 
 /** After this long without a response, another node is tried. */
 const ATTEMPT_MS_MAX = 3_000
-/** Short: the conflicting write has already happened, so there is nothing to wait for. */
+/** The backoff after a conflict is short, because the conflicting write has already happened. */
 const BACKOFF_MS_MAX = 20
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const ATOMIC_OPTIONS = new Map([...CALL_OPTIONS, ['results', isBoolean]])
 
+/**
+ * Implements `Clerk.atomic`: sends the change, and retries until it has an outcome or times out.
+ */
 export async function commitAtomic(
   checks: readonly Check[],
   operations: readonly AtomicOperation[],
@@ -181,8 +188,9 @@ function notSent({ end }: CallTime): ShardglassError {
 }
 
 /**
- * `timeoutMs` and `signal` cover the callback too. Without a `timeoutMs` the callback may take any
- * time, and `defaultMs` bounds each request and how long conflicts are retried.
+ * Implements `Clerk.transact`: runs `work` until its commit meets no conflict. The options
+ * `timeoutMs` and `signal` also cover the time spent in `work`. Without a `timeoutMs`, `work` may
+ * take any time, and `defaultMs` bounds each request and how long conflicts are retried.
  */
 export async function transact<T>(
   clerk: Pick<Clerk, 'get' | 'atomic'>,
@@ -194,18 +202,19 @@ export async function transact<T>(
   const { timeoutMs, signal } = options
   const time = new CallTime(timeoutMs ?? Number.POSITIVE_INFINITY, signal)
   const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
-  const left = () => (timeoutMs === undefined ? options : remaining(time))
-  const commit: Commit = (checks, operations) => clerk.atomic(checks, operations, left())
+  const timeLeft = () => (timeoutMs === undefined ? options : remaining(time))
+  const commit: Commit = (checks, operations) => clerk.atomic(checks, operations, timeLeft())
   const reads = new Set<Promise<unknown>>()
   const get = (key: string) => {
-    const read = clerk.get(key, left())
+    const read = clerk.get(key, timeLeft())
     reads.add(read)
     return read.finally(() => reads.delete(read))
   }
   const workInTime = async (transaction: Transaction): Promise<T> => {
     const done = await time.during(Promise.all([work(transaction)]))
     if (done !== null) return done[0]
-    // Pending reads have the same deadline and signal, and their errors name the cause.
+    // The call has timed out or was aborted. Prefer the error of a pending read, which ends at the
+    // same moment and names the cause.
     await Promise.all(reads)
     throw notSent(time)
   }
@@ -232,6 +241,7 @@ type Commit = (
   operations: readonly AtomicOperation[],
 ) => Promise<AtomicResult>
 
+/** Runs `work` once and commits its writes. On a conflict, returns the check that failed. */
 async function attemptOnce<T>(
   transaction: Transaction,
   work: (transaction: Transaction) => Promise<T>,
@@ -257,13 +267,16 @@ async function attemptOnce<T>(
     return result
   }
   const { checks, operations } = transaction
-  // A single read is consistent by itself.
+  // Nothing to commit: there are no writes, and a single read is consistent by itself.
   if (checks.length <= 1 && operations.length === 0) return { isDone: true, value }
   const result = await commit(checks, operations)
   return result.isDone ? { isDone: true, value } : result
 }
 
-/** The callback's error may stem from inconsistent reads, so it is reported only as `cause`. */
+/**
+ * The error to report if the callback threw and the validation of its reads then failed. The
+ * callback's error may stem from inconsistent reads, so it appears only as `cause`.
+ */
 function unvalidated(failed: unknown, thrown: unknown): unknown {
   if (!(failed instanceof ShardglassError)) return failed
   const { code, status } = failed

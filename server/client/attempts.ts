@@ -32,9 +32,15 @@ export type Listener = {
 
 type Step = Attempt<Result> | Promise<Attempt<Result>>
 
-/** Far longer than a healthy response takes, yet short enough to get past a dead leader. */
+/**
+ * The default for `attemptTimeoutMs`: far longer than a healthy response takes, yet short enough to
+ * get past a dead leader.
+ */
 const ATTEMPT_TIMEOUT_MS = 2_000
-/** A node may use its whole deadline before it reports one of these codes. */
+/**
+ * Error codes that mark a key as unavailable ("stalled"). A node may use its whole deadline before
+ * it reports one of them.
+ */
 const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
@@ -44,7 +50,8 @@ export class Attempts {
   /** Base URL → the queue of calls for that node. */
   private readonly queues = new Map<string, NodeQueue>()
   /**
-   * Separate queues for unavailable keys, which would otherwise delay the batches of all others.
+   * Base URL → a second queue, for calls on unavailable keys. In the main queue these calls would
+   * delay the batches of all other keys.
    */
   private readonly stalledQueues = new Map<string, NodeQueue>()
   /** Shards whose last response reported them as unavailable. */
@@ -56,8 +63,9 @@ export class Attempts {
   }
 
   /**
-   * Throws on an invalid key. A successful first attempt allocates no promise: with thousands of
-   * calls in flight, promises were most of the garbage collector's work.
+   * Starts a call, whose outcome goes to `listener`. Throws on an invalid key. A successful first
+   * attempt allocates no promise: with thousands of calls in flight, promises were most of the
+   * garbage collector's work.
    */
   begin(operation: Operation, options: CallOptions, listener: Listener, index = 0): void {
     const { timeoutMs = this.options.timeoutMs, signal } = options
@@ -101,6 +109,7 @@ export class Attempts {
     return this.stepAfter(call, target, queue, answer)
   }
 
+  /** Decides from a node's answer whether the call is done, has failed, or is retried. */
   private stepAfter(call: Call, target: Target, queue: NodeQueue, answer: NodeAnswer): Step {
     const { router } = this.parts
     if (isResult(answer)) {

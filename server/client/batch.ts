@@ -4,7 +4,7 @@ import { BATCH_REQUEST_BYTES_MAX, BATCH_REQUEST_OPS_MAX } from '../base/limits.t
 import type { Call, Carrier } from './call.ts'
 import { isBatchable, type Operation } from './operation.ts'
 
-/** Calls are spread over the free request slots only if each request gets at least this many. */
+/** Queued calls are split over several requests only if each request gets at least this many. */
 export const OPS_SPREAD = 64
 /**
  * The batch size halves after a batch slower than this, down to OPS_SPREAD: the requests in flight
@@ -16,11 +16,13 @@ const BATCH_QUICK_MS = 100
 /** The batch size until the node's speed is known. */
 export const OPS_INITIAL = 512
 /**
- * Sizes count characters, which take up to three bytes each. Also leaves room for other requests.
+ * The size limit of a batch. It is far below the server's limit, because sizes here count
+ * characters, which take up to three bytes each, and to leave the node room for other requests.
  */
 const BATCH_BYTES = BATCH_REQUEST_BYTES_MAX / 8
 /**
- * Calls skipped per batch: thousands of calls on one key must not be rescanned for each request.
+ * Building a batch stops after this many calls did not fit. Otherwise thousands of calls on one key
+ * would be rescanned for each request.
  */
 const SKIPPED_MAX = 2 * BATCH_REQUEST_OPS_MAX
 
@@ -32,6 +34,7 @@ export class Batch implements Carrier {
   bytes = 0
   /** The node may have received the whole request, and may execute it. */
   isSent = false
+  /** The request was cancelled before it was sent: see `withdraw`. */
   isWithdrawn = false
   /** Cancels the HTTP exchange. */
   cancel: (() => void) | null = null
@@ -47,19 +50,22 @@ export class Batch implements Carrier {
   }
 
   /**
-   * The other calls go back into the queue, but each only once: otherwise a stream of short
-   * deadlines could keep them from ever getting through a slow connect.
+   * Cancels the request if it has not been sent, and returns whether it is cancelled. The batch's
+   * other calls then go back into the queue. Each call is requeued only once: otherwise a stream of
+   * short deadlines could keep it from ever getting through a slow connect.
    */
   withdraw(): boolean {
     if (this.isWithdrawn) return true
-    const mustGo = ({ end, wasDisplaced }: Call): boolean => end === null && wasDisplaced
-    if (this.isSent || this.writes.some(mustGo) || this.reads.some(mustGo)) return false
+    const wasRequeued = ({ end, wasDisplaced }: Call): boolean => end === null && wasDisplaced
+    if (this.isSent || this.writes.some(wasRequeued) || this.reads.some(wasRequeued)) return false
     this.isWithdrawn = true
     this.cancel?.()
     return true
   }
 
-  /** False if the call must wait for another batch. The first call always fits. */
+  /**
+   * Adds a call, or returns false if it must wait for another batch. The first call always fits.
+   */
   add(call: Call): boolean {
     if (call.request !== null) return false
     const size = sizeOf(call.operation)
@@ -82,8 +88,8 @@ export function nextOpsMax(opsMax: number, ops: number, tookMs: number): number 
 }
 
 /**
- * Builds a batch from the oldest call and the calls that can share its request.
- * `live`: the queued calls that have not ended. `free`: how many requests may be sent now.
+ * Builds a batch from the oldest call and the calls that can share its request. `live` holds the
+ * queued calls that have not ended, and `free` is how many requests may be sent now.
  */
 export function nextBatch(live: readonly Call[], free: number, opsMax: number): Batch {
   const requests = Math.max(1, Math.min(free, Math.floor(live.length / OPS_SPREAD)))
@@ -106,7 +112,9 @@ export function nextBatch(live: readonly Call[], free: number, opsMax: number): 
   return batch
 }
 
-/** `first` and the queued writes that were numbered with it and follow it without a gap. */
+/**
+ * `first`, and the queued writes from the same range of request numbers that follow without a gap.
+ */
 function runOf(first: Call, live: readonly Call[]): readonly Call[] {
   const together = new Map<number, Call>()
   for (const call of live) {

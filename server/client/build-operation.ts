@@ -27,7 +27,7 @@ export const isTtl = (value: unknown): string | null =>
   typeof value === 'number' && value > 0 && value <= TTL_MS_MAX
     ? null
     : 'a positive number of milliseconds, up to ten years'
-/** For `condition`, which `conditionOf` validates. */
+/** Accepts any value. Used for the option `condition`, which `conditionOf` validates later. */
 const anything = (): null => null
 
 const READ_OPTIONS: OptionChecks = new Map([...CALL_OPTIONS, ['consistency', isConsistency]])
@@ -98,7 +98,7 @@ function expiryOf({
   return { keepTtl }
 }
 
-/** `expected`: the required version; null or 0 if the key must be absent. */
+/** Builds a compare-and-swap that requires version `expected`; null or 0 requires an absent key. */
 export function casOf(given: RawArguments, expected: number | null, options: object): Operation {
   checkOptions(options, CAS_OPTIONS)
   const condition: WriteCondition = expected === null ? { ifAbsent: true } : { ifVersion: expected }
@@ -115,7 +115,10 @@ const ARGUMENTS: Readonly<Record<OperationName, string | null>> = {
   add: 'amount',
 }
 
-/** In a batch, options are members of the operation. Timeout and signal belong to the batch. */
+/**
+ * Validates and copies one operation of a batch, whose options are members of the operation itself.
+ * `timeoutMs` and `signal` are rejected, because they belong to the whole batch.
+ */
 export function operationOfBatch(given: Operation): Operation {
   if (!isObject(given))
     throw new ArgumentError(`an operation must be an object, not ${kindOf(given)}`)
@@ -143,14 +146,20 @@ function copyValue(value: unknown): Uint8Array | string {
   return Buffer.from(bytes)
 }
 
-/** A lone surrogate has no UTF-8 encoding: a different value would be written. */
+/**
+ * Returns a string value after checking its length and encoding. A lone surrogate is rejected: it
+ * has no UTF-8 encoding, so a different value would be written.
+ */
 function checkedText(value: string): string {
   if (!value.isWellFormed()) throw rejection('bad-request', 'the value is not valid Unicode', null)
   if (value.length > VALUE_BYTES_MAX / 3) checkLength(Buffer.byteLength(value))
   return value
 }
 
-/** Accepts views from any realm: test runners have their own Uint8Array. */
+/**
+ * The bytes of an ArrayBuffer or a view; null for any other value. `instanceof` is not enough,
+ * because test runners have their own Uint8Array class.
+ */
 function bytesOf(value: unknown): Uint8Array | null {
   if (value instanceof Uint8Array) return value
   if (ArrayBuffer.isView(value)) {
@@ -159,7 +168,7 @@ function bytesOf(value: unknown): Uint8Array | null {
   return types.isArrayBuffer(value) ? new Uint8Array(value) : null
 }
 
-/** Gives the error that any node would return, without first sending the value. */
+/** Rejects an oversized value with the error that a node would return, without sending it. */
 function checkLength(bytes: number): void {
   if (bytes <= VALUE_BYTES_MAX) return
   throw rejection(

@@ -1,4 +1,4 @@
-// One request without a body to one particular node, with no routing and no retry.
+// Sends one request without a body to one particular node, with no routing and no retry.
 
 import { type Answer, Connections } from './connections.ts'
 
@@ -7,17 +7,17 @@ export type NodeCall = {
   readonly path: string
   readonly token?: string
   readonly timeoutMs: number
-  /** A pool to reuse; without one, a plain HTTP connection is closed after the response. */
+  /** The pool to use. Without one, only GET requests over TLS keep their connection open. */
   readonly connections?: Connections
 }
 
 /**
- * Callers poll, and a TLS handshake costs a node far more than the request. Idle connections do not
- * keep the process alive.
+ * The shared pool for GET requests over TLS. Callers repeat their requests, and a TLS handshake
+ * costs a node far more than a request does. Idle connections do not keep the process alive.
  */
 const keptTls = new Connections({ perNode: 64 })
 
-/** Never rejects. */
+/** Resolves to the node's response, or to the failure to get one. Never rejects. */
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
   const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls : null)

@@ -1,5 +1,6 @@
 // The state of one single-key call across its attempts: request number, deadline, and the queue or
-// request that currently holds it.
+// request that currently holds it. A call with the default timeout earns "credit" while it is
+// queued at a node that keeps serving other calls: its deadline is extended by that time.
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Answer } from './connections.ts'
@@ -12,7 +13,7 @@ export type NodeAnswer =
   | Exclude<KvAnswer, { type: 'alone' }>
   | Extract<Answer, { readonly type: 'failed' }>
 
-/** The most that queueing may extend a deadline. Bounds the backlog of an overloaded cluster. */
+/** The most credit that a call can earn. The limit bounds the backlog of an overloaded cluster. */
 const CREDIT_MS_MAX = 60_000
 
 export type CallSettings = {
@@ -33,8 +34,9 @@ export type Carrier = {
 export class Call extends CallTime {
   readonly operation: Operation
   readonly key: ByteString
-  /** A write's request number, assigned when it is first sent and reused by every retry. */
+  /** The range that contains a write's request number; null until the write is first sent. */
   numbers: Numbers | null = null
+  /** The write's request number, which every retry reuses. */
   number = 0
   /** The call must be sent by itself from now on. */
   isUnbatched = false
@@ -42,7 +44,7 @@ export class Call extends CallTime {
   timeouts = 0
   /** A node has reported the key as unavailable. */
   isStalled = false
-  /** A batch response confirmed the write but omitted its value, so it is retried to fetch that. */
+  /** A batch response confirmed the write but omitted its value. A retry fetches the value. */
   isApplied = false
   /** The call was requeued because another call withdrew their shared request. */
   wasDisplaced = false
@@ -51,8 +53,10 @@ export class Call extends CallTime {
   /** Receives the outcome of the current attempt. */
   private onAnswer: ((answer: NodeAnswer) => void) | null = null
   private readonly hasDefaultTimeout: boolean
+  /** The queue that the call waits in. `servedAt` is when its node last served a request. */
   private queue: { readonly servedAt: number } | null = null
   private queuedAt = 0
+  /** The credit earned in queues that the call has left. */
   private creditMs = 0
 
   constructor(operation: Operation, settings: CallSettings) {
@@ -72,7 +76,7 @@ export class Call extends CallTime {
     return super.endsAt() + this.credit()
   }
 
-  /** The call joins a node's queue, keeping the credit that it earned in earlier queues. */
+  /** Records that the call joins a node's queue. Credit from earlier queues is kept. */
   enter(queue: { readonly servedAt: number }): void {
     this.creditMs = this.credit()
     this.queue = queue
@@ -80,6 +84,7 @@ export class Call extends CallTime {
     this.request = null
   }
 
+  /** Records that the call leaves its queue, to be sent in `request`. */
   leave(request: Carrier): void {
     this.creditMs = this.credit()
     this.queue = null

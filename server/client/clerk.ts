@@ -87,8 +87,8 @@ export type ClerkOptions = AccessOptions & {
 
 export type WriteOptions = CallOptions & { readonly condition?: WriteCondition }
 /**
- * `ttlMs` sets the key's TTL, `keepTtl` keeps its current expiry. A put with neither removes the
- * expiry.
+ * The options of a put. `ttlMs` sets the key's TTL, and `keepTtl` keeps its current expiry. A put
+ * with neither removes the expiry.
  */
 export type PutOptions = WriteOptions & { readonly ttlMs?: number; readonly keepTtl?: boolean }
 /** `ttlMs` applies only if the counter has no expiry yet, so later adds do not extend it. */
@@ -118,7 +118,10 @@ export class Clerk {
     readonly token: string
   }
   private readonly connections: Connections
-  /** For lists, watches and transactions, which may take seconds and must not block other calls. */
+  /**
+   * The connections for lists, watches and transactions, which may take seconds and must not block
+   * other calls.
+   */
   private readonly unbatched: Connections
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null

@@ -26,7 +26,10 @@ export type ClientAccess = {
   readonly settings: Omit<ConnectionsOptions, 'perNode'>
 }
 
-/** `urls`: all URLs that the client was configured with. */
+/**
+ * Derives a client's token and connection settings from its options. `urls` are all URLs that the
+ * client was configured with.
+ */
 export function accessOf(options: AccessOptions, urls: readonly string[]): ClientAccess {
   const { token, ca, allowHttp } = options
   if (token === undefined) throw new ArgumentError('no token was given')
@@ -39,7 +42,10 @@ export function accessOf(options: AccessOptions, urls: readonly string[]): Clien
   return { token: currentToken().trim(), settings: { tls, mayBePlain, token: currentToken } }
 }
 
-/** Keeps the last valid value: a file is briefly missing or empty while it is replaced. */
+/**
+ * Wraps `read` so that an error or an invalid value yields the last valid value instead. A token or
+ * CA file is briefly missing or empty while it is replaced.
+ */
 function lastValid<Value>(read: () => Value, check: typeof isToken): () => Value {
   let value = read()
   return () => {

@@ -26,12 +26,12 @@ export type ConfigView = Placement & {
 /** What a change would do. `base` is the number of the configuration that it was planned on. */
 export type PlanView = Pick<Plan, 'base' | 'warnings'> & Readonly<Record<string, unknown>>
 
-/** Null if the value is not a configuration. */
+/** Decodes a configuration; null if the value is malformed. */
 export function decodeConfig(value: unknown): ConfigView | null {
   if (!isRecord(value)) return null
   const found = decodeOrNull(placement, { ...value })
   if (found === null || found.shards.length === 0) return null
-  // A newer server may have causes that this client does not know.
+  // Accept any object as the cause: a newer server may have causes unknown to this client.
   const { cause, at } = value
   return { ...found, cause: isRecord(cause) ? cause : {}, at: typeof at === 'number' ? at : 0 }
 }
@@ -41,12 +41,12 @@ export function decodeMembers(value: unknown): Config['groups'] | null {
   return isRecord(value) ? decodeOrNull(addresses, value.groups) : null
 }
 
-/** Null if the value is not a list of unfinished moves. */
+/** Decodes the list of unfinished shard moves; null if the value is malformed. */
 export function decodeHandoffs(value: unknown): readonly PendingHandoff[] | null {
   return isRecord(value) ? decodeOrNull(pendingHandoffs, value.handoffs) : null
 }
 
-/** Null if the value is not a plan. */
+/** Decodes a plan; null if the value is malformed. */
 export function decodePlan(value: unknown): PlanView | null {
   if (!isRecord(value)) return null
   const { base, warnings } = value
@@ -54,13 +54,14 @@ export function decodePlan(value: unknown): PlanView | null {
   return { ...value, base, warnings }
 }
 
-/** The moves of a plan's `change`, including shards that it only pins. */
+/** The moves in a plan's `change`, including entries that only pin a shard to its current group. */
 export function movesOfChange({ change }: PlanView): readonly ShardMove[] {
   return (isRecord(change) ? decodeOrNull(shardMoves, change.moves) : null) ?? []
 }
 
 /**
- * The plan that `?pin=true` would return. Computed here: older shardmasters reject the parameter.
+ * Turns a balancing plan into the plan that `?pin=true` would return, which also pins shards to
+ * their groups. The client computes this itself because older shardmasters reject the parameter.
  */
 export function withPins(plan: PlanView): PlanView {
   const heavy = decodeOrNull(shardMoves, plan.heavy ?? []) ?? []

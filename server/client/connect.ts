@@ -35,20 +35,21 @@ export type PlainRule = (address: Address) => boolean
 export const ANY_PLAIN: PlainRule = () => true
 
 /**
- * Counted from the TCP connect, and generous: a handshake costs the server milliseconds of CPU, so
- * callers that give up early and retry keep an overloaded server busy with abandoned handshakes.
+ * The timeout of a TLS handshake, counted from the TCP connect. It is generous because a handshake
+ * costs the server milliseconds of CPU: callers that give up early and retry would keep an
+ * overloaded server busy with abandoned handshakes.
  */
 export const HANDSHAKE_TIMEOUT_MS = 8_000
 
 let connector: TlsConnector | null = null
 let processRule: PlainRule | null = null
 
-/** Applies to all agents that are created afterwards without TLS settings of their own. */
+/** Sets the connector for all agents created from now on that have no TLS settings of their own. */
 export function setTlsConnector(given: TlsConnector | null): void {
   connector = given
 }
 
-/** Applies to all agents that are created afterwards, in place of their own rule. */
+/** Sets a process-wide rule, which overrides the own rule of every agent created from now on. */
 export function setPlainRule(rule: PlainRule | null): void {
   processRule = rule
 }
@@ -58,8 +59,9 @@ export function isPlainAllowed(address: Address): boolean {
 }
 
 /**
- * A caller that was given only https:// URLs of a cluster must not send its token in clear text to
- * an address that it learns later. `others`: URLs of other services, such as the archive.
+ * The rule for a caller that was given the `cluster` URLs. If all of them are https://, the token
+ * must not go in clear text to an address that is learned later. Only the http:// hosts among
+ * `others`, the URLs of other services such as the archive, are then reached without TLS.
  */
 export function plainRuleFor(
   cluster: readonly string[],
@@ -71,7 +73,10 @@ export function plainRuleFor(
   return ({ host }) => hosts.has(host)
 }
 
-/** `tls`: null for the process's settings, or else the runtime's. */
+/**
+ * Creates the agent for one address. If `tls` is null, TLS connections use the process's connector
+ * or, without one, the runtime's defaults.
+ */
 export function createAgent(
   address: Address,
   pool: Pool,
@@ -98,7 +103,10 @@ export function requestFor({ protocol }: Scheme): typeof httpRequest {
   return protocol === 'https:' ? httpsRequest : httpRequest
 }
 
-/** Node's own check, except that some releases of Node (22.23.0, 24.17) match no IPv6 address. */
+/**
+ * Checks that the certificate is valid for the host. Adds to Node's own check, which matches no
+ * IPv6 address in some releases (22.23.0, 24.17).
+ */
 export function serverNameError(host: string, certificate: PeerCertificate): Error | undefined {
   const isForAddress = isIPv6(host) && new X509Certificate(certificate.raw).checkIP(host)
   return isForAddress ? undefined : checkServerIdentity(host, certificate)

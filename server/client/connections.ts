@@ -15,7 +15,10 @@ const KEEP_ALIVE_MS = 30_000
  * accept a whole body at once, so the progress of an upload cannot be observed.
  */
 export const BYTES_PER_MS_MIN = 64
-/** A problem document is much shorter, and a proxy's error page need not be read to its end. */
+/**
+ * How much of an error response to a stream request is read. The server's own errors are much
+ * shorter, and a proxy's error page need not be read to its end.
+ */
 const REFUSAL_CHARS_MAX = 64 * 1024
 
 export type Exchange = {
@@ -48,7 +51,7 @@ export type Answer =
 export type StreamRefusal = { readonly status: number; readonly body: string }
 
 export type ExchangeLimits = {
-  /** For the whole exchange. */
+  /** The time limit for the whole exchange. */
   readonly timeoutMs: number
   /** Fail after this long without progress. If omitted, only `timeoutMs` applies. */
   readonly silenceMs?: number
@@ -66,9 +69,9 @@ export type ExchangeLimits = {
 export type ConnectionsOptions = {
   /** The most concurrent exchanges per node; streams do not count. */
   readonly perNode: number
-  /** For `https:` URLs: the CAs to trust, and this side's certificate. */
+  /** The CAs to trust and this side's certificate, for `https:` URLs. */
   readonly tls?: ClientTls | null
-  /** Default: every http:// URL is reached without TLS. */
+  /** Which http:// URLs may be reached without TLS. Default: all. */
   readonly mayBePlain?: PlainRule
   /** The current token, which replaces the one that a request was built with. */
   readonly token?: () => string
@@ -76,7 +79,7 @@ export type ConnectionsOptions = {
 
 let processToken: (() => string) | null = null
 
-/** For a process with a single token: the default for the option `token` of all connections. */
+/** Sets the default for the option `token` of all connections, in a process with a single token. */
 export function setProcessToken(current: (() => string) | null): void {
   processToken = current
 }
@@ -86,7 +89,10 @@ export class Connections {
   isClosed = false
   private readonly pools = new Map<string, ConnectionPool>()
   private readonly streamPools = new Map<string, ConnectionPool>()
-  /** An array: a long-lived Set retains removed entries, and with them all their calls. */
+  /**
+   * The exchanges in flight. Not a Set, because a long-lived Set keeps removed entries in memory,
+   * and with them all their calls.
+   */
   private readonly running: RunningExchange[] = []
   private readonly options: ConnectionsOptions
 
@@ -94,7 +100,7 @@ export class Connections {
     this.options = options
   }
 
-  /** Never rejects; resolves once, at `timeoutMs` at the latest. */
+  /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     return new Promise(resolve => {
       const running = new RunningExchange(limits, answer => {
@@ -156,7 +162,7 @@ export class Connections {
     return this.poolIn(this.pools, base, this.options.perNode)
   }
 
-  /** Streams hold their connections indefinitely, so they get a separate, unlimited pool. */
+  /** The node's pool for streams. It has no size limit, since a stream may never end. */
   private streamPool(base: string): ConnectionPool {
     return this.poolIn(this.streamPools, base, Number.POSITIVE_INFINITY)
   }
@@ -194,6 +200,7 @@ function closed(): Error {
  * dead node, so silence counts only while no request or response body is in transit.
  */
 export class ConnectionPool {
+  /** The node's host is a name, so each new connection begins with a DNS lookup. */
   readonly needsLookup: boolean
   /** When a response last made progress without ending, ms of `performance.now()`. */
   progressAt = Number.NEGATIVE_INFINITY
@@ -205,7 +212,7 @@ export class ConnectionPool {
   private readonly pathPrefix: string
   private readonly token: ConnectionsOptions['token']
 
-  /** `base`: an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
+  /** `base` is an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
   constructor(base: string, connectionsMax: number, options: ConnectionsOptions) {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url

@@ -2,15 +2,18 @@
 // calls. The list is doubly linked and sorted by deadline. Nearly all items have the same timeout,
 // so insertion searches from the end.
 
-/** `setTimeout` treats a longer delay as 1 ms. */
+/** The longest delay that `setTimeout` supports; it treats a longer one as 1 ms. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** An item with a deadline. `before`, `after` and `isTimed` belong to the list. */
+/** An item with a deadline. Only the list may write `before`, `after` and `isTimed`. */
 export interface Timed {
-  /** ms of `performance.now()`. */
+  /** When the item is due, in ms of `performance.now()`. */
   readonly deadlineAt: number
+  /** The previous item in the list. */
   before: Timed | null
+  /** The next item in the list. */
   after: Timed | null
+  /** Whether the item is in the list. */
   isTimed: boolean
   onDeadline(): void
 }
@@ -47,7 +50,7 @@ export class DeadlineList {
     item.before = null
     item.after = null
     item.isTimed = false
-    // The next item uses the same timer, which meanwhile must not keep the process alive.
+    // Keep the timer for the next item, but do not let it keep the process alive meanwhile.
     if (this.first === null) this.timer?.unref()
   }
 
@@ -59,7 +62,8 @@ export class DeadlineList {
   }
 
   /**
-   * Never postpones the timer: the first item usually ends early, and an early timer just rearms.
+   * Makes sure that the timer fires by the first deadline. A timer that is set too early is left
+   * alone, which is cheap: most items are removed before their deadline, and `onTimer` rearms.
    */
   private arm(): void {
     const at = this.first?.deadlineAt ?? Number.POSITIVE_INFINITY

@@ -9,7 +9,7 @@ import { TIMER_MS_MAX } from './deadline-list.ts'
 import { readProblem } from './problem.ts'
 import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
 
-/** A dead host may send no TCP reset, so only a timeout detects it. */
+/** The timeout of a TCP connect. A dead host may send no reset, so only a timeout detects it. */
 const CONNECT_TIMEOUT_MS = 1_000
 /**
  * From this size on, a body waits for `100 Continue`. Otherwise a dead node would be granted all
@@ -93,6 +93,7 @@ export class RunningExchange {
     this.resolve(answer)
   }
 
+  /** Calls `onReady` once the socket is connected, and times out a slow connect or handshake. */
   private onSocket(socket: Socket, pool: ConnectionPool, onReady: () => void): void {
     if (!socket.connecting) return onReady()
     const late = (): void => this.fail('unreachable', new Error('the connection attempt timed out'))
@@ -100,7 +101,7 @@ export class RunningExchange {
     const start = (): void => {
       if (!socket.destroyed) timer = setTimeout(late, CONNECT_TIMEOUT_MS)
     }
-    // The DNS lookup has its own timeout.
+    // Start the timer only after the DNS lookup, which has its own timeout.
     if (pool.needsLookup) socket.once('lookup', start)
     else start()
     const stop = (): void => clearTimeout(timer)
@@ -140,7 +141,8 @@ export class RunningExchange {
         return this.fail('unreachable', new TlsError(TLS_REQUIRED))
       }
       this.finish({ type: 'answer', status, headers, body })
-      // Rejected before the body was sent. The node still expects the body on this connection.
+      // The node responded before the body was sent. Close the connection, on which the node still
+      // expects that body.
       if (this.request?.writableEnded === false) this.request.destroy()
     })
     response.on('error', error => this.fail('unreachable', error))
@@ -167,14 +169,15 @@ export class RunningExchange {
   }
 
   private arm(): void {
-    // Newer versions of Node warn of a negative delay, in the application's output.
+    // Wait at least 1 ms: newer versions of Node print a warning about a negative delay.
     const leftMs = Math.max(1, this.endsAt() - performance.now())
     this.timer = setTimeout(() => this.onTimer(), Math.min(TIMER_MS_MAX, leftMs))
   }
 
   private onTimer(): void {
     if (this.endsAt() > performance.now()) return this.arm()
-    // Read the sockets once more first: a pause of this process is not the node's silence.
+    // Let the event loop read the sockets before timing out: this process may have been paused
+    // while the response arrived.
     setImmediate(() => {
       if (this.isDone) return
       if (this.endsAt() > performance.now()) this.arm()

@@ -11,28 +11,33 @@ import { backoffMs } from './retry.ts'
 import { TlsError } from './tls-error.ts'
 
 /**
- * Timeout for the response to begin. Doubles when several nodes in a row miss it: a slow network.
+ * The initial timeout for a response to begin. The timeout doubles when several nodes in a row miss
+ * it, since that points to a slow network.
  */
 const OPEN_MS_MIN = 500
 const OPEN_MS_MAX = 10_000
 const MISSES_PER_DOUBLING = 4
-/** Two missed pings. */
+/** How long a stream with pings may stay silent: two missed pings. */
 const PING_SILENCE_MS = 2_500
-/** Nodes of earlier releases do not ping, and send something every 15 s. */
+/**
+ * How long a stream without pings may stay silent. Nodes of earlier releases send something only
+ * every 15 s.
+ */
 const SILENCE_MS = 40_000
+/** How long a node's failure is remembered. */
 const FAILURE_KEPT_MS = 600_000
 /** Failing for this long is reported as a stall; anything shorter is an ordinary failover. */
 const STALL_MS = 2_000
-/** Spreads out the reconnects of many watches. */
+/** The longest pause before a reconnect. The pauses spread out the reconnects of many watches. */
 const BACKOFF_MS_MAX = 400
 
 /** Per client: base URL → when a watch last failed there. Lets new watches avoid a frozen node. */
 const failures = new WeakMap<Connections, Map<string, number>>()
 
-/** Statuses that any other node would return too. */
+/** Statuses that end a watch, because any other node would return them too. */
 const FINAL = new Set([400, 401, 403, 413, 414, 431])
 
-/** After any other error, the next node continues the watch. */
+/** Throws the error if it must end the watch. After any other error, the next node takes over. */
 export function throwIfFinal(error: unknown): void {
   if (error instanceof ShardglassError && FINAL.has(error.status ?? 0)) throw error
 }
@@ -53,7 +58,8 @@ export class Failover {
   private misses = 0
   private openMs = OPEN_MS_MIN
   /**
-   * The latest attempt has received pings. A healthy stream of configurations may have no events.
+   * Whether the latest attempt has received pings. Pings count as a sign of life, because a healthy
+   * stream may have no events.
    */
   private isAlive = false
   private bases: readonly string[] = []
@@ -77,8 +83,9 @@ export class Failover {
   }
 
   /**
-   * Throws if TLS has failed at every node, or at every shardmaster (`base` null), before the first
-   * event. A watch that has run keeps retrying: certificates may be in the middle of a renewal.
+   * Throws if TLS has failed at every node before the watch's first event. A null `base` means that
+   * the error arose while asking the shardmasters for the nodes. A watch that has had events keeps
+   * retrying, since certificates may be in the middle of a renewal.
    */
   throwIfUntrusted(error: unknown, base: string | null): void {
     if (this.eventCount > 0) return
@@ -91,7 +98,8 @@ export class Failover {
   }
 
   /**
-   * The node whose last failure is oldest, else the first: watches that share a node cost least.
+   * Chooses the node for the next attempt: the first one without a recent failure, or else the one
+   * whose failure is oldest. Watches thus tend to share a node, which costs the cluster least.
    */
   choose(bases: readonly string[]): string | null {
     const { failedAt } = this
@@ -109,7 +117,10 @@ export class Failover {
     return chosen
   }
 
-  /** Throws a ShardglassError for an error response, or the error that broke the stream. */
+  /**
+   * Yields the events of one stream from the node. Throws a ShardglassError for an error response,
+   * or the error that broke the stream.
+   */
   async *events(base: string, request: Exchange): AsyncGenerator<ServerEvent> {
     const { eventCount } = this
     this.isAlive = false
@@ -141,7 +152,7 @@ export class Failover {
     try {
       if (this.isOver) return
       const chunks = await this.open(base, request, ending.signal)
-      // Every release sends its first chunk at once.
+      // Nodes of every release send the first chunk at once, so a short timeout suffices for it.
       let silenceMs = Math.max(this.openMs, PING_SILENCE_MS)
       let hasPings = false
       for (;;) {
@@ -179,7 +190,10 @@ export class Failover {
   }
 }
 
-/** Null after `ms`. Sockets are read once more first, in case this process itself was paused. */
+/**
+ * The result of `work`, or null after `ms`. The event loop reads the sockets once more before the
+ * timeout counts, in case this process itself was paused.
+ */
 function within<T>(ms: number, work: Promise<T>): Promise<T | null> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => setImmediate(() => resolve(null)), ms)

@@ -6,10 +6,13 @@
 import { placesOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
-/** A group that has served nothing for this long may have handed off all shards and stopped. */
+/**
+ * A former owner is dropped after serving nothing for this long: it may have handed off all its
+ * shards and stopped.
+ */
 const FRESH_MS = 2_000
 
-/** `servers`: base URLs by replica id. */
+/** A group that serves a shard, with the base URLs of its replicas by replica id. */
 export type Owner = { readonly gid: number; readonly servers: readonly string[] }
 
 export function ownerIn(config: ConfigView, shard: number): Owner {
@@ -34,7 +37,7 @@ export class FormerOwners {
     this.refusals.clear()
   }
 
-  /** The shardmasters report that `source` still holds these shards. */
+  /** Records the shardmasters' report that `source` still holds these shards. */
   onFound(source: Owner, shards: readonly number[], atMs: number): void {
     for (const shard of shards) this.byShard.set(shard, source)
     this.servedAt.set(source.gid, atMs)
@@ -44,7 +47,10 @@ export class FormerOwners {
     this.servedAt.set(gid, atMs)
   }
 
-  /** A replica of the group has failed. Use the new owners, which can find the other replicas. */
+  /**
+   * Stops using a former owner after one of its replicas has failed. Requests go to the new owners
+   * instead, which can find the group's other replicas.
+   */
   onFailed(gid: number): void {
     this.servedAt.delete(gid)
   }
@@ -54,7 +60,7 @@ export class FormerOwners {
     if (this.byShard.get(shard)?.gid === gid) this.byShard.delete(shard)
   }
 
-  /** Null if requests should go to the owner in the configuration. */
+  /** The shard's former owner; null if requests should go to the owner in the configuration. */
   of(shard: number): Owner | null {
     const former = this.byShard.get(shard)
     if (former === undefined) return null

@@ -6,9 +6,12 @@
 import dns, { type LookupAddress } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
 
-/** Separate from the connect timeout. Resolvers try the next name server after 5 s. */
+/**
+ * The timeout of a lookup, separate from the connect timeout. It is long because resolvers try the
+ * next name server only after 5 s.
+ */
 const LOOKUP_TIMEOUT_MS = 15_000
-/** A lookup that takes longer goes on in the background, and the last known address is used. */
+/** After this long the last known address is used, and the lookup goes on in the background. */
 const LOOKUP_FRESH_MS = 100
 /** Host names whose last addresses a process keeps: more than a cluster has machines. */
 const LOOKUP_HOSTS_MAX = 10_000
@@ -16,9 +19,12 @@ const LOOKUP_HOSTS_MAX = 10_000
 type Addresses = readonly [LookupAddress, ...LookupAddress[]]
 type Result = Addresses | Error
 
-/** By host, least recently resolved first. */
+/** Host → the addresses that it last resolved to. The least recently resolved host comes first. */
 const lastKnown = new Map<string, Addresses>()
-/** By host, until the system's resolver returns, which may be after the promise has settled. */
+/**
+ * Host → its running lookup. An entry stays until the system's resolver returns, which may be after
+ * the promise has settled.
+ */
 const running = new Map<string, Promise<Result>>()
 
 /** Whether a connection to this URL begins with a lookup. */
@@ -29,7 +35,8 @@ export function needsLookup({ hostname }: URL): boolean {
 /** The `lookup` option of a socket or agent. Calls back within LOOKUP_TIMEOUT_MS. */
 export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) => {
   const lookup = running.get(host) ?? startLookup(host, hints)
-  // Deferred like Node's own lookup: a request must first attach its listeners to the socket.
+  // Call back asynchronously, as Node's own lookup does: a request must first attach its listeners
+  // to the socket.
   void lookup.then(result =>
     setImmediate(() => {
       if (result instanceof Error) callback(result, [])

@@ -45,9 +45,12 @@ export type ListSources = {
   readonly connections: Connections
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
-  /** For short lists: leave the first silent node after this long. It doubles with each attempt. */
+  /** If set, a node that stays silent for this long is given up. Doubles with each attempt. */
   readonly silenceMs?: number
-  /** `nodes` names only the next node to try, so its failure says nothing about the others. */
+  /**
+   * Set if `nodes` returns only the next node to try, so that other nodes may remain after a
+   * failure.
+   */
   readonly isPartial?: true
   /** The base URLs of the nodes, as currently known. */
   nodes(options: NodesOptions): Promise<readonly string[]>
@@ -57,7 +60,8 @@ export type ListSources = {
 
 const PAGE_KEYS = 1_000
 /**
- * The node's deadline grows by this with each attempt: a frozen node must leave time for others.
+ * The deadline given to a node starts at this value and grows by it with each attempt. It starts
+ * short so that a frozen node leaves time to try others.
  */
 const NODE_TIMEOUT_STEP_MS = 2_000
 const NODE_TIMEOUT_MS_MAX = 30_000
@@ -76,7 +80,7 @@ const COUNT_OPTIONS = new Map([
 ])
 const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
 
-/** `options.timeoutMs` applies to each page. */
+/** Yields the selected keys, fetching one page at a time. `options.timeoutMs` applies per page. */
 export async function* listKeys(
   options: ListOptions,
   sources: ListSources,
@@ -142,19 +146,19 @@ export function pagePath({
   readonly count?: true
   readonly skipLost?: boolean
 }): string {
-  // Nodes of earlier releases refuse the parameter.
+  // Send `skipLost` only if it is true: nodes of earlier releases reject the parameter.
   return `/v1/keys?${queryOf({ ...parameters, ...(skipLost && { skipLost }) })}`
 }
 
-/** Avoids URLSearchParams: it encodes a space as +, which nodes reject. */
+/** Builds a query string. URLSearchParams would encode a space as +, which nodes reject. */
 export function queryOf(parameters: Readonly<Record<string, string | number | boolean>>): string {
   const given = Object.entries(parameters).filter(([, value]) => value !== '')
   return given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
 }
 
 /**
- * The index of the node where calls start: after the last that failed. Each call then advances its
- * own copy, so that it skips no node.
+ * The index of the node that a new request tries first: the one after the last node that failed.
+ * Each request advances its own copy of the index, so concurrent requests skip no node.
  */
 let firstTurn = 0
 
@@ -230,7 +234,7 @@ function decodeCount(body: Buffer): Counted | null {
   return { count: Number(part?.count), next }
 }
 
-/** Null if the body is not a page. */
+/** Decodes a page of keys; null if the body is malformed. */
 export function decodePage(body: Buffer): Page | null {
   const { part, next } = decodePart(body) ?? {}
   if (next === undefined || !Array.isArray(part?.keys)) return null
@@ -243,7 +247,7 @@ export function decodePage(body: Buffer): Page | null {
   return { keys, next }
 }
 
-/** Null if the entry is malformed. */
+/** Decodes one listed key; null if the entry is malformed. */
 export function decodeKey(one: unknown): ListedKey | null {
   if (!isRecord(one) || typeof one.key !== 'string' || isCount(one.version) !== null) return null
   const ttlMs = typeof one.ttl === 'number' ? one.ttl * 1000 : null

@@ -9,7 +9,10 @@ import { KEY_BYTES_MAX } from '../base/limits.ts'
 import { hashSuffix, QUEUE_INFIX } from '../base/lock-entries.ts'
 import { keyBytes } from './operation.ts'
 
-/** Leaves space for a digest, a hash, the infix, an id and the padding. */
+/**
+ * The most bytes of a lock's name that an entry's key contains. The rest of the key is reserved for
+ * what `queuePrefix` and `newEntryKey` append.
+ */
 const NAME_BYTES_MAX = KEY_BYTES_MAX - 64
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + second))
@@ -17,7 +20,8 @@ const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + sec
 const PRIME_INVERSE = 0x359c449b
 
 /**
- * Caches the backward half of the last search, which is slower and which a busy lock needs again.
+ * The table of endings that `newEntryKey` built last, for the hash `target`. It is cached because
+ * building it is the slower half of the search, and a busy lock needs it again.
  */
 let latest: { readonly target: number; readonly endings: ReadonlyMap<number, string> } | null = null
 
@@ -38,13 +42,14 @@ export function isEntryKey(name: string, key: string): boolean {
 }
 
 /**
- * A random id plus five characters that steer the hash, found by meeting in the middle: two are
- * hashed forwards, two backwards, and the one between them makes up the difference. That takes some
- * 20,000 table lookups.
+ * A new key for the lock's queue: the prefix, a random id, and five characters chosen so that the
+ * key has the same hash as the lock's name. A meet-in-the-middle search finds them: the first two
+ * are hashed forwards, the last two backwards from the target hash, and the middle one makes up the
+ * difference. That takes some 20,000 table lookups.
  */
 export function newEntryKey(name: string): string {
   const target = fnv1a(keyBytes(name))
-  // An ASCII character can only make up a difference in the low 7 bits.
+  // The table ignores the low 7 bits of the hash, which the middle (ASCII) character can correct.
   if (latest?.target !== target) {
     latest = { target, endings: new Map(PAIRS.map(pair => [rewind(target, pair) >>> 7, pair])) }
   }

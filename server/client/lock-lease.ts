@@ -1,6 +1,6 @@
-// A held lock, and the renewal and deletion that it shares with the entries of its queue. The TTL
-// is counted from when a renewal was sent, so the lease always ends here before the key expires in
-// the cluster.
+// A held lock, and helpers that renew and delete a key with a TTL: the lock's key or an entry of
+// its queue. The TTL is counted from when a renewal was sent, so the client always regards the lock
+// as lost before the key expires in the cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TIMER_MS_MAX } from './deadline-list.ts'
@@ -18,8 +18,8 @@ const RENEW_AFTER = 1 / 3
 /** How long releasing a lost lock may take: its key is about to expire anyway. */
 const LOST_RELEASE_MS = 1_000
 /**
- * If the lock is held for less than this, its queue entry is deleted together with it, so the next
- * waiter takes the lock without another watch.
+ * How long a new holder keeps its queue entry. If the lock is released sooner, entry and lock are
+ * deleted together, so the next waiter takes the lock without another watch.
  */
 const ENTRY_KEPT_MS = 250
 
@@ -32,13 +32,15 @@ export function stopwatch(): () => number {
   return () => Math.max(performance.now() - monotonic, Date.now() - wall)
 }
 
-/** Resolves early when the signal is aborted, and does not keep the process alive. */
+/**
+ * Waits until the next renewal is due, or the signal is aborted. Does not keep the process alive.
+ */
 export function untilRenewal(remainingMs: number, signal: AbortSignal): Promise<void> {
   const ms = Math.min(remainingMs * RENEW_AFTER, TIMER_MS_MAX)
   return sleep(ms, undefined, { ref: false, signal }).catch(() => undefined)
 }
 
-/** False: the key has expired or was replaced. */
+/** Restarts the key's TTL. Resolves to false if the key has expired or was replaced. */
 export function renewKey(
   { clerk }: LockStore,
   { key, version, ttlMs }: LeasedKey,
@@ -48,7 +50,7 @@ export function renewKey(
   return clerk.touch(key, ttlMs, { condition, ...options }).catch(falseIfConditionFailed)
 }
 
-/** Leaves the key alone if it has been replaced. */
+/** Deletes the key, unless it has been replaced. */
 export async function deleteKey(
   { clerk }: LockStore,
   { key, version }: LeasedKey,
@@ -70,10 +72,14 @@ export class HeldLock {
   private readonly ended = new AbortController()
   private readonly entry: LeasedKey | null
   private dequeued: Promise<void> | null = null
+  /** Gives the ms since the last successful write or renewal of the lock's key was sent. */
   private sinceRenewal: () => number
   private released: Promise<void> | null = null
 
-  /** `entry`: the holder's queue entry, if it had to wait. */
+  /**
+   * `sinceSent` gives the ms since the key was written. `entry` is the holder's queue entry, if it
+   * had to wait.
+   */
   constructor(
     store: LockStore,
     leased: LeasedKey,
@@ -92,7 +98,7 @@ export class HeldLock {
 
   get remainingMs(): number {
     const remainingMs = this.leased.ttlMs - this.sinceRenewal()
-    // No timer has fired yet if the event loop was blocked.
+    // Abort here too: if the event loop was blocked, the renewal timer has not noticed the expiry.
     if (remainingMs <= 0) this.ended.abort()
     return this.ended.signal.aborted ? 0 : remainingMs
   }
@@ -119,7 +125,7 @@ export class HeldLock {
     else await deleteKey(store, leased, { timeoutMs: LOST_RELEASE_MS }).catch(() => undefined)
   }
 
-  /** Never rejects: an entry that cannot be deleted expires. */
+  /** Deletes the holder's queue entry. Never rejects: an entry that cannot be deleted expires. */
   private async dequeue(): Promise<void> {
     const { store, entry } = this
     if (entry === null) return

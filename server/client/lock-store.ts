@@ -18,7 +18,10 @@ export type LockStore = {
   watch(key: string, signal: AbortSignal): AsyncIterable<KeyEvent>
 }
 
-/** A node answers a stale read at once, so after this long at most the next endpoint is tried. */
+/**
+ * The timeout of `lookUpShard`, after which the next endpoint is tried. A healthy node answers that
+ * stale read at once.
+ */
 const SHARD_LOOKUP_MS = 2_000
 
 export function lockStore(
@@ -33,7 +36,8 @@ export function lockStore(
   const tlsFailures = new Set<string>()
   const routed: ListSources = {
     ...sources,
-    // As for a write: `timeoutMs: 0` has one second to get past a frozen replica.
+    // Give up on a silent node as early as a write does: a lock call with `timeoutMs: 0` has only
+    // one second to get past a frozen replica.
     silenceMs: router.silenceMsFirst,
     isPartial: true,
     async nodes(options) {
@@ -54,7 +58,10 @@ export function lockStore(
       throw unlessOthersRemain(error)
     })
   }
-  /** One endpoint with a bad certificate is an outage, which the caller retries. */
+  /**
+   * Turns a TLS error into `unreachable`, which the caller retries, until TLS has failed at every
+   * endpoint.
+   */
   function unlessOthersRemain(error: unknown): unknown {
     if (!(error instanceof ShardglassError) || error.code !== 'tls' || target === null) return error
     tlsFailures.add(target.base)
@@ -72,7 +79,8 @@ export function lockStore(
 }
 
 /**
- * A Clerk with `endpoints` has no configuration, but the response to a read names the key's shard.
+ * Learns a key's shard from the response headers of a read. A Clerk with only `endpoints` needs
+ * this, because it has no configuration.
  */
 async function lookUpShard(
   key: string,

@@ -22,29 +22,33 @@ import type { LockStore } from './lock-store.ts'
 import { ShardglassError } from './problem.ts'
 import { backoffMs } from './retry.ts'
 
+/** One call of `Clerk.lock`. Its three signals end the call in stages, in this order. */
 export type LockRequest = {
   readonly name: string
   readonly value: string
   readonly ttlMs: number
-  /** Aborted when the caller stops waiting for others. The first attempt goes on. */
+  /** Aborted when the caller stops waiting for other clients. The first attempt continues. */
   readonly waiting: AbortSignal
   /** Aborted when the caller no longer wants the lock. */
   readonly wanted: AbortSignal
-  /** Aborted later still: a write has to finish for its key to be found and deleted. */
+  /**
+   * Aborted last, to end pending writes. Writes get extra time because a key can be cleaned up only
+   * after its write has finished.
+   */
   readonly writing: AbortSignal
 }
 
-/** `ended` is aborted when the entry has expired or is being removed. */
+/** The waiter's queue entry. `ended` is aborted when the entry has expired or is being removed. */
 type Entry = LeasedKey & { readonly ended: AbortController }
 
 /**
- * An entry has the lock's TTL within these bounds: it survives a failover, and a dead waiter delays
- * others briefly.
+ * An entry's TTL is the lock's TTL, clamped to these bounds: long enough to survive a failover, and
+ * short enough that a dead waiter delays others only briefly.
  */
 const ENTRY_TTL_MS_MIN = 2_000
 const ENTRY_TTL_MS_MAX = 10_000
 const BACKOFF_MS_MAX = 400
-/** The last value of an entry whose waiter gives up. */
+/** The value that a waiter writes to its entry when it gives up. */
 const CANCELLED = '(cancelled)'
 
 export class LockWaiter {
@@ -56,7 +60,10 @@ export class LockWaiter {
   readonly written = new Set<string>()
   private readonly store: LockStore
   private readonly request: LockRequest
-  /** Writes are retried under one request number until they have an outcome. */
+  /**
+   * Call options without a practical timeout, so that a write is retried under one request number
+   * until it has an outcome.
+   */
   private readonly persistently: { readonly timeoutMs: number; readonly signal: AbortSignal }
   private entry: Entry | null = null
 
@@ -77,7 +84,7 @@ export class LockWaiter {
     return lock
   }
 
-  /** Null: the caller gave up. */
+  /** Waits in the queue until the lock is acquired. Resolves to null if the caller gives up. */
   async wait(): Promise<HeldLock | null> {
     const { waiting } = this.request
     const leave = (): void => this.entry?.ended.abort()
@@ -97,6 +104,10 @@ export class LockWaiter {
     }
   }
 
+  /**
+   * Waits for the entry ahead to go, and competes for the lock if this waiter is then first.
+   * Resolves to null if the queue must be read again, or if the waiter's entry has ended.
+   */
   private async advance({ version, ended: { signal } }: Entry): Promise<HeldLock | null> {
     const isFirst = await this.retry(signal, async () => {
       const ahead = await this.entryBefore(version, signal)
@@ -110,6 +121,7 @@ export class LockWaiter {
     return null
   }
 
+  /** The queue entry with the highest version below `version`; null if there is none. */
   private async entryBefore(version: number, signal: AbortSignal): Promise<ListedKey | null> {
     const { name } = this.request
     let ahead: ListedKey | null = null
@@ -122,7 +134,10 @@ export class LockWaiter {
     return ahead
   }
 
-  /** True: the key was seen to be deleted by a holder of the lock. */
+  /**
+   * Waits until the key is absent. Resolves to true only if the watch saw the key being deleted,
+   * neither expired nor cancelled: for a queue entry, that means that its waiter got the lock.
+   */
   private async untilAbsent(key: string, signal: AbortSignal): Promise<boolean> {
     let value: string | null = null
     for await (const event of this.store.watch(key, signal)) {
@@ -161,11 +176,14 @@ export class LockWaiter {
     void this.keepRenewing(this.entry)
   }
 
-  /** Unlike a lock, an entry has no local deadline: a waiter keeps its place through an outage. */
+  /**
+   * Renews the entry until it ends. Unlike a lock, an entry is not given up when renewals get no
+   * response, so a waiter keeps its place through an outage.
+   */
   private async keepRenewing(entry: Entry): Promise<void> {
     const { signal } = entry.ended
     for (;;) {
-      // With jitter, or waiters that arrived together would renew in bursts.
+      // Add jitter, so that waiters that arrived together do not renew in bursts.
       await untilRenewal(entry.ttlMs * (0.75 + Math.random() / 2), signal)
       if (signal.aborted) return
       const isRenewed = await renewKey(this.store, entry, { signal }).catch(() => null)
@@ -195,7 +213,7 @@ export class LockWaiter {
     }
   }
 
-  /** Null: the key exists. */
+  /** Creates a key with a TTL. Resolves to null if the key exists already. */
   private async create(key: string, ttlMs: number): Promise<LeasedKey | null> {
     const options = { condition: { ifAbsent: true }, ttlMs, ...this.persistently } as const
     this.written.add(key)
@@ -215,7 +233,8 @@ export class LockWaiter {
   }
 
   /**
-   * Repeats a read for as long as the cluster is unavailable. Undefined: the signal was aborted.
+   * Repeats a read for as long as the cluster is unavailable. Resolves to undefined if the signal
+   * is aborted.
    */
   private async retry<T>(signal: AbortSignal, read: () => Promise<T>): Promise<T | undefined> {
     for (let tries = 0; !signal.aborted; tries++) {
@@ -223,7 +242,8 @@ export class LockWaiter {
         return await read()
       } catch (error) {
         if (signal.aborted) {
-          // The read was still retrying, and the cause of its abort is its last failure.
+          // The abort interrupted the read's own retries. Keep the read's last failure, which the
+          // abort error carries as its `cause`.
           const cause = error instanceof ShardglassError ? error.cause : null
           if (cause instanceof ShardglassError) this.lastError = cause
           break
@@ -237,7 +257,10 @@ export class LockWaiter {
   }
 }
 
-/** A 404 comes from nodes that are too old to list keys; waiting does not help there. */
+/**
+ * Whether the error may pass, so that a retry is worthwhile. A 404 is no outage: it comes from
+ * nodes that are too old to list keys.
+ */
 function isOutage(error: unknown): error is ShardglassError {
   if (!(error instanceof ShardglassError) || error.code === 'aborted') return false
   const { code, status } = error

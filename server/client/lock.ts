@@ -15,8 +15,8 @@ import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 
 /**
- * `timeoutMs`: how long to wait for the lock. 0 tries once; the default is no limit, also during an
- * outage.
+ * The options of `Clerk.lock`. `timeoutMs` is how long to wait for the lock, and 0 tries once. By
+ * default the call waits without limit, even during an outage.
  */
 export type LockOptions = CallOptions & {
   /** The lock is free again this long after its holder's last renewal; default 10 s. */
@@ -31,7 +31,10 @@ export type Lock = {
   readonly version: number
   /** Aborted when the lock is released or may have been lost. */
   readonly signal: AbortSignal
-  /** Checks the clock, so it is right even directly after the event loop was blocked. */
+  /**
+   * Whether the lock is still held. Reads the clock, so it is correct even directly after the event
+   * loop was blocked.
+   */
   readonly isHeld: boolean
   /** How long the lock lasts if no further renewal succeeds; 0 once it is released or lost. */
   readonly remainingMs: number
@@ -46,10 +49,13 @@ const TTL_MS = 10_000
  * wrote.
  */
 const GRACE_MS = 1_000
-/** If that is not enough, the call fails with `unknown` and the cleanup goes on for this long. */
+/**
+ * If GRACE_MS is not enough, the call fails with the outcome `unknown`, and the cleanup continues
+ * in the background for this long.
+ */
 const CLEANUP_MS = 10_000
 
-/** Clerk → lock name → the arrival of its latest caller. */
+/** Clerk → lock name → a promise that settles when the latest caller has the lock or is queued. */
 const arrivals = new WeakMap<object, Map<string, Promise<unknown>>>()
 
 export async function takeLock(
@@ -77,8 +83,8 @@ export async function takeLock(
 }
 
 /**
- * Concurrent requests overtake each other, so the callers of one Clerk join a queue one after
- * another.
+ * Runs `arrive` after that of the Clerk's previous caller for the same lock. Concurrent requests
+ * could overtake each other, and callers would then be queued out of order.
  */
 function inCallOrder<T>(clerk: object, name: string, arrive: () => Promise<T>): Promise<T> {
   const latest = arrivals.get(clerk) ?? new Map<string, Promise<unknown>>()
@@ -100,7 +106,10 @@ function notAcquired({ isContended, lastError }: LockWaiter, isAborted: boolean)
   return new ShardglassError({ code: 'timeout', detail, outcome, cause: lastError ?? undefined })
 }
 
-/** Ends a call in the three stages that `LockRequest` describes. */
+/**
+ * Ends a lock call in three stages: it stops waiting for other clients, then stops trying to take
+ * the lock, and finally abandons its pending writes. Each stage aborts one signal.
+ */
 class LockDeadline {
   private readonly waiting = new AbortController()
   private readonly wanted = new AbortController()
@@ -137,7 +146,7 @@ class LockDeadline {
     this.timer = setTimeout(() => {
       this.wanted.abort()
       setTimeout(() => this.writing.abort(), CLEANUP_MS).unref()
-      // First the aborted read reports why it was failing.
+      // Defer the end of the call, so that an aborted read can first record why it was failing.
       setImmediate(onOver)
     }, GRACE_MS)
   }

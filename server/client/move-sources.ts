@@ -7,7 +7,7 @@ import type { FormerOwners, Owner } from './former-owners.ts'
 import { ShardglassError } from './problem.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
-/** Between two lookups. When a group is simply down, all its clients make them in vain. */
+/** The pause between two lookups. When a group is simply down, all its clients look in vain. */
 const PAUSE_MS = 500
 const TIMEOUT_MS = 2_000
 
@@ -28,13 +28,14 @@ export class MoveSources {
     if (this.failures.size > 0) this.failures.delete(gid)
   }
 
+  /** Counts a failed attempt, and looks for sources once the group has had one per replica. */
   onFailed({ gid, servers }: Owner): void {
     const count = (this.failures.get(gid) ?? 0) + 1
     this.failures.set(gid, count)
     if (count >= servers.length) void this.find()
   }
 
-  /** Forgets the sources, which belong to an older configuration. */
+  /** Forgets the sources found so far, which the new configuration makes outdated. */
   onConfig(): void {
     this.handoffs = []
   }
@@ -46,6 +47,10 @@ export class MoveSources {
       .flatMap(({ servers }) => servers.filter(url => url !== ''))
   }
 
+  /**
+   * Asks the shardmasters for the unfinished moves, and routes the shards of failing groups to
+   * their sources.
+   */
   async find(): Promise<void> {
     if (this.shardmasters === null || performance.now() < this.nextAt) return
     this.nextAt = Number.POSITIVE_INFINITY
@@ -56,7 +61,7 @@ export class MoveSources {
         this.formerOwners.onFound({ gid, servers }, shards, performance.now())
       }
     } catch (error) {
-      // Shardmasters of earlier releases refuse the request.
+      // Ignore a failed lookup. Shardmasters of earlier releases always reject the request.
       if (!(error instanceof ShardglassError)) throw error
     } finally {
       this.nextAt = performance.now() + PAUSE_MS

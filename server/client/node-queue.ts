@@ -9,27 +9,27 @@ import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.t
 import { type Numbering, sessionHeaders } from './numbering.ts'
 import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './operation.ts'
 
-/** Enough to hide a round trip; more would only make the batches smaller. */
+/** The most requests in flight: enough to hide a round trip. More would only shrink the batches. */
 const REQUESTS_MAX = 4
 /**
- * Requests for unavailable keys mostly wait, and a key that has recovered should not queue behind
- * them.
+ * The most requests in flight for unavailable keys. The limit is higher because these requests
+ * mostly wait, and a key that has recovered should not queue behind them.
  */
 const STALLED_REQUESTS_MAX = 12
-/** Connections to one node that both of its queues need together. */
+/** The connections that one node needs, for its normal queue and its queue for unavailable keys. */
 export const NODE_CONNECTIONS = REQUESTS_MAX + STALLED_REQUESTS_MAX
 /**
- * The node's deadline for a first attempt: below the silence after which the client tries another
- * node.
+ * The deadline given to the node in a first attempt. It is shorter than the silence after which the
+ * client tries another node.
  */
 const NODE_TIMEOUT_MS = 400
-/** A shorter deadline would cut off healthy operations. */
+/** The shortest deadline given to a node. A shorter one would cut off healthy operations. */
 const NODE_TIMEOUT_MS_MIN = 50
 /** The longest deadline that a node accepts. */
 const NODE_TIMEOUT_MS_MAX = 60_000
 /**
- * Rejections of a whole batch that a single operation may have caused. 415 comes from a node of an
- * earlier release, which has no compact batches.
+ * Statuses after which a batch's calls are resent one by one, because a single operation may have
+ * caused the rejection. A 415 comes from an earlier release that lacks the binary batch format.
  */
 const SPLIT_STATUSES = new Set([400, 403, 413, 415])
 /** After this many timeouts, stop waiting for `100 Continue`: a proxy may not support it. */
@@ -44,7 +44,7 @@ export type NodeQueueOptions = {
   readonly headers: () => Readonly<Record<string, string>>
   /** How long the node may be silent in a call's first attempt. Doubles with each timeout. */
   readonly silenceMsFirst: number
-  /** The limit of that doubling. */
+  /** The limit up to which `silenceMsFirst` doubles. */
   readonly silenceMsMax: number
   /** This queue takes the keys that were last found unavailable. */
   readonly isForStalled?: boolean
@@ -66,7 +66,7 @@ export class NodeQueue {
     this.opsMax = options.isForStalled ? OPS_SPREAD : OPS_INITIAL
   }
 
-  /** The call's time must not be over. */
+  /** Queues one attempt of a call, which must not have timed out or been aborted. */
   submit(call: Call, onAnswer: (answer: NodeAnswer) => void): void {
     call.expect(onAnswer)
     this.add(call)
@@ -98,7 +98,7 @@ export class NodeQueue {
     if (live.length > 0) void this.send(batch)
   }
 
-  /** Never rejects. */
+  /** Sends a batch and passes each call its outcome. Never rejects. */
   private async send(batch: Batch): Promise<void> {
     const calls = batch.writes.concat(batch.reads)
     this.inFlight += 1
@@ -183,7 +183,8 @@ export class NodeQueue {
   }
 
   /**
-   * The exchange lasts until the latest deadline. Calls with earlier ones time out by themselves.
+   * The time limits of a request. The request lasts until the latest deadline of its calls; calls
+   * with earlier deadlines time out by themselves.
    */
   private limitsOf(calls: readonly Call[]) {
     const { silenceMsFirst, silenceMsMax } = this.options
@@ -195,15 +196,17 @@ export class NodeQueue {
     }
     return {
       timeoutMs: Math.max(1, endsAt - performance.now()),
-      // Doubling: if all nodes are slow, quick retries would make them slower.
+      // Double the wait with each timeout: if all nodes are slow, quick retries would make them
+      // slower.
       silenceMs: Math.min(silenceMsMax, silenceMsFirst * 2 ** timeouts),
       usesContinue: timeouts < CONTINUE_TIMEOUTS_MAX,
     }
   }
 
   /**
-   * A node responds to a batch when its last operation has ended. So it must give up on unavailable
-   * keys while the client is still listening, or the results of all other keys are lost with them.
+   * The deadline to give the node, in ms. A node responds to a batch only when its last operation
+   * has ended. So the node must give up on unavailable keys while the client is still listening, or
+   * the results of all other keys are lost too.
    */
   private nodeTimeoutMs(calls: readonly Call[], bytes: number): number {
     let timeouts = 0
@@ -212,15 +215,15 @@ export class NodeQueue {
       timeouts = Math.max(timeouts, call.timeouts)
       if (calls.length > 1) endsAt = Math.min(endsAt, call.endsAt())
     }
-    // Otherwise, at a slow node, a stream of short deadlines would end every attempt of a longer
-    // call.
+    // A stalled call is not held to the shortest deadline of its batch. Otherwise, at a slow node,
+    // a stream of calls with short deadlines would cut off every attempt of a longer call.
     for (const call of calls) if (call.isStalled) endsAt = Math.max(endsAt, call.endsAt())
     const { silenceMsFirst, silenceMsMax } = this.options
-    // The call delays no other, and there is no other node to try.
+    // A call may wait long if it delays no other call and there is no other node to try.
     const mayWait = calls.length === 1 && this.inFlight === 1 && !Number.isFinite(silenceMsFirst)
     const firstMs = mayWait ? silenceMsMax : NODE_TIMEOUT_MS
     const attemptMs = Math.min(2 ** timeouts * firstMs, 0.9 * silenceMsMax)
-    // Most of the shortest deadline: the rest is for the response, and to follow a redirect.
+    // The node gets most of the time left. The rest is for the response, and to follow a redirect.
     const shareMs = Math.max(NODE_TIMEOUT_MS_MIN, 0.7 * (endsAt - performance.now()))
     const bodyMs = bytes / BYTES_PER_MS_MIN
     return Math.ceil(Math.min(attemptMs + bodyMs, shareMs, NODE_TIMEOUT_MS_MAX))
@@ -236,6 +239,7 @@ export class NodeQueue {
   }
 }
 
+/** The call must be resent by itself, outside a batch. */
 type Alone = { readonly type: 'alone' }
 
 function isUnavailable(answer: NodeAnswer | Alone): boolean {
@@ -253,8 +257,8 @@ function answersTo(calls: readonly Call[], answer: Answer): readonly (NodeAnswer
 }
 
 /**
- * The node is unreachable, or was silent to all requests for `silenceMs`. A caller's short deadline
- * does not count.
+ * Whether a failure shows that the node is unreachable, or was silent to all requests for
+ * `silenceMs`. A timeout that is due only to a caller's short deadline does not count.
  */
 function isDead(
   { reason, isDefinite }: Extract<Answer, { type: 'failed' }>,

@@ -1,8 +1,9 @@
-// The sender's half of at-most-once execution, for clients and for writes that a node numbers
-// itself. Requests are numbered in lanes; each lane is a session with its own client id. A server
-// keeps a session's replies until they are acknowledged, so a lane's outstanding numbers must stay
-// within a window. A lane whose window is held back by an old request is skipped until that request
-// ends.
+// Assigns request numbers, by which a server executes each write at most once. Clients use this,
+// and so do nodes for writes that arrive without a number.
+//
+// Requests are numbered in lanes; each lane is a session with its own client id. A server keeps a
+// session's replies until they are acknowledged, so a lane's outstanding numbers must stay within a
+// window. If an old request keeps a lane's window full, new requests use another lane.
 
 import { randomBytes } from 'node:crypto'
 import { CLIENT_OUTSTANDING_MAX } from '../base/limits.ts'
@@ -22,7 +23,10 @@ type Lane = {
   next: number
   /** All numbers up to this one are released. */
   acked: number
-  /** The ranges above `acked`, oldest first. An array: a long-lived Set retains removed entries. */
+  /**
+   * The ranges above `acked`, oldest first. Not a Set, because a long-lived Set keeps removed
+   * entries in memory.
+   */
   readonly out: Numbers[]
 }
 
@@ -33,12 +37,15 @@ export class Numbering {
   private readonly lanes: Lane[] = []
   private readonly span: number
 
-  /** `span`: the size of a lane's window. */
+  /** `span` is the size of a lane's window. */
   constructor(span = CLIENT_OUTSTANDING_MAX) {
     this.span = span
   }
 
-  /** A range larger than the window gets a lane with nothing else outstanding. */
+  /**
+   * Reserves `count` consecutive numbers. A range larger than the window gets a lane with nothing
+   * else outstanding.
+   */
   take(count: number): Numbers {
     const lane = this.lanes.find(candidate => this.hasRoom(candidate, count)) ?? this.open()
     const numbers = { client: lane.client, first: lane.next, count, lane, left: count }
@@ -48,7 +55,9 @@ export class Numbering {
     return numbers
   }
 
-  /** All numbers of this lane up to the returned one are released, and are never sent again. */
+  /**
+   * The number up to which the range's lane is fully released. Those numbers are never sent again.
+   */
   acked(numbers: Numbers): number {
     return numbers.lane.acked
   }

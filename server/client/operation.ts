@@ -13,7 +13,7 @@ import {
 import type { Exchange } from './connections.ts'
 import { type Problem, problemOf, readProblem, ShardglassError } from './problem.ts'
 
-/** Half of a surrogate pair, which has no UTF-8 encoding. */
+/** Matches half of a surrogate pair, which has no UTF-8 encoding. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** What must hold for a write to be applied. Versions are those that reads and writes return. */
@@ -71,7 +71,8 @@ export type Result =
   | { readonly type: 'written'; readonly version: number }
   | { readonly type: 'noSuchKey' }
   /**
-   * `version`: the key's current version, 0 if it is absent, null if the server did not report it.
+   * The write's condition did not hold. `version` is the key's current version: 0 if the key is
+   * absent, null if the server did not report it.
    */
   | { readonly type: 'conditionFailed'; readonly version: number | null }
 
@@ -99,7 +100,9 @@ export function keyBytes(key: string): ByteString {
   throw new ShardglassError({ code: 'bad-request', detail, outcome: 'not_applied' })
 }
 
-/** The fast path for nearly all keys: ASCII characters are their own UTF-8 bytes. */
+/**
+ * Whether the key is ASCII and of valid length, as nearly all are. Such a key needs no encoding.
+ */
 function isShortAscii(key: string): boolean {
   if (key.length === 0 || key.length > KEY_BYTES_MAX) return false
   for (let index = 0; index < key.length; index++) if (key.charCodeAt(index) > 0x7f) return false
@@ -137,7 +140,7 @@ export function isBatchable(operation: Operation): boolean {
 /** An operation with its key's bytes. */
 export type Keyed = { readonly operation: Operation; readonly key: ByteString }
 
-/** `bytes`: the approximate encoded size of the operations. */
+/** Encodes operations as one batch request. `bytes` is their approximate encoded size. */
 export function batchRequest(operations: readonly Keyed[], bytes: number): Exchange {
   const writer = new ByteWriter(bytes).uint(operations.length)
   for (const { operation, key } of operations) {
@@ -153,7 +156,7 @@ export function batchRequest(operations: readonly Keyed[], bytes: number): Excha
   return { method: 'POST', path: '/v1/batch', headers, body: writer.done() }
 }
 
-/** In a batch, version 0 stands for an absent key. */
+/** The version that encodes a condition in a batch, where 0 stands for an absent key. */
 function batchVersion(condition: WriteCondition): number {
   return 'ifVersion' in condition ? condition.ifVersion : 0
 }
@@ -194,7 +197,7 @@ function answerOf(result: BatchResult<Buffer>): KvAnswer {
       return result
     case 'value': {
       const { type, version, ttlMs } = result
-      // Copied, so that keeping one value does not retain the whole response buffer.
+      // Copy the value, so that keeping it does not retain the whole response buffer.
       const value = Buffer.from(result.value)
       return ttlMs === undefined ? { type, value, version } : { type, value, version, ttlMs }
     }
@@ -202,7 +205,7 @@ function answerOf(result: BatchResult<Buffer>): KvAnswer {
       return { type: 'alone' }
     case 'problem': {
       const { status, members } = result
-      // The other values have used up the response's size limit.
+      // A 413 means that the batch's other values have used up the response's size limit.
       return status === 413
         ? { type: 'alone' }
         : refusalOf(status, problemOf(status, members), null)
@@ -226,7 +229,10 @@ function resultOf(operation: Operation, version: number, value: Buffer): Result 
   return hasValue ? { type: 'value', value, version } : { type: 'written', version }
 }
 
-/** A key with dots or slashes goes into the query: proxies may normalize path segments. */
+/**
+ * The path and query of a single operation. A key with dots or slashes goes into the query, because
+ * proxies may normalize path segments.
+ */
 function pathOf(operation: Operation): string {
   const { op } = operation
   const route = OPERATIONS[op].path
@@ -235,7 +241,7 @@ function pathOf(operation: Operation): string {
   const query = isPlain ? [] : [`key=${key}`]
   if (op === 'get' && operation.consistency === 'stale') query.push('consistency=stale')
   if ('ttlMs' in operation && operation.ttlMs !== undefined) {
-    // In seconds: nodes of older releases accept at most nine digits before the point.
+    // Send the TTL in seconds: nodes of older releases accept at most nine digits before the point.
     query.push(`ttl=${operation.ttlMs / 1000}s`)
   }
   if (op === 'put' && operation.keepTtl === true) query.push('keepTtl=true')

@@ -54,12 +54,16 @@ export class ShardglassError extends Error {
 export type Problem = {
   readonly code: string
   readonly detail: string
-  /** Null if the response has none: the request cannot change anything, or a proxy responded. */
+  /**
+   * The outcome that the response states. Null if the request cannot change anything, or if a proxy
+   * responded.
+   */
   readonly outcome: Outcome | null
-  /** In a redirect: the node's configuration number, and the group that owns the key. */
+  /** In a redirect, the number of the node's configuration. */
   readonly config: number | null
+  /** In a redirect, the group that owns the key. */
   readonly gid: number | null
-  /** Replica id of the leader, which is its index in `servers`. */
+  /** The replica id of the group's leader, if the node names one. */
   readonly leader: number | null
   /** For a failed condition: the key's current version. */
   readonly version: number | null
@@ -69,7 +73,7 @@ export type Problem = {
 
 const PREFIX = 'urn:shardglass:'
 
-/** Never throws. */
+/** Decodes the body of an error response. Never throws. */
 export function readProblem(status: number, body: Buffer | string): Problem {
   return problemOf(status, parse(body.toString()))
 }
@@ -93,8 +97,9 @@ export function problemOf(status: number, value: unknown): Problem {
 }
 
 /**
- * A write whose response states no outcome may have been applied: a proxy may have failed after
- * forwarding it.
+ * Converts an error response to the client's error. If the response to a write states no outcome
+ * and its status is no clear rejection, the outcome is `unknown`: a proxy may have failed after
+ * forwarding the write.
  */
 export function errorOf(problem: Problem, status: number, isWrite: boolean): ShardglassError {
   const isSilentFailure = problem.outcome === null && !isRejection(status)
@@ -110,12 +115,12 @@ function isRejection(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408 && status !== 499
 }
 
-/** There is no group to send the request to. */
+/** The error for a request that has no group to go to. */
 export function noGroup(detail: string): ShardglassError {
   return new ShardglassError({ code: 'no-group', detail, outcome: 'not_applied' })
 }
 
-/** The response could not be decoded, so a write's outcome is unknown. */
+/** The error for a response that cannot be decoded. A write's outcome is then unknown. */
 export function notUnderstood(
   base: string,
   status: number | null,

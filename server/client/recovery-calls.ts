@@ -1,4 +1,5 @@
-// The shardmasters' routes for lost data, as `ShardmasterClient.recovery`. All need the admin role.
+// The calls of `ShardmasterClient.recovery`, which repair a cluster after data was lost. All need
+// the admin role.
 
 import { type RebuildPlan, rebuildPlan } from '../shardmaster/rebuild/messages.ts'
 import { CALL_OPTIONS, checkOptions, NO_OPTIONS } from './arguments.ts'
@@ -6,7 +7,7 @@ import { type ConfigView, decodeConfig, decodeOrNull } from './config-decode.ts'
 import type { CallOptions } from './retry.ts'
 import type { Call } from './token-calls.ts'
 
-/** The shardmasters wait several seconds for the groups. */
+/** Longer timeouts than usual, because the shardmasters wait several seconds for the groups. */
 const LONG_TIMEOUTS = { attemptMs: 10_000, timeoutMs: 30_000 }
 
 export class RecoveryCalls {
@@ -16,14 +17,20 @@ export class RecoveryCalls {
     this.call = call
   }
 
-  /** Reports what a rebuild would restore from the groups. Repeat the call until `isComplete`. */
+  /**
+   * Previews what `rebuild` would restore. Repeat the call until the plan's `isComplete` is true,
+   * which means that the groups have had time to report.
+   */
   async planRebuild(options: CallOptions = NO_OPTIONS): Promise<RebuildPlan> {
     checkOptions(options, CALL_OPTIONS)
     const request = { method: 'GET', path: '/v1/rebuild', headers: {} } as const
     return this.call(request, options, value => decodeOrNull(rebuildPlan, value))
   }
 
-  /** Rebuilds the shardmasters' state from the groups. `without`: the groups absent in the plan. */
+  /**
+   * Rebuilds the shardmasters' lost state from the groups' reports. `without` lists the groups to
+   * proceed without, and must include all that the plan names as `absent`.
+   */
   rebuild(
     without: readonly number[],
     reason = '',
@@ -33,8 +40,8 @@ export class RecoveryCalls {
   }
 
   /**
-   * Lets the group continue with the data directories of this formation (a bootstrap of the group),
-   * even if they are empty.
+   * Makes the shardmasters accept a group's present data, even if it is empty, in place of the data
+   * that was lost. `formation` is the id of the log in the group's present data directories.
    */
   acceptData(
     gid: number,

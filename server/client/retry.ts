@@ -8,7 +8,10 @@ import { ShardglassError } from './problem.ts'
 import { RetryReport } from './retry-report.ts'
 
 const BACKOFF_MS_MIN = 10
-/** An election takes under a second, so a longer pause would only delay the recovery. */
+/**
+ * The longest pause between attempts. An election takes under a second, so a longer pause would
+ * only delay the recovery.
+ */
 const BACKOFF_MS_MAX = 150
 /** No attempt starts with less time left: it would only turn `not_applied` into `unknown`. */
 const ATTEMPT_MS_MIN = 3
@@ -22,18 +25,19 @@ export type CallOptions = {
   readonly signal?: AbortSignal
 }
 
-/** Shared by all calls of this process. */
+/** The deadlines of all calls of this process. */
 const deadlines = new DeadlineList()
 
 /** The lifetime of a call, which ends at its deadline or when its signal is aborted. */
 export class CallTime implements Timed {
   /** Why the call's time is over; null until then. */
   end: 'timeout' | 'aborted' | null = null
+  // `before`, `after`, `isTimed` and `deadlineAt` make this call an item of `deadlines`.
   before: Timed | null = null
   after: Timed | null = null
   isTimed = false
   deadlineAt: number
-  /** Null until an attempt has failed. */
+  /** The time lost to failed attempts, by cause; null until an attempt has failed. */
   retries: RetryReport | null = null
   readonly startedAt = performance.now()
   private readonly dueAt: number
@@ -51,7 +55,7 @@ export class CallTime implements Timed {
     deadlines.add(this)
   }
 
-  /** ms of `performance.now()`. `Call` extends this deadline while it is queued. */
+  /** The deadline, in ms of `performance.now()`. The subclass `Call` extends it while queued. */
   endsAt(): number {
     return this.dueAt
   }
@@ -99,20 +103,23 @@ export class CallTime implements Timed {
   }
 }
 
+/** The outcome of one attempt: success, a failure to retry, or a final failure. */
 export type Attempt<T> =
   | { readonly type: 'done'; readonly value: T }
-  /** Retry. `isImmediate`: skip the backoff, since a better target is known. */
+  /** The call should be retried. */
   | {
       readonly type: 'again'
       readonly error: ShardglassError
+      /** Skip the backoff, since a better target is known. */
       readonly isImmediate?: boolean
+      /** The shortest pause before the retry. */
       readonly waitMs?: number
     }
   | { readonly type: 'failed'; readonly error: ShardglassError }
 
 /**
  * Repeats `attempt` until it succeeds, fails for good, or `time` is over. Throws ShardglassError.
- * `first`: an attempt that was already made, whose outcome counts even after the deadline.
+ * `first` is an attempt that was already made, whose outcome counts even after the deadline.
  */
 export async function untilDone<T>(
   time: CallTime,
@@ -124,8 +131,8 @@ export async function untilDone<T>(
   let tries = 0
   let last: ShardglassError | null = null
   try {
-    for (let made = first; made !== null || time.hasTime(); made = null) {
-      const step = await (made ?? attempt())
+    for (let started = first; started !== null || time.hasTime(); started = null) {
+      const step = await (started ?? attempt())
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
@@ -139,7 +146,7 @@ export async function untilDone<T>(
       immediateRetries = 0
       const waitMs = Math.max(step.waitMs ?? 0, backoffMs(tries))
       tries += 1
-      // The call's own timer keeps the process alive, for as long as there is a call.
+      // The pause need not keep the process alive: the call's deadline timer does that.
       await time.during(sleep(waitMs, undefined, { ref: false }))
     }
     throw ended(time.end === 'aborted', mayHaveRun, last)

@@ -28,13 +28,16 @@ export type RetryHint =
   /** Back off: the node is behind, or knows no better target. */
   | 'wait'
 
-/** A shard move redirects all clients at once, which must not flood the shardmasters. */
+/**
+ * The shortest interval between two fetches of the configuration. A shard move redirects all
+ * clients at once, which must not flood the shardmasters.
+ */
 const REFRESH_MS = 100
-/** Calls wait for a refresh. After this long they continue with the known configuration. */
+/** The timeout of a fetch. Calls that wait for it then continue with the known configuration. */
 const REFRESH_TIMEOUT_MS = 2_000
 /**
- * All known shardmasters may have been replaced. After this long, other nodes are asked for their
- * addresses.
+ * If a fetch takes this long, other nodes are asked for the shardmasters' addresses, because all
+ * known shardmasters may have been replaced.
  */
 const FIND_AFTER_MS = 200
 
@@ -49,15 +52,15 @@ const GROUP_WIDE_CODES = new Set([
 ])
 
 /**
- * A partitioned leader does not notice for a while, nor does a node that forwards to it. After this
- * much silence another replica may lead.
+ * How long a node may be silent in a first attempt before another replica is tried. A partitioned
+ * leader does not notice the partition for a while, nor does a node that forwards to that leader.
  */
 const NODE_SILENCE_MS = 500
 
 /**
- * A group that waits for a handoff adopts no further configuration, perhaps for minutes, and its
- * shards are served by their former owners. A node that lags so is allowed to forward requests for
- * this long.
+ * How long a node with an outdated configuration is allowed to forward requests. A group that waits
+ * for a handoff adopts no further configuration, perhaps for minutes, and meanwhile its new shards
+ * are served by their former owners.
  */
 const LAG_MS = 2_000
 const DIRECT = { 'shardglass-direct': '1' }
@@ -95,7 +98,10 @@ export class Router {
     this.silenceMsFirst = isOnly ? Number.POSITIVE_INFINITY : NODE_SILENCE_MS
   }
 
-  /** Tells a node to redirect instead of forwarding, unless it is an endpoint or lags behind. */
+  /**
+   * The header that tells a node to redirect instead of forwarding. It is omitted for endpoints,
+   * and for nodes whose configuration is outdated.
+   */
   headersFor(base: string): Readonly<Record<string, string>> {
     const lagsUntil = this.lagging.get(base)
     if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
@@ -118,13 +124,16 @@ export class Router {
     return [...new Set([...(own.length > 0 ? own : nodesOf(config)), ...this.sources.nodes(shard)])]
   }
 
-  /** One of the `nodes` has failed: its group may have left, or may never have started. */
+  /**
+   * Refreshes the routing state after one of the `nodes` has failed: its group may have left, or
+   * may never have started.
+   */
   onNodeFailed(): void {
     void this.refresh()
     void this.sources.find()
   }
 
-  /** Null when no group owns the key's shard, as far as is known. */
+  /** Where to send a request for the key; null if no group is known to own its shard. */
   target(key: ByteString): Target | null {
     const { config } = this
     if (config === null) return null
@@ -135,7 +144,7 @@ export class Router {
     return base === undefined ? null : { gid, servers, shard, base }
   }
 
-  /** Why `target` is null. Without a configuration nothing is known about groups. */
+  /** The error that explains why `target` returned null: no owner, or no configuration yet. */
   whyNoTarget(): ShardglassError {
     if (this.config !== null) return noGroup("no group owns the key's shard")
     const detail = 'no shardmaster has responded yet'
@@ -147,7 +156,7 @@ export class Router {
     return this.formerOwners.of(shard) ?? ownerIn(config, shard)
   }
 
-  /** `atMs`: ms of `performance.now()`. */
+  /** Records that the target served a request at `atMs`, in ms of `performance.now()`. */
   onServed({ gid }: Target, atMs: number): void {
     this.formerOwners.onServed(gid, atMs)
     this.sources.onServed(gid)
@@ -179,7 +188,9 @@ export class Router {
     return this.refreshing
   }
 
-  /** The target has failed. Moves on to the next replica, unless another call already has. */
+  /**
+   * Records that the target has failed, and moves on to the next replica unless another call has.
+   */
   suspect(target: Target): void {
     this.formerOwners.onFailed(target.gid)
     this.sources.onFailed(target)
@@ -187,7 +198,8 @@ export class Router {
     const position = this.turnOf(target)
     if (servers[position] !== target.base) return
     let turn = (this.turns.get(target.gid) ?? position) + 1
-    // A redirect may have named the target out of turn, so the next turn may be the target again.
+    // Skip removed replicas and the failed target. The rotation may point at the target again if a
+    // redirect chose it out of turn.
     const last = turn + servers.length
     while (turn < last && ['', target.base].includes(servers[turn % servers.length] ?? ''))
       turn += 1
@@ -214,7 +226,8 @@ export class Router {
     if (problem.leader !== null) this.leaders.set(target.gid, problem.leader)
     if ((problem.config ?? -1) > known) return 'config'
     if (problem.leader !== null) return 'elsewhere'
-    // The node runs, but has not formed its group or cannot reach the shardmasters.
+    // `no-group`: the node runs, but has not formed its group or cannot reach the shardmasters. The
+    // shard may then still be served by its former owner.
     if (problem.code === 'no-group') this.sources.onFailed(target)
     if (!GROUP_WIDE_CODES.has(problem.code)) this.suspect(target)
     return 'wait'

@@ -72,7 +72,7 @@ const MEMBERS_PATH = '/v1/members'
 const NEW_PATHS = [UPGRADE_PATH, BALANCE_PATH, MEMBERS_PATH]
 const FIND_TIMEOUT_MS = 500
 const FIND_NODES_MAX = 9
-/** Statuses worth a retry elsewhere or later: no leader, overload, or a timeout. */
+/** Statuses worth a retry elsewhere or later: they mean no leader, overload, or a timeout. */
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 
 /**
@@ -81,7 +81,7 @@ const RETRIED = new Set([408, 429, 500, 502, 503, 504])
  * resolves once it is decided; shards then move in the background.
  */
 export class ShardmasterClient {
-  /** Recovery from lost data. Needs the admin role. */
+  /** The calls that repair a cluster after data was lost. They need the admin role. */
   readonly recovery = new RecoveryCalls((request, options, decode) =>
     this.call(request, options, decode),
   )
@@ -90,11 +90,12 @@ export class ShardmasterClient {
     this.call(request, options, decode),
   )
   /**
-   * Why attempts are failing, including those of running calls; null once a shardmaster responds.
+   * The error with which recent attempts have failed, even if their calls are still retrying. Null
+   * once a shardmaster responds.
    */
   outage: ShardglassError | null = null
   private readonly options: ShardmasterClientOptions
-  /** Sent with every request. */
+  /** The headers that are sent with every request. */
   private readonly headers: Readonly<Record<string, string>>
   private readonly connections: Connections
   private readonly numbering = new Numbering()
@@ -331,7 +332,10 @@ export class ShardmasterClient {
   }
 }
 
-/** Decides whether to retry. `isNew`: shardmasters of the first release lack the route. */
+/**
+ * Turns an answer into a value, a retry or a failure. `isNew` means that shardmasters of the first
+ * release lack the route, so a 404 is retried elsewhere.
+ */
 function interpret<T>(
   answer: Answer,
   context: {

@@ -5,18 +5,18 @@ import { nodesOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
 /**
- * Longer than an election. After this long without a usable shardmaster, other nodes are asked, at
- * most once per interval.
+ * After this long without a usable shardmaster, other nodes are asked for addresses, at most once
+ * per interval. The interval is longer than an election.
  */
 const ASK_NODES_AFTER_MS = 1_000
 
 export class ShardmasterDiscovery {
-  /** The last learned addresses, followed by the configured ones. */
+  /** The shardmasters' base URLs: the last learned ones, followed by the configured ones. */
   shardmasters: readonly string[]
   /** The last known addresses of the other nodes. */
   nodes: readonly string[] = []
   private readonly configured: readonly string[]
-  /** The newest configuration seen. Older configurations name outdated addresses. */
+  /** The number of the newest configuration seen. Older configurations name outdated addresses. */
   private configNum = -1
   /** Index of the shardmaster that gets the next attempt. */
   private preferred = 0

@@ -1,6 +1,6 @@
 // Turns OpenSSL's error codes into one sentence that names the cause.
 
-/** Begins every such sentence, whichever side of the connection found the mistake. */
+/** The start of every TLS error message, on the client's side and on the server's. */
 export const TLS_PREFIX = 'TLS: '
 export const TLS_REQUIRED = `${TLS_PREFIX}this port accepts only TLS: use https://, not http://`
 

@@ -1,4 +1,4 @@
-// The shardmasters' token routes, as `ShardmasterClient.tokens`. All need the admin role.
+// The calls of `ShardmasterClient.tokens`, which manage access tokens. All need the admin role.
 
 import { createHash, randomBytes } from 'node:crypto'
 import { isRecord } from '../base/json.ts'
@@ -20,19 +20,23 @@ export type ListedToken = Omit<TokenEntry, 'hash'> & {
   readonly source: 'cluster' | 'file'
 }
 
-/** Which processes have saved a change. The others apply it once they reach a shardmaster. */
+/**
+ * Which processes have confirmed saving a token change. The unconfirmed ones apply the change once
+ * they reach a shardmaster.
+ */
 export type Delivery = {
   readonly confirmed: readonly string[]
   readonly unconfirmed: readonly string[]
 }
 
+/** Sends a request to the shardmasters, with retries, and decodes the JSON of the response. */
 export type Call = <T>(
   request: Exchange,
   options: CallOptions & { readonly attemptMs?: number },
   decode: (value: unknown) => T | null,
 ) => Promise<T>
 
-/** A shardmaster waits up to 2 s for confirmations. */
+/** The timeout of one attempt. It allows for a shardmaster waiting up to 2 s for confirmations. */
 const ATTEMPT_MS = 4_000
 
 export class TokenCalls {

@@ -16,7 +16,7 @@ type Delete = Extract<Operation, { readonly op: 'delete' }>
 type OptionsOf<Write> = Omit<Write, 'op' | 'key' | 'value'>
 type Reader = { get(key: string): Promise<Entry | null> }
 
-/** What the callback of `Clerk.transact` reads and writes through. */
+/** The object through which the callback of `Clerk.transact` reads and writes keys. */
 export class Transaction {
   private readonly clerk: Reader
   private readonly read = new Map<string, Entry | null>()
@@ -61,9 +61,9 @@ export class Transaction {
   }
 
   /**
-   * Called by `transact` when the callback has returned; gives the error of the first condition
-   * that does not hold. Keys with conditions are read, so the commit checks their versions like
-   * those of any other read.
+   * Ends the transaction once the callback has returned. Resolves to the error of the first write
+   * condition that does not hold, or to null. Keys with conditions are read, so the commit checks
+   * their versions like those of any other read.
    */
   async close(): Promise<ShardglassError | null> {
     this.isClosed = true
@@ -91,10 +91,14 @@ export class Transaction {
     if (misplaced !== undefined) throw new ArgumentError(`${misplaced} is an option of transact`)
     keyBytes(write.key) // throws on an invalid key
     if (condition !== undefined) this.require(write.key, condition)
-    this.written.set(write.key, after(this.written.get(write.key), write))
+    this.written.set(write.key, mergeWrites(this.written.get(write.key), write))
   }
 
-  /** Earlier writes of the transaction decide whether the key exists. They have no version yet. */
+  /**
+   * Registers a write's condition for `close` to check. If the transaction has already written the
+   * key, that write decides at once whether the key exists. A version is still compared with the
+   * stored key after a buffered put, which has no version yet.
+   */
   private require(key: string, condition: WriteCondition): void {
     const earlier = this.written.get(key)
     if (earlier?.op === 'delete') {
@@ -105,8 +109,11 @@ export class Transaction {
   }
 }
 
-/** `keepTtl` keeps the expiry that an earlier write of the transaction has left. */
-function after(earlier: Put | Delete | undefined, write: Put | Delete): Put | Delete {
+/**
+ * Merges a write with the transaction's earlier write of the same key. The later write wins, except
+ * that a put with `keepTtl` keeps the expiry that the earlier write has left.
+ */
+function mergeWrites(earlier: Put | Delete | undefined, write: Put | Delete): Put | Delete {
   if (earlier === undefined || write.op !== 'put' || write.keepTtl !== true) return write
   return { ...earlier, op: 'put', value: write.value }
 }

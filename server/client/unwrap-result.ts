@@ -23,6 +23,7 @@ export function writtenOf(result: Result): { readonly version: number } {
 
 export function keyExisted(result: Result): boolean {
   if (result.type === 'noSuchKey') return false
+  // Throws if the write's condition failed.
   versionOf(result)
   return true
 }
@@ -34,7 +35,10 @@ export function versionOf(result: Result): number {
   throw new ShardglassError({ code: 'no-such-key', detail, outcome: 'not_applied', status: 404 })
 }
 
-/** `version`: the key's current version, 0 if it is absent, null if it is not known. */
+/**
+ * The error for a write whose condition does not hold. `version` is the key's current version: 0 if
+ * the key is absent, null if it is not known.
+ */
 export function conditionError(version: number | null): ShardglassError {
   const detail = `the condition does not hold: the key is at version ${version ?? 'unknown'}`
   return new ShardglassError({

@@ -5,10 +5,13 @@ import { flag, list, nullable, object, type Schema, text, uint } from '../base/s
 import type { GroupUpgrade, UpgradeView } from '../shardmaster/operation.ts'
 
 /**
- * `rules` is the cluster version. Replicas are named `GROUP/REPLICA`; group 0 is the shardmasters.
+ * The progress of an upgrade. The inherited field `rules` is the cluster version in effect.
+ * Replicas are named `GROUP/REPLICA`, where group 0 is the shardmasters.
  */
 export type UpgradeState = Omit<UpgradeView, 'waitsFor' | 'without'> & {
+  /** Replicas that have not reported, or do not support the newest version. */
   readonly waitsFor: readonly string[]
+  /** Replicas that an operator has excluded from the upgrade. */
   readonly without: readonly string[]
 }
 
@@ -16,7 +19,9 @@ const MANY = Number.POSITIVE_INFINITY
 const names = list(text(32), MANY)
 const member = object<GroupUpgrade['members'][number]>({
   replica: uint,
+  // The newest cluster version that the replica supports; null if it has not reported one.
   knows: nullable(uint),
+  // The cluster version that the replica's log requires.
   marked: uint,
 })
 
@@ -33,7 +38,7 @@ const state: Schema<UpgradeState> = object<UpgradeState>({
   startsInMs: nullable(uint),
 })
 
-/** Null if the value is malformed. */
+/** Decodes the progress of an upgrade; null if the value is malformed. */
 export function decodeUpgrade(value: unknown): UpgradeState | null {
   try {
     return state.decode(value, { bytes: noBytes, isStrict: false, further: 0 })
@@ -47,7 +52,10 @@ function noBytes(): never {
   throw new DecodeError('there are no bytes in it')
 }
 
-/** Every group is at the newest cluster version, or has had all its replicas declared lost. */
+/**
+ * Whether every group is at the newest cluster version. A group that has not reported counts if all
+ * its replicas were excluded from the upgrade.
+ */
 export function isFinished({ groups, newest, without }: UpgradeState): boolean {
   return groups.every(({ gid, rules, members }) => {
     if (rules !== null) return rules >= newest

@@ -15,14 +15,16 @@ export type KeyWatchOptions = {
   readonly prefix?: string
   /** Watch this key instead of a prefix. */
   readonly key?: string
-  /** Resume an earlier watch: the last `cursor` that was not null. */
+  /** Resumes an earlier watch. Pass the last `cursor` of its events that was not null. */
   readonly after?: string
-  /** False: only changes, never the existing keys. Default true. */
+  /**
+   * Whether the watch begins with the existing keys. If false, only changes arrive. Default true.
+   */
   readonly list?: boolean
   /**
    * Called once when changes stop arriving because a watched group or every node is unreachable.
-   * The watch keeps retrying, and the next `current` event ends the stall. What this function
-   * throws ends the watch.
+   * The watch keeps retrying, and the next `current` event ends the stall. If this function throws,
+   * the watch ends with that error.
    */
   readonly onStalled?: (detail: string) => void
   readonly signal?: AbortSignal
@@ -30,8 +32,8 @@ export type KeyWatchOptions = {
 
 export type KeyEvent =
   /**
-   * Discard what you know of the keys: the listing follows. docs/develop/watches.md has the
-   * reasons.
+   * The watch starts over: discard what you know of the keys, because a full listing follows.
+   * docs/develop/watches.md explains the values of `reason`.
    */
   | {
       readonly type: 'reset'
@@ -44,7 +46,7 @@ export type KeyEvent =
       readonly key: string
       readonly version: number
       readonly value: Buffer
-      /** Null except on the last event of a batch. */
+      /** Where a later watch can resume. Null except on the last event of a batch. */
       readonly cursor: string | null
     }
   | {
@@ -68,9 +70,12 @@ const OPTIONS = new Map([
   ['onStalled', isFunction],
   ['signal', isSignal],
 ])
-/** A longer URL may not pass a proxy, so the cursor is sent as a body. */
+/**
+ * The longest path and query of a GET. A longer URL may not pass a proxy, so the cursor is then
+ * sent as the body of a POST.
+ */
 const PATH_LENGTH_MAX = 4_000
-/** For finding the nodes: longer than one attempt at a frozen shardmaster. */
+/** The timeout for finding the nodes. It is longer than one attempt at a frozen shardmaster. */
 const LOOKUP_MS = 4_000
 
 export async function* watchKeys(
@@ -79,8 +84,8 @@ export async function* watchKeys(
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
   if (options.key !== undefined) keyBytes(options.key)
-  // A stall is not an event: programs written for earlier releases take every unknown event for a
-  // change.
+  // Stalls go to `onStalled` and are never yielded: programs written for earlier releases would
+  // take an unknown event for a change.
   let isStalled = false
   const watch = new KeyWatch(options, sources)
   for await (const batch of watch.batches()) {
@@ -130,7 +135,7 @@ class KeyWatch {
       if (failover.isStalled) {
         yield [{ type: 'stalled', detail: base === null ? detail : `${base}: ${detail}` }]
       }
-      // The node may have left the cluster.
+      // Refresh the list of nodes, since this node may have left the cluster.
       sources.refresh()
       await failover.backOff(base)
     }

@@ -7,14 +7,15 @@ import { Failover, throwIfFinal } from './failover.ts'
 
 export type ConfigWatchOptions = {
   /**
-   * Called once per outage in which no shardmaster serves the watch. What it throws ends the watch.
+   * Called once per outage in which no shardmaster serves the watch. If this function throws, the
+   * watch ends with that error.
    */
   readonly onStalled?: (detail: string) => void
 }
 
 export type WatchOptions = ConfigWatchOptions & {
   readonly connections: Connections
-  /** A function, because the addresses may change during the watch. */
+  /** Returns the shardmasters' current base URLs, which may change during the watch. */
   readonly shardmasters: () => readonly string[]
   readonly headers: Readonly<Record<string, string>>
   readonly after: number
@@ -22,8 +23,8 @@ export type WatchOptions = ConfigWatchOptions & {
 }
 
 /**
- * Every configuration after `after`, in order; ends when the signal is aborted, or the client
- * closed.
+ * Yields every configuration after number `after` in order, until the signal is aborted or the
+ * client is closed.
  */
 export async function* watchConfigs(options: WatchOptions): AsyncGenerator<ConfigView> {
   const { connections, headers, signal } = options
@@ -38,7 +39,8 @@ export async function* watchConfigs(options: WatchOptions): AsyncGenerator<Confi
       for await (const { data } of failover.events(base, { method: 'GET', path, headers })) {
         const config = decodeConfig(JSON.parse(data))
         if (config === null || config.num <= after) continue
-        // Only a rebuild may skip numbers. Otherwise reconnect, from the last number received.
+        // Reconnect to fetch skipped numbers. Only a rebuild of the shardmasters may leave a real
+        // gap.
         if (config.num > after + 1 && config.cause.op !== 'rebuild') break
         after = config.num
         yield config

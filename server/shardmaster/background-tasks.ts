@@ -24,9 +24,11 @@ const NEVER = Number.POSITIVE_INFINITY
 export class BackgroundTasks {
   private readonly state: ShardmasterState
   private readonly initCommand: Uint8Array
+  /** When to propose configuration 0, µs. */
   private initAt = NEVER
-  /** Configuration 0 is held back until the newest cluster version is in effect. */
+  /** Whether configuration 0 is held back until the newest cluster version is in effect. */
   private isAwaitingRules = false
+  /** When the next step of the session scan is due, µs. */
   private expiryAt = NEVER
   /** The client after which the next step of the session scan begins; '' to start. */
   private after = ''
@@ -39,7 +41,7 @@ export class BackgroundTasks {
     this.initCommand = encodeCommand({ type: 'init', ...options })
   }
 
-  /** µs of the monotonic clock; Infinity on followers. */
+  /** When the next task is due, in µs of the monotonic clock; Infinity on followers. */
   get wakeAt(): number {
     return Math.min(this.initAt, this.expiryAt)
   }
@@ -54,7 +56,10 @@ export class BackgroundTasks {
     this.onTick(context)
   }
 
-  /** A new cluster has no data to stay compatible with, so it starts at the newest version. */
+  /**
+   * Requests the newest cluster version and schedules configuration 0. A new cluster can start at
+   * that version, because it has no data to stay compatible with.
+   */
   private beginCluster({ now, rules }: Context): void {
     rules.change({ rules: rules.newest, without: [] })
     this.isAwaitingRules = rules.current.number < rules.newest
@@ -79,7 +84,7 @@ export class BackgroundTasks {
     if (this.expiryAt <= micros) this.expire(context)
   }
 
-  /** One step of the session scan. Steps follow quickly until all sessions were seen. */
+  /** Runs one step of the scan for idle sessions. Steps follow quickly until all were seen. */
   private expire(context: Context): void {
     const step = { after: this.after, limit: SESSION_EXPIRY_STEP }
     const seen = previewExpiry(context.store, { ...step, wallMs: context.now.wallMs })

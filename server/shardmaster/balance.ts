@@ -1,5 +1,6 @@
-// Plans moves that even out the groups' load or bytes. Balancing by shard count (rebalance.ts) is
-// not enough when shards differ: a group with a hot key would keep as many shards as the others.
+// Plans moves that even out the groups' weights, which are their load or their stored bytes.
+// Balancing by shard count (rebalance.ts) is not enough when shards differ: a group with a hot key
+// would keep as many shards as the others. A shard is "heavy" if it alone overloads a group.
 
 import { gidsOf, pinnedOf, type Refusal } from './change.ts'
 import type { Config, ShardMove } from './config.ts'
@@ -11,11 +12,11 @@ import { groupsBetween, type PlanInputs, planChange } from './plan.ts'
 const TOLERANCE = 1.1
 /** An overloaded group must also exceed its share by this much: requests a second, or bytes. */
 const EXCESS_MIN: Readonly<Record<Weight, number>> = { load: 10, bytes: 1_000_000 }
-/** This fraction of the total is spread over all shards, so that idle ones do not weigh nothing. */
+/** This fraction of the total weight is spread over all shards, so that idle ones count too. */
 const IDLE_PART = 0.01
-/** Per plan. A further plan can continue. */
+/** The most moves in one plan. A further plan can continue the balancing. */
 const MOVES_MAX = 1_000
-/** Groups that an explanation covers, heaviest first. */
+/** The most groups that an explanation covers. The heaviest are chosen. */
 const EXPLAINED_MAX = 8
 const UNITS: Readonly<Record<Weight, string>> = { load: 'operations per second', bytes: 'bytes' }
 
@@ -26,10 +27,12 @@ type Group = {
   readonly shards: number[]
 }
 
-/** `isEven`: after these moves no group's weight exceeds `limit`. */
+/** The result of `evenOut`. */
 type Evened = {
   readonly moves: readonly ShardMove[]
+  /** After the moves, no group's weight exceeds `limit`. */
   readonly isEven: boolean
+  /** The weight above which a group is overloaded. */
   readonly limit: number
 }
 
@@ -112,15 +115,15 @@ function sumByGroup(
 }
 
 /**
- * Greedy: moves a shard from the heaviest overloaded group that has a suitable one to the lightest
- * group, until no such move is left.
+ * Chooses the moves greedily: takes a shard from the heaviest overloaded group that has a suitable
+ * one, gives it to the lightest group, and repeats until no such move is left.
  */
 function evenOut(latest: Config, weights: readonly number[], excessMin: number): Evened {
   const groups = groupsOf(latest, weights)
   const share = weights.reduce((sum, weight) => sum + weight, 0) / groups.length
   const limit = Math.max(TOLERANCE * share, share + excessMin)
   const owners = new Map<number, number>()
-  // The heaviest shard whose move lowers the larger of the two groups' weights.
+  // Finds the heaviest shard whose move lowers the larger of the two groups' weights; −1 if none.
   const indexOfNext = (from: Group, to: Group): number =>
     from.shards.findIndex(shard => (weights[shard] ?? 0) < from.weight - to.weight)
   while (owners.size < MOVES_MAX) {

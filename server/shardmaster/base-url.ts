@@ -5,9 +5,9 @@
 import { BASE_URL_LENGTH_MAX } from '../base/limits.ts'
 
 export type BaseUrl = {
-  /** Normalized: lower case except for the path, without trailing slashes or default port. */
+  /** The normalized URL: lower case except for the path, no trailing slash, no default port. */
   readonly url: string
-  /** Equal for two spellings of the same endpoint. */
+  /** A key for detecting duplicates: two spellings of the same endpoint have the same key. */
   readonly identity: string
 }
 
@@ -16,7 +16,7 @@ const NAME = /^(?!-)[a-z0-9_-]{1,63}(?<!-)(\.(?!-)[a-z0-9_-]{1,63}(?<!-))*$/
 const DECIMAL = /^(0|[1-9]\d{0,2})$/
 const HEX = /^[0-9a-f]{1,4}$/
 
-/** Null unless the text is an http(s) base URL with a host that a replica may have. */
+/** Parses a base URL; null unless it is http(s) and has a host that a replica may have. */
 export function parseBaseUrl(text: string): BaseUrl | null {
   if (text.length > BASE_URL_LENGTH_MAX) return null
   const [, givenScheme, givenHost, portText, path] = FORM.exec(text) ?? []
@@ -45,7 +45,7 @@ function canonicalIpv4(host: string): string | null {
     .split('.')
     .map(part => (DECIMAL.test(part) ? Number(part) : 256))
   if (rest.length !== 2 || [first, second, ...rest].some(byte => byte > 255)) return null
-  // This network, link-local (cloud metadata), multicast and reserved.
+  // Reject 0.0.0.0/8, link-local addresses (cloud metadata), multicast and the reserved range.
   const isRefused = first === 0 || (first === 169 && second === 254) || first >= 224
   return isRefused ? null : host
 }
@@ -60,7 +60,8 @@ function canonicalIpv6(host: string): string | null {
     return canonicalIpv4([seventh >> 8, seventh & 255, eighth >> 8, eighth & 255].join('.'))
   }
   const isLoopback = head && sixth === 0 && seventh === 0 && eighth === 1
-  // Unspecified and the old embedded IPv4 form, link-local, multicast.
+  // Reject the unspecified address and the obsolete IPv4-compatible form, then link-local and
+  // multicast addresses.
   if (head && sixth === 0 && !isLoopback) return null
   if ((first & 0xffc0) === 0xfe80 || first >= 0xff00) return null
   return `[${groups.map(group => group.toString(16)).join(':')}]`

@@ -101,6 +101,7 @@ const upgrade = object<UpgradeView>({
 })
 
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
+  // These requests exist from wire version 4 on, and are never sent to the first release.
   since4: [
     'upgrade',
     'finishUpgrade',
@@ -112,7 +113,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'handoffs',
     'tokens',
   ] satisfies ShardmasterRequest['type'][],
-  // A leader of an older release would not respond.
+  // Reject a backup job locally if the leader is of an older release, which would not respond.
   refusalAt: (version, { type }) =>
     type === 'backupJob' && version < 4
       ? { type: 'refused', kind: 'conflict', detail: NO_JOBS_YET, latest: 0 }

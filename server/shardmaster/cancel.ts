@@ -1,18 +1,19 @@
-// The shardmasters' side of cancelling moves. Only a source knows whether it has handed a shard
-// over, so it takes two configurations: `cancel` passes the operator's request to the sources, and
-// `cancelled` records the moves that a source has cancelled in its log
+// The shardmasters' side of cancelling shard moves. Only a move's source group knows whether it has
+// handed the shard over, so a cancellation takes two configurations: `cancel` passes the operator's
+// request to the sources, and `cancelled` records the moves that a source has cancelled in its log
 // (shardkv/handoff/cancellations.ts).
 
 import type { Config } from './config.ts'
 
 export type CancelChange = {
   readonly op: 'cancel'
-  /** Only moves to this group; 0: moves to any group. */
+  /** Selects the moves to this group; 0 selects moves to any group. */
   readonly gid: number
-  /** Only moves of these shards; empty: moves of all shards. */
+  /** Selects the moves of these shards; an empty list selects all shards. */
   readonly shards: readonly number[]
   /**
-   * Includes frozen shards. The destination may have installed them, so it must never run again.
+   * Also cancels the moves of shards that are already frozen. The destination may have installed
+   * those shards, so that group must never run again.
    */
   readonly force: boolean
 }
@@ -22,12 +23,16 @@ export type CancelledHandoff = {
   readonly shard: number
   readonly config: number
   readonly to: number
-  /** An operator requested it. Otherwise a later configuration made the move pointless. */
+  /**
+   * True if an operator requested the cancellation; false if a later configuration made the move
+   * pointless.
+   */
   readonly isRequested: boolean
 }
 
 /**
- * Group `gid` still holds these shards. That also voids their later moves, which depended on these.
+ * The moves that the source group `gid` has cancelled, so it still holds their shards. Later moves
+ * of those shards are void too, because they depended on the cancelled ones.
  */
 export type Cancelled = {
   readonly gid: number
@@ -35,8 +40,8 @@ export type Cancelled = {
 }
 
 /**
- * Cancellations that no configuration up to `base` records. The report applies only while `base` is
- * the latest, and so at most once.
+ * A source's report of cancellations that no configuration up to number `base` records. The report
+ * is applied only while `base` is the latest configuration, and so at most once.
  */
 export type CancelReport = Cancelled & { readonly base: number }
 
@@ -45,7 +50,9 @@ export function cancelledIn({ cause }: Config): Cancelled | null {
   return cause.op === 'cancelled' ? cause : null
 }
 
-/** `before`, corrected so that each shard whose move `next` cancels is at its actual holder. */
+/**
+ * A copy of `before` in which each shard whose move `next` cancels belongs to the move's source.
+ */
 export function withHolders(before: Config, next: Config): Config {
   const cancelled = cancelledIn(next)
   if (cancelled === null) return before
@@ -54,7 +61,11 @@ export function withHolders(before: Config, next: Config): Config {
   return { ...before, shards }
 }
 
-/** A requested cancellation returns the shard to its source, unless it was reassigned since. */
+/**
+ * The shards' owners and holders after a cancellation. The source becomes the holder. If an
+ * operator requested the cancellation, the source also becomes the owner again, unless it has left
+ * or the shard was reassigned since.
+ */
 export function placementAfter(
   latest: Config,
   { gid, handoffs }: Cancelled,

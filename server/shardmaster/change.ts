@@ -1,4 +1,4 @@
-// Computes the configuration that a change (join, leave, move, …) makes of the latest one. The
+// Computes the next configuration from the latest one and a change (join, leave, move, …). The
 // logged command carries all inputs, so every replica gets the same result. At cluster version 0
 // sessions store the texts of rejections, so those texts must not change.
 
@@ -16,7 +16,7 @@ import { isRestoring, RESTORE_IN_PROGRESS, type RestoreChange, restoreStep } fro
 
 export type RefusalKind = 'unknown-group' | 'conflict' | 'bad-request'
 
-/** The change cannot be made. */
+/** The rejection of a change that cannot be made. */
 export type Refusal = {
   readonly type: 'refused'
   readonly kind: RefusalKind
@@ -37,17 +37,18 @@ export type ChangeInputs = {
   readonly at: number
   /** The servers with which this gid last joined, even if it has left; null if it never joined. */
   readonly formerServers: (gid: number) => readonly string[] | null
-  /** All shards are at their owners, according to the groups' reports to the proposing leader. */
+  /** Whether all shards are at their owners, according to the groups' reports to the leader. */
   readonly isSettled: boolean
   /**
-   * Keys in the cluster, according to the same reports; null if unknown. The last group owns all
-   * shards, so its leave would strand these keys.
+   * The number of keys in the cluster, according to the groups' reports; null if unknown. The last
+   * group may not leave while there are keys, because nobody could read them.
    */
   readonly lastLeaveKeys: number | null
+  /** The limits and features of the cluster version in effect. */
   readonly rules: Rules
 }
 
-/** The configuration that follows `latest` by `change`. */
+/** Applies a change to `latest`. Returns the next configuration, `unchanged` or a rejection. */
 export function applyChange(latest: Config, change: AnyChange, inputs: ChangeInputs): ChangeResult {
   const problem = problemOf(change, latest.shards.length, inputs.rules)
   if (problem !== null) return refuse('bad-request', problem)
@@ -151,8 +152,8 @@ function join(
     return refuse('conflict', `group ${gid} has joined already, with other servers`)
   }
   const former = inputs.formerServers(gid)
-  const { [name]: left = [], ...addresses } = latest.addresses ?? {}
-  const isBack = isSameList(left.filter(hasAddress), urls)
+  const { [name]: formerUrls = [], ...addresses } = latest.addresses ?? {}
+  const isBack = isSameList(formerUrls.filter(hasAddress), urls)
   const isSame = isBack || (former !== null && isSameList(former, urls))
   const refusal = former === null ? null : whyNoRejoin(gid, isSame, inputs)
   if (refusal !== null) return refuse('conflict', refusal)
@@ -160,13 +161,13 @@ function join(
   if (Object.keys(latest.groups).length >= groupsMax) {
     return refuse('conflict', `there are ${groupsMax} groups, which is the most`)
   }
-  const cause: Cause = { op: 'join', gid, servers: urls, ...by(inputs) }
-  const made = { cause, at: inputs.at }
+  const cause: Cause = { op: 'join', gid, servers: urls, ...attribution(inputs) }
+  const fields = { cause, at: inputs.at }
   // A group that rejoins with its former servers keeps its replica ids.
   const changes = isBack
-    ? { groups: { ...latest.groups, [name]: filled(left, urls) } }
+    ? { groups: { ...latest.groups, [name]: fillGaps(formerUrls, urls) } }
     : { groups: { ...latest.groups, [name]: urls }, addresses }
-  return { type: 'config', config: rebalanced(latest, { ...made, ...changes }) }
+  return { type: 'config', config: rebalanced(latest, { ...fields, ...changes }) }
 }
 
 /** Why a group that has left may not join again; null if it may. */
@@ -201,25 +202,26 @@ function leave(
         'or delete the keys; nothing could be read or written without a group',
     )
   }
-  const cause: Cause = { op: 'leave', gid, ...by(inputs) }
+  const cause: Cause = { op: 'leave', gid, ...attribution(inputs) }
   return { type: 'config', config: rebalanced(latest, { groups, cause, at: inputs.at }) }
 }
 
 /**
- * The next configuration, rebalanced around the pinned shards. A leave unpins its group's shards.
+ * The next configuration, with the shards rebalanced over the given groups. Pinned shards stay
+ * where they are, unless their group has left, which unpins them.
  */
 function rebalanced(
   latest: Config,
-  made: Pick<Config, 'groups' | 'addresses' | 'cause' | 'at'>,
+  fields: Pick<Config, 'groups' | 'addresses' | 'cause' | 'at'>,
 ): Config {
   const pinned = pinnedOf(latest).filter(shard => {
-    return Object.hasOwn(made.groups, String(latest.shards[shard]))
+    return Object.hasOwn(fields.groups, String(latest.shards[shard]))
   })
-  const shards = rebalance(latest.shards, gidsOf(made.groups), pinned)
-  return following(latest, { ...made, shards, pinned })
+  const shards = rebalance(latest.shards, gidsOf(fields.groups), pinned)
+  return nextConfig(latest, { ...fields, shards, pinned })
 }
 
-/** Moves only this shard. The next join or leave rebalances. */
+/** Assigns one shard to a group, without rebalancing. The next join or leave rebalances. */
 function move(
   latest: Config,
   { shard, gid }: Extract<AnyChange, { op: 'move' }>,
@@ -227,10 +229,10 @@ function move(
 ): ChangeResult {
   if (!isPresent(latest, gid)) return refuse('unknown-group', `there is no group ${gid}`)
   if (latest.shards[shard] === gid) return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'move', shard, gid, ...by(inputs) }
+  const cause: Cause = { op: 'move', shard, gid, ...attribution(inputs) }
   const shards = latest.shards.with(shard, gid)
   const { groups } = latest
-  return { type: 'config', config: following(latest, { groups, shards, cause, at: inputs.at }) }
+  return { type: 'config', config: nextConfig(latest, { groups, shards, cause, at: inputs.at }) }
 }
 
 /** Moves these shards in one configuration, without rebalancing. */
@@ -257,10 +259,13 @@ function moveMany(
   }
   const isSame = countMoves(latest.shards, shards) === 0 && isSameSet(pinnedOf(latest), pinned)
   if (isSame) return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'moves', moves, pin, ...by(inputs) }
+  const cause: Cause = { op: 'moves', moves, pin, ...attribution(inputs) }
   const { groups } = latest
-  const made = { groups, shards, cause, at: inputs.at }
-  const config = following(latest, { ...made, pinned: [...pinned].sort((one, two) => one - two) })
+  const fields = { groups, shards, cause, at: inputs.at }
+  const config = nextConfig(latest, {
+    ...fields,
+    pinned: [...pinned].sort((one, two) => one - two),
+  })
   return { type: 'config', config }
 }
 
@@ -288,12 +293,12 @@ function readdress(
   const recorded = latest.addresses?.[name]
   if (recorded !== undefined && isSameList(recorded, urls))
     return { type: 'unchanged', config: latest }
-  const cause: Cause = { op: 'address', gid, servers: urls, ...by(inputs) }
-  const shown = filled(urls, latest.groups[name] ?? [])
+  const cause: Cause = { op: 'address', gid, servers: urls, ...attribution(inputs) }
+  const shown = fillGaps(urls, latest.groups[name] ?? [])
   const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }
   const addresses = { ...latest.addresses, [name]: urls }
-  const made = { groups, shards: latest.shards, addresses, cause, at: inputs.at }
-  return { type: 'config', config: following(latest, made) }
+  const fields = { groups, shards: latest.shards, addresses, cause, at: inputs.at }
+  return { type: 'config', config: nextConfig(latest, fields) }
 }
 
 /**
@@ -317,8 +322,8 @@ function restore(latest: Config, change: RestoreChange, inputs: ChangeInputs): C
   if (change.source !== undefined && latest.identity === undefined)
     return refuse('conflict', 'only a cluster with an identity records the source of a restore')
   const { groups, shards } = latest
-  const made = { groups, shards, cause: { ...change, ...by(inputs) }, at: inputs.at }
-  return { type: 'config', config: following({ ...latest, ...step }, made) }
+  const fields = { groups, shards, cause: { ...change, ...attribution(inputs) }, at: inputs.at }
+  return { type: 'config', config: nextConfig({ ...latest, ...step }, fields) }
 }
 
 function requestCancel(latest: Config, change: CancelChange, inputs: ChangeInputs): ChangeResult {
@@ -329,23 +334,25 @@ function requestCancel(latest: Config, change: CancelChange, inputs: ChangeInput
     return refuse('unknown-group', `no group ${gid} has ever joined`)
   }
   const { groups, shards, epoch = 0 } = latest
-  const cause: Cause = { ...change, ...by(inputs) }
-  // The destination may have served a frozen shard, and issued versions in it.
+  const cause: Cause = { ...change, ...attribution(inputs) }
+  // A forced cancellation raises the floor for key versions (the epoch), because the destination
+  // may have served a frozen shard and issued versions in it.
   const base = force ? { ...latest, epoch: nextEpoch(epoch, inputs.at) } : latest
-  return { type: 'config', config: following(base, { groups, shards, cause, at: inputs.at }) }
+  return { type: 'config', config: nextConfig(base, { groups, shards, cause, at: inputs.at }) }
 }
 
-/** The configuration that records what a source has cancelled. */
+/** The configuration that records the moves which a source group has cancelled. */
 export function recordCancelled(latest: Config, { gid, handoffs }: Cancelled, at: number): Config {
   const { shards, holders } = placementAfter(latest, { gid, handoffs })
   const isRequested = handoffs.some(handoff => handoff.isRequested)
   const reason = isRequested ? 'as requested' : 'superseded while the destination made no progress'
   const cause: Cause = { op: 'cancelled', gid, handoffs, actor: `group-${gid}`, reason }
-  return following({ ...latest, holders }, { groups: latest.groups, shards, cause, at })
+  return nextConfig({ ...latest, holders }, { groups: latest.groups, shards, cause, at })
 }
 
 /**
- * Rejects a list that is too short, so that no replica is removed by omission. Null if complete.
+ * Why an address list is too short for the group's replicas; null if it is complete. The check
+ * keeps a replica from being removed by omission.
  */
 export function whyIncomplete(
   gid: number,
@@ -364,7 +371,7 @@ function hasAddress(url: string): boolean {
  * Fills the gaps of removed replicas with their former addresses. Older readers of `groups` expect
  * no '', and already cope with a dead replica.
  */
-function filled(urls: readonly string[], former: readonly string[]): readonly string[] {
+function fillGaps(urls: readonly string[], former: readonly string[]): readonly string[] {
   return urls.map((url, id) => url || (former[id] ?? urls.find(hasAddress) ?? ''))
 }
 
@@ -372,24 +379,25 @@ export function pinnedOf({ pinned = [] }: Pick<Config, 'pinned'>): readonly numb
   return pinned
 }
 
-function following(
+/** The configuration after `latest`, with the given fields replaced and the rest carried over. */
+function nextConfig(
   latest: Config,
-  made: Pick<Config, 'groups' | 'shards' | 'pinned' | 'addresses' | 'cause' | 'at'>,
+  fields: Pick<Config, 'groups' | 'shards' | 'pinned' | 'addresses' | 'cause' | 'at'>,
 ): Config {
-  assert(made.shards.length === latest.shards.length, 'the number of shards never changes')
-  const pinned = made.pinned ?? pinnedOf(latest)
+  assert(fields.shards.length === latest.shards.length, 'the number of shards never changes')
+  const pinned = fields.pinned ?? pinnedOf(latest)
   // Addresses of groups that have left are kept: they still hand off shards, and may rejoin.
-  const addresses = made.addresses ?? latest.addresses ?? {}
+  const addresses = fields.addresses ?? latest.addresses ?? {}
   return {
     ...(pinned.length === 0 ? {} : { pinned }),
     ...(Object.keys(addresses).length === 0 ? {} : { addresses }),
     num: latest.num + 1,
-    shards: made.shards,
-    holders: holdersOf(made.shards, latest.holders),
-    groups: made.groups,
+    shards: fields.shards,
+    holders: holdersOf(fields.shards, latest.holders),
+    groups: fields.groups,
     partitioner: latest.partitioner,
-    cause: made.cause,
-    at: Math.max(latest.at, made.at),
+    cause: fields.cause,
+    at: Math.max(latest.at, fields.at),
     ...(latest.restore && { restore: latest.restore }),
     ...(latest.epoch !== undefined && { epoch: latest.epoch }),
     ...(latest.abandoned && { abandoned: latest.abandoned }),
@@ -403,7 +411,7 @@ function holdersOf(shards: readonly number[], former: readonly number[]): readon
   return shards.map((gid, shard) => (gid === 0 ? (former[shard] ?? 0) : gid))
 }
 
-function by({ actor, reason }: ChangeInputs): { actor: string; reason: string } {
+function attribution({ actor, reason }: ChangeInputs): { actor: string; reason: string } {
   return { actor, reason }
 }
 

@@ -23,18 +23,24 @@ export type Command =
       readonly change: AnyChange
       readonly actor: string
       readonly reason: string
+      /** If not null, the change applies only while this is the latest configuration's number. */
       readonly ifConfig: number | null
-      /** See ChangeInputs. */
+      /**
+       * The keys in the cluster, as reported to the leader: the last group may not leave with any.
+       */
       readonly lastLeaveKeys: number | null
+      /** Whether all shards were at their owners, as reported to the leader. */
       readonly isSettled: boolean
       readonly session: RequestId
-      /** Goes into the resulting configuration, unless the cluster has an identity by then. */
+      /**
+       * The identity to give the cluster in the resulting configuration, unless it has one by then.
+       */
       readonly identity?: ClusterIdentity
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   | ({ readonly type: 'backupJob' } & JobReport)
-  /** Expires idle sessions among the `limit` that follow client `after` ('' to start). */
+  /** Expires the idle sessions among the `limit` that follow client `after` ('' to start). */
   | {
       readonly type: 'expire'
       readonly after: string
@@ -44,8 +50,8 @@ export type Command =
     }
 
   /**
-   * Records `life` as the group's incarnation, provided that `before` is still on record ('':
-   * none). See incarnations.ts.
+   * Records `life` as the group's incarnation, provided that the recorded one is still `before` (''
+   * for none). See incarnations.ts.
    */
   | {
       readonly type: 'meet'
@@ -55,20 +61,25 @@ export type Command =
     }
   | ({ readonly type: 'cancelled' } & CancelReport)
   /**
-   * The group starts empty as incarnation `life`, provided that `before` is still on record. If the
-   * two are equal, only the `--begin-empty` flag is used up.
+   * Lets a group that lost its data start empty as incarnation `life`, provided that the recorded
+   * one is still `before`. If the two are equal, the command only marks the group's `--begin-empty`
+   * flag as used. See empty-start.ts.
    */
   | {
       readonly type: 'beginEmpty'
       readonly gid: number
       readonly before: string
       readonly life: string
+      /** The group runs with `--begin-empty`. */
       readonly hasFlag: boolean
     }
-  /** Continues the history after a gap. `formations`: gid → the incarnation to record. */
+  /**
+   * Appends the configurations with which the history continues after the shardmasters lost data.
+   */
   | {
       readonly type: 'rebuild'
       readonly configs: readonly Config[]
+      /** Gid → the incarnation to record. */
       readonly formations: ReadonlyMap<number, string>
     }
 
@@ -142,7 +153,7 @@ export function encodeCommand(command: Command): Uint8Array {
   }
 }
 
-/** Throws a DecodeError where the bytes are not one whole command. */
+/** Decodes a log command. Throws a DecodeError unless the bytes are exactly one command. */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes)
   const kind = KINDS[reader.u8()]
@@ -152,7 +163,10 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command
 }
 
-/** Identifies what a change requests. Omits actor and reason, which may differ between retries. */
+/**
+ * A hash of the requested change, to detect a request number that is reused for another change.
+ * Omits actor and reason, which may differ between retries.
+ */
 export function fingerprintOf(command: Pick<ChangeCommand, 'change' | 'ifConfig'>): number {
   const { change, ifConfig } = command
   const content = JSON.stringify(contentOf(change, ifConfig))

@@ -1,5 +1,5 @@
-// A short digest of a configuration, by which the audit compares replicas of any release. Changing
-// its inputs would make a rolling upgrade look like a fork.
+// A short digest of a configuration, by which the audit compares replicas of any release. The
+// digest's inputs must not change, or replicas would seem to diverge during a rolling upgrade.
 
 import { fnv1aBytes } from '../base/bytes.ts'
 import type { Ownership } from '../base/ownership.ts'
@@ -8,8 +8,8 @@ import type { Config } from './config.ts'
 const digests = new WeakMap<Config, string>()
 
 /**
- * The time of the decision is included, so unrelated clusters share no digest above configuration
- * 0.
+ * The digest as eight hex digits. It covers the time of the decision, so unrelated clusters have
+ * different digests from configuration 1 on.
  */
 export function digestOf(config: Config): string {
   const known = digests.get(config)

@@ -29,7 +29,7 @@ const SERVERS_MAX = 100
 
 /** A gid; 0 is the shardmaster group, or no group at all. */
 export const gid = integer(0, 2 ** 31 - 1)
-/** A gid as the key of an object. */
+/** Matches a gid other than 0 as the key of an object. */
 const GID_KEY = /^[1-9][0-9]{0,9}$/
 const ANY_GID_KEY = /^(0|[1-9][0-9]{0,9})$/
 /** Free text, such as an actor or a reason. */

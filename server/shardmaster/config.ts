@@ -1,6 +1,6 @@
 // Numbered configurations: which group owns which shard. Configuration 0 has no groups and assigns
 // every shard to gid 0. A decided configuration never changes. Numbers are consecutive, except
-// across a rebuild.
+// where the shardmasters lost data and rebuilt their history (rebuild/).
 
 import { type ByteString, fnv1a } from '../base/bytes.ts'
 import type { CancelChange, Cancelled } from './cancel.ts'
@@ -8,7 +8,7 @@ import type { ClusterIdentity } from './identity.ts'
 import type { RecoveryChange } from './recovery-change.ts'
 import type { Restore, RestoreChange } from './restore.ts'
 
-/** How a key maps to its shard. `first-byte` is the rule of the original course. */
+/** How a key maps to its shard: by the hash of the whole key, or by its first byte alone. */
 export type Partitioner = 'hash' | 'first-byte'
 
 export type ShardMove = { readonly shard: number; readonly gid: number }
@@ -17,7 +17,7 @@ export type ShardMove = { readonly shard: number; readonly gid: number }
 export type Cause =
   | { readonly op: 'init' }
   | (RestoreChange & { readonly actor: string; readonly reason: string })
-  /** The history continues here after a gap. `from`: the newest configuration that survived. */
+  /** The history was rebuilt after a loss. `from` is the newest configuration that survived. */
   | {
       readonly op: 'rebuild'
       readonly from: number
@@ -78,13 +78,18 @@ export type Config = {
    * expect ''.) Missing if no group has changed.
    */
   readonly addresses?: Readonly<Record<string, readonly string[]>>
-  /** A floor for key versions: see epoch.ts. Missing until the first recovery or restore. */
+  /** A floor for key versions (epoch.ts). Missing until the first recovery or restore raises it. */
   readonly epoch?: number
-  /** Gid → the configuration that gave up waiting for shards from that group. */
+  /**
+   * Gid of a group that has left → the number of the configuration in which the cluster gave up
+   * waiting for that group's shards.
+   */
   readonly abandoned?: Readonly<Record<string, number>>
   /** The latest restore of the whole cluster. Missing if none was ever begun. */
   readonly restore?: Restore
-  /** Missing until the first change at cluster version 4. */
+  /**
+   * What tells this cluster from all others. Missing until the first change at cluster version 4.
+   */
   readonly identity?: ClusterIdentity
   readonly cause: Cause
   /** Wall time of the decision, in ms since 1970, as logged by the leader. */
@@ -109,7 +114,10 @@ export function placesOf(
   return Object.hasOwn(groups, name) ? (groups[name] ?? null) : null
 }
 
-/** The replica ids that a group should have; null if never set, so its membership stays. */
+/**
+ * The replica ids that a group should have. Null if the group has no entry in `addresses`, in which
+ * case it keeps its present members.
+ */
 export function idsOf({ addresses }: Config, gid: number): readonly number[] | null {
   const places = addresses?.[String(gid)]
   if (places === undefined) return null

@@ -25,14 +25,17 @@ export type ReadRequest = Extract<
   { type: 'plan' | 'balance' | 'query' | 'history' }
 >
 
-/** As JSON. Omits `holders` if it is the same as `shards`, which it nearly always is. */
+/** Encodes a configuration as JSON. Omits `holders` if it is the same as `shards`, as is usual. */
 export function encodeConfig(config: Config): Uint8Array {
   const { holders, ...rest } = config
   const isSame = holders === config.shards
   return Buffer.from(JSON.stringify(isSame ? rest : { ...rest, holders }), 'utf8')
 }
 
-/** The order of the fields is fixed: groups store the result, and replicas compare those bytes. */
+/**
+ * Decodes a stored configuration. The order of the result's fields must not change: groups encode
+ * and store the result, and replicas compare those bytes.
+ */
 export function decodeConfig(bytes: Uint8Array): Config {
   const json = record(parse(bytes))
   const { pinned, addresses, num, shards, groups, partitioner } = fromJson(placement, { ...json })

@@ -1,6 +1,7 @@
-// Tracks groups that have left but still report shards. Such a group serves its shards until they
-// are copied, which may take hours, and must be monitored until then. Not replicated: the leader
-// receives all polls, and followers only some.
+// Tracks groups that have left the configuration but still hold shards. Such a group serves its
+// shards until they are copied, which may take hours, and must be monitored until then. Groups
+// report their shards whenever they poll a shardmaster for new configurations. This state is not
+// replicated: the leader receives all polls, and followers only some.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
@@ -19,7 +20,10 @@ export class DepartedGroups {
     this.history = history
   }
 
-  /** Any group's poll also expires old entries. `shards`: how many shards the group reports. */
+  /**
+   * Records that a group has reported holding `shards` shards. Also drops the groups that have gone
+   * silent or rejoined.
+   */
   onPoll(gid: number, shards: number, { now: { micros }, store }: Context): void {
     const { latest } = this.history
     if (latest === null) return
@@ -37,7 +41,7 @@ export class DepartedGroups {
     return Object.fromEntries([...this.groups].map(([gid, { addresses }]) => [gid, addresses]))
   }
 
-  /** Null if the group never joined. */
+  /** The group's addresses in the last configuration that contained it; null if it never joined. */
   private lastAddressesOf(gid: number, store: Context['store']): readonly string[] | null {
     if (this.history.formerServers(store, gid) === null) return null
     for (let num = this.history.latestNum; num >= 0; num--) {

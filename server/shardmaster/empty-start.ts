@@ -1,6 +1,6 @@
 // Lets a group that has lost all its disks start empty. That is a recovery (recovery.ts) from an
-// empty log. `--begin-empty` works only once: after the group has been seen running with that flag,
-// an unmounted volume must not be accepted as another loss.
+// empty log. `--begin-empty` works only once: if the flag stays on the command line, a volume that
+// later fails to mount must not be accepted as another loss.
 //
 // Store: `b` + gid in decimal → an empty value once the flag is used up. Deleted by a join.
 
@@ -25,6 +25,7 @@ export class EmptyStarts {
   private readonly lastContacts: LastContacts
   /** Gid → the newest configuration whose moves the group has finished, and when it polled, µs. */
   private readonly settled = new Map<number, { readonly num: number; readonly at: number }>()
+  /** When leadership last changed, µs. */
   private leadsSince = 0
 
   constructor(history: ConfigHistory, lastContacts: LastContacts) {
@@ -37,6 +38,10 @@ export class EmptyStarts {
     this.leadsSince = now.micros
   }
 
+  /**
+   * Records a group's progress from its configuration poll. Proposes an empty start if the group
+   * asks for one, or marks its `--begin-empty` flag as used if nothing was lost.
+   */
   onPoll(
     gid: number,
     { after, life, isNew, hasFlag = false, settled }: Poll,
@@ -56,17 +61,18 @@ export class EmptyStarts {
   }
 
   /**
-   * The first configuration for a group whose empty start was decided in configuration `decided`.
-   * The group replays all moves that others have not finished, so it fetches shards that are still
-   * at their source. Null if this replica cannot tell yet: only a leader that has heard the groups
-   * can.
+   * The number of the first configuration to send to a group whose empty start was decided in
+   * configuration `decided`. The group replays all moves that other groups have not finished, so it
+   * fetches the shards that are still at their source. Null if this replica cannot tell yet: only a
+   * leader that has had time to receive the groups' polls can.
    */
   firstFor(gid: number, decided: number, context: Context): number | null {
     const { isLeader, now, store } = context
     const { history } = this
     if (history.read(store, decided)?.cause.op !== 'recover') return decided
     if (!isLeader || now.micros - this.leadsSince < CONFIG_POLL_TIMEOUT_MS * 1000) return null
-    // Moves that the group itself had finished need no report from an unresponsive peer.
+    // Moves that this group had finished before its loss are not replayed for a silent group's
+    // sake.
     const own = this.settled.get(gid)?.num ?? 0
     const finished = Number.isFinite(own) ? own : 0
     let first = Math.min(decided, Math.max(finished, this.firstForUnreported(gid, context)))
@@ -78,20 +84,22 @@ export class EmptyStarts {
       if (now.micros - at < GROUP_SILENT_MS * 1000) first = Math.min(first, num)
       else if (mayHold) first = Math.min(first, Math.max(finished, num))
     }
-    // Between a cancelled move and its record, configurations name the wrong holder.
+    // Start before any cancelled move: until the cancellation is recorded, configurations name the
+    // wrong holder.
     for (const later of history.newestFirst(store, HISTORY_MAX)) {
       if (later.num <= first) break
       for (const { config } of cancelledIn(later)?.handoffs ?? [])
         first = Math.min(first, config - 1)
     }
-    // The configuration of the decision itself moves no shard.
+    // There is nothing to replay if only `decided` remains, since that configuration moves no
+    // shard.
     const isIdle = first + 1 >= decided
     return isIdle ? decided : Math.max(first, history.firstFor(store, gid))
   }
 
   /**
-   * 0 if some other group has not polled this leader, since that group may be in the middle of any
-   * move. Otherwise Infinity.
+   * The bound that silent groups put on `firstFor`. It is 0 if some other group has not polled this
+   * leader, since that group may be in the middle of any move, and otherwise Infinity.
    */
   private firstForUnreported(gid: number, { now, store }: Context): number {
     const { abandoned = {} } = this.history.latest ?? {}

@@ -1,6 +1,6 @@
-// The events of the shardmasters' state machine. Every replica applies the same log and emits the
-// same events. `isLeader`: whether the emitting replica was the leader. `loggedMs`: the wall time
-// at which the leader logged the command.
+// The events of the shardmasters' state machine. Every replica emits the events of the commands
+// that it applies. In all events, `isLeader` says whether the emitting replica was the leader, and
+// `loggedMs` is the wall time at which the leader logged the command.
 
 import type { Cause } from './config.ts'
 
@@ -35,7 +35,7 @@ export type ShardmasterEvent =
       readonly actor: string
       readonly isLeader: boolean
     }
-  /** On the leader: a group knows a configuration that this history lacks, so data was lost. */
+  /** The leader has found that a group knows a configuration which the shardmasters have lost. */
   | {
       readonly type: 'historyMissing'
       readonly gid: number

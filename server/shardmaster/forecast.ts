@@ -5,12 +5,12 @@ import type { Forecast, PlannedMove } from './operation.ts'
 import type { Pace, ReportedSizes } from './sizes.ts'
 
 /**
- * Time to compare and delete a copied shard, as a fraction of the copy's. The next copy overlaps
- * it.
+ * The time to verify and delete a copied shard at its source, as a fraction of the time to copy it.
+ * This work overlaps with the next copy.
  */
 const CLEARING_SHARE = 0.5
 
-/** Null if nothing is copied, or if a shard's size is unknown. */
+/** Estimates the moves' duration and pause; null if nothing is copied or a size is unknown. */
 export function forecastOf(
   moves: readonly PlannedMove[],
   sizes: Pick<ReportedSizes, 'paceOf'>,
@@ -33,7 +33,10 @@ export function forecastOf(
   return { seconds: Math.ceil(seconds), pauseMs: Math.ceil(pauseMicros / 1_000) }
 }
 
-/** A copy is throttled if either group has clients. */
+/**
+ * The copy rate and pause to expect between two groups. A group with clients throttles the copy, so
+ * its figures take precedence.
+ */
 function paceBetween(source: Pace | null, destination: Pace | null): Pace {
   if (source?.hasClients !== true && destination?.hasClients === true) return destination
   return source ?? USUAL_PACES.busy

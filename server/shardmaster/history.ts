@@ -6,7 +6,7 @@
 //   `l` → the latest num
 //   `g` + gid (4 bytes, big-endian) → the num of the group's last join, followed by its number of
 //       joins if more than one; never deleted
-//   `e` → the gaps that rebuilds have left
+//   `e` → the gaps in the numbering, each left by a rebuild after the shardmasters lost data
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter } from '../base/bytes.ts'
@@ -28,18 +28,18 @@ const GAPS = 'e'
 
 export class ConfigHistory {
   private newest: Config | null = null
-  /** By num. The highest numbers are kept. */
+  /** Number → decoded configuration. When the cache is full, the highest numbers are kept. */
   private readonly cache = new Map<number, CacheEntry>()
   private cachedBytes = 0
-  /** Ascending: the configurations between `after` and `next` were lost, or never issued. */
+  /** The gaps in ascending order. Numbers between `after` and `next` were lost, or never issued. */
   private gaps: { readonly after: number; readonly next: number }[] = []
 
-  /** The history has no gap from this number on: the last rebuilt configuration, or 0. */
+  /** The number from which the history has no gap: that of the last rebuild, or 0. */
   get first(): number {
     return this.gaps.at(-1)?.next ?? 0
   }
 
-  /** The number that follows `num`. */
+  /** The configuration number that follows `num`, skipping a gap. */
   successor(num: number): number {
     return this.gaps.find(({ after, next }) => num >= after && num < next)?.next ?? num + 1
   }
@@ -48,7 +48,7 @@ export class ConfigHistory {
     return this.gaps.find(({ next }) => next === num)?.after ?? num - 1
   }
 
-  /** Null until configuration 0 has been applied. */
+  /** The latest configuration; null until configuration 0 has been applied. */
   get latest(): Config | null {
     return this.newest
   }
@@ -114,8 +114,9 @@ export class ConfigHistory {
   }
 
   /**
-   * The first configuration for a group that has none. If its gid was used before, that is the last
-   * configuration without the group: earlier ones concern a former incarnation, whose data is gone.
+   * The number of the first configuration to send to a group that has none yet. That is 0, unless
+   * the gid was used before: then it is the last configuration without the group, since earlier
+   * ones concern a former incarnation whose data is gone.
    */
   firstFor(store: StoreReader, gid: number): number {
     const { num, joins } = readJoins(store, gid)
@@ -132,7 +133,8 @@ export class ConfigHistory {
   }
 
   /**
-   * As many configurations as fit in one message, from `num` + 1 or from the last rebuild if later.
+   * The configurations after `num`, as many as fit in one message. If the last rebuild came after
+   * `num`, they start at that rebuild.
    */
   after(store: StoreReader, num: number): readonly Config[] {
     const configs: Config[] = []
@@ -188,7 +190,7 @@ export class ConfigHistory {
   }
 }
 
-/** `joins`: how often the group has joined. `num`: the configuration of its last join. */
+/** Reads how often a group has joined (`joins`), and the configuration of its last join (`num`). */
 function readJoins(
   store: StoreReader,
   gid: number,

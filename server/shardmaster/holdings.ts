@@ -1,6 +1,6 @@
-// The shards that each group reported holding in its latest poll. Not replicated, and up to one
-// poll old. Used to guide clients to the source of an unfinished move, and to check a forced
-// cancellation.
+// The shards that each group reported holding in its latest configuration poll. This state is not
+// replicated, and is up to one poll old. It guides clients to the source of an unfinished move, and
+// is used to check that a forced cancellation of a move is safe.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import { type Config, placesOf } from './config.ts'
@@ -20,11 +20,11 @@ export class Holdings {
   private readonly reports = new Map<number, Report>()
 
   onPoll(gid: number, held: Report['held'], micros: number): void {
-    // At cluster version 0 a forwarded poll does not name its group.
+    // Ignore gid 0: at cluster version 0, a poll forwarded by a follower does not name its group.
     if (gid !== 0) this.reports.set(gid, { at: micros, held })
   }
 
-  /** `departed`: the addresses of groups that have left. */
+  /** The unfinished moves. `departed` has the addresses of groups that have left. */
   pending(latest: Config, departed: Config['groups'], micros: number): readonly PendingHandoff[] {
     return [...this.recent(micros)].flatMap(([from, { held }]) => {
       const byOwner = new Map<number, number[]>()

@@ -19,8 +19,9 @@ export const identitySchema = object<ClusterIdentity>({
 })
 
 /**
- * The core has no randomness, but `formation` is derived from the shardmasters' random
- * incarnations.
+ * Creates an identity from the time and the id of the shardmasters' log (`formation`). The core has
+ * no randomness, but that id derives from random values. `isNew` is false for a cluster that gets
+ * its identity in an upgrade.
  */
 export function newIdentity(formation: string, wallMs: number, isNew: boolean): ClusterIdentity {
   const hex = (seed: string): string => fnv1aBytes(Buffer.from(seed)).toString(16).padStart(8, '0')

@@ -20,7 +20,8 @@ import type { ShardmasterReply } from './operation.ts'
 type Poll = Pick<Extract<Message, { type: 'configPoll' }>, 'after' | 'life' | 'isNew'>
 
 /**
- * Recorded for a group that holds shards but missed a rebuild. Matches any non-empty incarnation.
+ * The incarnation recorded for a group that holds shards but did not report when the shardmasters
+ * were rebuilt. Any incarnation that has data matches it.
  */
 export const UNKNOWN_INCARNATION = '?'
 
@@ -32,6 +33,7 @@ export class LastContacts {
     this.polledAt.set(gid, micros)
   }
 
+  /** Whether the group has polled recently enough to count as alive. */
   has(gid: number, micros: number): boolean {
     const at = this.polledAt.get(gid)
     return at !== undefined && micros - at < GROUP_SILENT_MS * 1000
@@ -55,7 +57,8 @@ export function isOtherIncarnation(
 ): boolean {
   if (!context.rules.current.knowsLives || latest === null || !isPresent(latest, gid)) return false
   const { id: before } = readIncarnation(context.store, gid)
-  // A group that has just bootstrapped is at cluster version 0, whose polls name no incarnation.
+  // A poll at cluster version 0 names no incarnation. If it also shows that the group has no
+  // configuration although one is on record, the group has just bootstrapped again.
   if (life === undefined) return before !== '' && after < (before === UNKNOWN_INCARNATION ? 1 : 0)
   const { micros } = context.now
   if (before === life) {
@@ -66,7 +69,8 @@ export function isOtherIncarnation(
     if (context.isLeader) context.propose(encodeCommand({ type: 'meet', gid, before, life }), null)
     return false
   }
-  // The poll comes from a forced recovery. That was a mistake if the old majority still polls.
+  // Accept an incarnation that a forced recovery made from the recorded one, unless the recorded
+  // one still polls: then the recovery was a mistake.
   const isSurvivor = isSupersededBy(before, life) && !lastContacts.has(gid, micros)
   const mayBegin = isNew && !context.rules.current.recovers
   if (context.isLeader && (before === '' || mayBegin || isSurvivor)) {
@@ -75,7 +79,10 @@ export function isOtherIncarnation(
   return before !== '' && !isSurvivor
 }
 
-/** Has no effect if the record has changed since the command was proposed. */
+/**
+ * Applies a `meet` command, which records a group's incarnation. Has no effect if the record has
+ * changed since the command was proposed.
+ */
 export function applyMeet(
   transaction: StoreTransaction,
   { gid, before, life }: Extract<Command, { type: 'meet' }>,
@@ -87,8 +94,8 @@ export function applyMeet(
 }
 
 /**
- * Records the incarnation that a recovery decided on. `beginsIn`: the configuration in which the
- * group may start empty; null to keep the recorded one.
+ * Records the incarnation that a recovery decided on. `beginsIn` is the configuration in which the
+ * group may start empty, or null to keep the recorded one.
  */
 export function replaceIncarnation(
   transaction: StoreTransaction,
@@ -113,7 +120,10 @@ export function forgetIncarnation(transaction: StoreTransaction, gid: number): v
   if (readIncarnation(transaction, gid).id !== '') transaction.delete(incarnationKey(gid))
 }
 
-/** `id`: '' if none is recorded. `from`: the configuration of the group's empty start, or 0. */
+/**
+ * Reads a group's record. `id` is its incarnation, or '' if none is recorded. `from` is the
+ * configuration in which the group started empty, or 0.
+ */
 export function readIncarnation(
   store: StoreReader,
   gid: number,

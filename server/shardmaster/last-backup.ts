@@ -30,8 +30,9 @@ const JOBS_KEY = 'backupJobs'
 const HOUR_MS = 3_600_000
 
 /**
- * The job of a report without a name, from an older shardctl or an older cluster version. The
- * default deadlines map to shardctl's default names, so a job keeps its record through an upgrade.
+ * The job name for a report that has none, because it comes from an older shardctl or cluster
+ * version. The default deadlines map to shardctl's default job names, so a job keeps its record
+ * through an upgrade.
  */
 export function jobOfUnnamed(alertAfterMs: number): string {
   return alertAfterMs > 0 && alertAfterMs <= HOUR_MS ? 'follow' : 'scheduled'
@@ -50,12 +51,12 @@ export function readLastBackup(store: StoreReader): LastBackup | null {
   return { ...last, jobs }
 }
 
-/** The only record that cluster version 3 stores. */
+/** Stores the last backup of any job. Cluster version 3 stores only this record, and no jobs. */
 export function writeLastBackup(transaction: StoreTransaction, last: Deadline): void {
   transaction.put(KEY, new ByteWriter().uint(last.at).uint(last.alertAfterMs).done())
 }
 
-/** Returns why the report is refused, or null. */
+/** Records a job's backup, or retires the job. Returns why the report is refused, or null. */
 export function applyJobReport(
   transaction: StoreTransaction,
   { job: name, alertAfterMs }: JobReport,
@@ -81,7 +82,7 @@ export function applyJobReport(
   return null
 }
 
-/** At least 1, because 0 means never. */
+/** The ms from `fromMs` until the first job is overdue, at least 1; 0 if no job has a deadline. */
 function untilFirstDeadline(jobs: readonly BackupJob[], fromMs: number): number {
   const left = jobs
     .filter(job => job.alertAfterMs > 0)

@@ -43,9 +43,9 @@ import { Subscribers } from './subscribers.ts'
 import { type TokenAction, versionRefusal } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 
-/** `shardCount` and `partitioner` are ignored once configuration 0 exists. */
+/** The settings of a shardmaster. `shardCount` and `partitioner` apply only to a new cluster. */
 export type ShardmasterOptions = {
-  /** 1 … SHARDS_MAX. */
+  /** The number of shards, from 1 to SHARDS_MAX. */
   readonly shardCount: number
   readonly partitioner: Partitioner
   /** A newer cluster version is activated only by an operator, never automatically. */
@@ -162,8 +162,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   /**
-   * The lost majority may have given this command's configuration number to another configuration.
-   * If the command was in fact decided, the groups report its result.
+   * Whether a forced recovery drops this command if it is not known to be decided. That holds for
+   * commands that make a configuration, because the lost majority may have used the number for
+   * another one. If the command was in fact decided, the groups report its result.
    */
   omitsUndecided(command: Uint8Array, version: number): boolean {
     const { type } = decodeCommand(command)
@@ -172,7 +173,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return takesNumber && RULES[version]?.rebuildsHistory === true
   }
 
-  /** Skips the replica's own keys, which are not a function of the applied slot. */
+  /**
+   * The next chunk of the store, for comparing replicas. Skips the replica's own keys, which may
+   * differ between replicas at the same slot.
+   */
   partOf(transaction: StoreTransaction, { after }: PartAsked): Part {
     const from = after === '' ? FIRST_KEY : `${after}\0`
     return partOf(transaction.range({ from, to: '\xff' }))
@@ -229,7 +233,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (isTrusted) this.emptyStarts.onPoll(gid, message, context)
     const isUnknown =
       isTrusted && isOtherIncarnation(gid, message, latest, this.pollContext(context))
-    // Forwarded by another shardmaster, which responds to the group itself.
+    // A poll that another shardmaster has forwarded needs no response: that shardmaster responds.
     if (from.gid === context.self.gid) return
     const { leader, self, rules } = context
     const isForLeader =
@@ -249,7 +253,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (!isLeader || !rules.current.cancelsMoves) return
     const { latestNum, first } = this.state.history
     if (report.base !== latestNum || this.rebuild.refusal(context) !== null) return
-    // A rebuild has already voided these moves.
+    // Ignore moves from before the last rebuild of the history, which has already voided them.
     if (report.handoffs.some(({ config }) => config < first)) return
     context.propose(encodeCommand({ ...report, type: 'cancelled' }), null)
   }
@@ -295,7 +299,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return latest === null ? null : idsOf(latest, 0)
   }
 
-  /** No URL is needed: responses go to the address that a group's message came from. */
+  /**
+   * Always null: a shardmaster needs no URL of a group, since it responds to a message's sender.
+   */
   urlOf(): string | null {
     return null
   }
@@ -367,8 +373,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   /**
-   * Null while a group lags in the upgrade: that group could not adopt a configuration with an
-   * identity, not even one that repairs it.
+   * The identity to give the cluster with the next change; null if it has one already. Also null
+   * while a group lags in the upgrade: that group could not adopt a configuration with an identity,
+   * not even one that repairs the group.
    */
   private identityToPropose(latest: Config, context: Context): ClusterIdentity | null {
     if (latest.identity !== undefined || context.life === null) return null
@@ -482,12 +489,15 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 }
 
-/** A definite rejection. Also used by a leader that has no configuration yet. */
+/**
+ * Replies `notLeader`, so the request had no effect. A leader with no configuration does so too.
+ */
 function refuseAsFollower(id: number, context: Context): void {
   const leader = context.isLeader ? null : context.leader
   context.reply(id, { type: 'notLeader', leader })
 }
 
+/** Rejects the request if the replica did not accept its proposal or read. */
 function refuseUnlessTaken(id: number, taken: Taken, context: Context): void {
   if (taken === 'overloaded') context.reply(id, { type: 'overloaded' })
   if (taken === 'notLeader') refuseAsFollower(id, context)
@@ -506,7 +516,10 @@ function problemOfRequest({ session, ifConfig, actor, reason }: ChangeRequest): 
   return isTooLong ? `reason: at most ${REASON_LENGTH_MAX} characters` : null
 }
 
-/** Excludes the largest safe integer, because the log encodes some numbers as n + 1. */
+/**
+ * Whether the log can encode the number. The largest safe integer is excluded, because some numbers
+ * are encoded as n + 1.
+ */
 function isLoggable(value: number): boolean {
   return Number.isSafeInteger(value + 1) && Number.isInteger(value) && value >= 0
 }

@@ -1,11 +1,13 @@
-// The messages by which groups and shardmasters agree on the cluster version (`rules`). They are
-// declared as in paxos/message.ts.
+// The messages by which groups and shardmasters agree on the cluster version (`rules`). Each
+// declaration lists the message's fields, and then the message types that may answer it.
 
 import type { Address } from '../base/contract.ts'
 import { GROUP_SERVERS_MAX, GROUPS_MAX } from '../base/limits.ts'
 import type { MemberRules } from '../base/machine.ts'
 import { list, type MessageOf, message, nullable, object, uint } from '../base/schema.ts'
 
+// `knows` is the newest cluster version that a replica supports, and `marked` is the version that
+// its log requires.
 const member = object<MemberRules>({ replica: uint, knows: nullable(uint), marked: uint })
 export const memberRules = list(member, GROUP_SERVERS_MAX)
 export const addresses = list(
@@ -15,10 +17,14 @@ export const addresses = list(
 
 export const UPGRADE_MESSAGES = {
   /**
-   * A group's cluster version, and the newest that each member supports. Forwarded to the leader.
+   * A group reports its cluster version, and the newest that each member supports. A shardmaster
+   * that is not the leader forwards the report.
    */
   groupRules: message({ gid: uint, rules: uint, members: memberRules }, ['clusterRules']),
-  /** The shardmasters' cluster version, which all groups must adopt. */
+  /**
+   * The shardmasters announce their cluster version, which all groups must adopt. `without` lists
+   * the replicas that the upgrade does not wait for.
+   */
   clusterRules: message({ rules: uint, without: addresses }),
 }
 

@@ -28,7 +28,7 @@ export type Change =
   /** Asks the sources to keep shards that they have not handed over yet. */
   | CancelChange
 
-/** Includes the changes that only nodes request. */
+/** Any change, including the recovery and restore steps that `Change` leaves out. */
 export type AnyChange = Change | RecoveryChange | RestoreChange
 
 /** What a balancing plan evens out: requests a second, or stored bytes. */
@@ -40,7 +40,10 @@ export type ShardmasterRequest =
       readonly change: AnyChange
       readonly actor: string
       readonly reason: string
-      /** Rejected with `conditionFailed` unless this is the latest number; null: unconditional. */
+      /**
+       * The change fails with `conditionFailed` unless this is the latest configuration's number.
+       * Null makes the change unconditional.
+       */
       readonly ifConfig: number | null
       readonly session: RequestId
     }
@@ -58,20 +61,22 @@ export type ShardmasterRequest =
   | { readonly type: 'tokens'; readonly action: TokenAction | null }
   /** The unfinished moves, as the groups last reported them to the leader. */
   | { readonly type: 'handoffs' }
-  /** The preview of a rebuild. Without a leader, any replica responds. */
-  | { readonly type: 'planRebuild' }
   /**
-   * Rebuilds the state from the groups, if needed. `servers`: the shardmasters' new addresses, or
-   * [] to keep them.
+   * Previews a rebuild of the shardmasters' lost state. If there is no leader, any replica
+   * responds.
    */
+  | { readonly type: 'planRebuild' }
+  /** Rebuilds the shardmasters' state from the groups, if they have lost data. */
   | {
       readonly type: 'rebuild'
+      /** The groups to proceed without, if they have not reported. */
       readonly without: readonly number[]
+      /** The shardmasters' new addresses, or [] to keep the present ones. */
       readonly servers: readonly string[]
       readonly actor: string
       readonly reason: string
     }
-  /** A backup was just made; see LastBackup. */
+  /** Reports that a backup was just made, and that the next is overdue after `alertAfterMs`. */
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   | ({ readonly type: 'backupJob' } & JobReport)
   /** Which cluster versions the replicas support, and which replicas an upgrade waits for. */
@@ -83,8 +88,9 @@ export type PlannedMove = {
   readonly shard: number
   readonly from: number
   readonly to: number
-  /** As last reported by the owner; null when unknown. */
+  /** The shard's keys, as last reported by its owner; null if unknown. */
   readonly keys: number | null
+  /** The shard's bytes, as last reported by its owner; null if unknown. */
   readonly bytes: number | null
 }
 
@@ -95,9 +101,12 @@ export type Forecast = {
   readonly pauseMs: number
 }
 
+/** The preview of a change. */
 export type Plan = {
+  /** The number of the configuration that the plan starts from. */
   readonly base: number
   readonly change: AnyChange
+  /** Shard → its owner after the change. */
   readonly shards: readonly number[]
   readonly moves: readonly PlannedMove[]
   /** Shards per group before and after, by gid. */
@@ -109,7 +118,7 @@ export type Plan = {
   /** The fewest moves that reach an even assignment. Equals `moves.length` for a join or leave. */
   readonly movesMin: number
   readonly warnings: readonly string[]
-  /** Missing if nothing moves, or if sizes are unknown. */
+  /** The estimated duration. Missing if nothing moves, or if sizes are unknown. */
   readonly forecast?: Forecast
   /** Balancing plans only: sentences that explain the moves. */
   readonly explanation?: readonly string[]
@@ -123,16 +132,18 @@ export type Plan = {
   }[]
 }
 
-/** `rules`: the group's cluster version; null if it has not reported. */
+/** One group's progress in an upgrade. */
 export type GroupUpgrade = {
   readonly gid: number
+  /** The group's cluster version; null if it has not reported. */
   readonly rules: number | null
   readonly members: readonly MemberRules[]
 }
 
 export type UpgradeView = {
-  /** The cluster version in effect. `newest` is the highest that this release supports. */
+  /** The cluster version in effect. */
   readonly rules: number
+  /** The highest cluster version that this release supports. */
   readonly newest: number
   /** The shardmasters as group 0, and all joined groups. */
   readonly groups: readonly GroupUpgrade[]
@@ -155,7 +166,7 @@ export type ShardmasterReply =
   | { readonly type: 'history'; readonly configs: readonly Config[] }
   | { readonly type: 'plan'; readonly plan: Plan }
   | { readonly type: 'handoffs'; readonly handoffs: readonly PendingHandoff[] }
-  /** Definite: the change cannot be made. */
+  /** The request was rejected, and had no effect. `latest` is the latest configuration's number. */
   | {
       readonly type: 'refused'
       readonly kind: 'unknown-group' | 'conflict' | 'bad-request'
@@ -165,8 +176,8 @@ export type ShardmasterReply =
   | { readonly type: 'conditionFailed'; readonly latest: number }
   | { readonly type: 'requestMismatch' }
   | { readonly type: 'sessionExpired' }
-  /** Definite: nothing was done here; `leader` is a replica id or null when unknown. */
+  /** This replica did nothing. `leader` is the replica id to try, or null if it is unknown. */
   | { readonly type: 'notLeader'; readonly leader: number | null }
   | { readonly type: 'overloaded' }
-  /** Indefinite: the request may still take effect. Retry with the same request number. */
+  /** The request may still take effect. The client should retry with the same request number. */
   | { readonly type: 'unknown' }

@@ -1,6 +1,7 @@
-// Makes a balancing plan last by pinning. Pinning only the shards that move is not enough: a hot
-// shard usually stays where it is, and the next join or leave would fill its group again
-// (rebalance.ts spares only groups with a pinned shard).
+// Pins the shards of a balancing plan to their groups, so that later joins and leaves do not undo
+// the plan. Pinning only the shards that move is not enough: a hot shard usually stays where it is,
+// and the next join or leave would give its group more shards again (rebalance.ts spares only
+// groups with a pinned shard).
 
 import type { ShardMove } from './config.ts'
 import type { Plan } from './operation.ts'
@@ -9,7 +10,10 @@ import type { Plan } from './operation.ts'
 export const UNEVEN = 'leaves the groups uneven'
 export const NOTHING_CHANGES = 'nothing changes'
 
-/** The members of a balancing plan that differ once it pins its moved and its heavy shards. */
+/**
+ * The `change` and `warnings` of a balancing plan that pins both the shards that it moves and the
+ * `heavy` ones, each of which alone exceeds a group's fair share.
+ */
 export function pinnedBalance(
   moved: readonly ShardMove[],
   { heavy = [], warnings }: Pick<Plan, 'heavy' | 'warnings'>,

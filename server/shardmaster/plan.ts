@@ -173,7 +173,7 @@ function gidsIn(moves: readonly PlannedMove[], side: 'from' | 'to'): number[] {
   return [...new Set(moves.map(move => move[side]))].sort((left, right) => left - right)
 }
 
-/** Null if any move's size is unknown. */
+/** The total keys or bytes of the moves; null if any move's size is unknown. */
 function sumOf(moves: readonly PlannedMove[], field: 'keys' | 'bytes'): number | null {
   let sum = 0
   for (const move of moves) {

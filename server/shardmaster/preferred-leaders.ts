@@ -3,11 +3,12 @@
 
 import type { Config } from './config.ts'
 
-/** gid → replica id. A group whose replicas all share one machine has no preference. */
+/** Gid → the id of the preferred leader. Omits groups whose replicas all share one machine. */
 export function preferredLeaders(groups: Config['groups']): ReadonlyMap<number, number> {
   const leadersOn = new Map<string, number>()
   const preferred = new Map<number, number>()
-  // Integer keys are in ascending order, so a group with a new, higher gid moves no other leader.
+  // Objects list integer keys in ascending order, so a new group with a higher gid changes no other
+  // group's leader.
   for (const [gid, urls] of Object.entries(groups)) {
     const replicas = urls.flatMap((url, id) => {
       if (!URL.canParse(url)) return []

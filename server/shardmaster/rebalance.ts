@@ -11,9 +11,9 @@
 import { assert } from '../base/assert.ts'
 
 /**
- * Returns the new owners, shard → gid. `shards`: the current owners. `gids`: the groups from now
- * on, ascending; if there are none, all shards go to gid 0. `pinned`: shards of these groups that
- * must not move.
+ * Returns each shard's new owner. `shards` has the current owners. `gids` lists the groups from now
+ * on, ascending; if it is empty, all shards go to gid 0. `pinned` lists the shards that must not
+ * move, all of which belong to groups in `gids`.
  */
 export function rebalance(
   shards: readonly number[],

@@ -1,13 +1,15 @@
-// The changes that recovery.ts applies, as requests and as causes of configurations.
+// The changes by which an operator recovers from a group's loss of data. They appear in requests
+// and as the causes of configurations; recovery.ts applies them.
 
 import { SHARDS_MAX } from '../base/limits.ts'
 import { list, nullable, text, uint, union, variant } from '../base/schema.ts'
 
 export type RecoveryChange =
   /**
-   * The group continues from one replica, whose log has the id `formation`. In the resulting
-   * configuration, `formation` is that log's new id. If `replica` is null, the group continues with
-   * all replicas of that log, which keeps its id.
+   * The group continues from the log with the id `formation`. If `replica` is set, only that
+   * replica survives: the log gets a new id, which is the `formation` in the resulting
+   * configuration. If `replica` is null, all replicas of the log continue, and the log keeps its
+   * id.
    */
   | {
       readonly op: 'recover'

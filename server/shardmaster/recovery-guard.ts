@@ -1,6 +1,6 @@
-// Rejects the recovery or abandonment of a group that is still alive. Only a group's leader polls,
-// and a leader steps down without a majority. So a recent poll proves that a majority is alive,
-// even if the operator cannot reach it.
+// Rejects the recovery or abandonment of a group that is still alive. Only a group's leader polls
+// the shardmasters for configurations, and a leader steps down without a majority. So a recent poll
+// proves that a majority is alive, even if the operator cannot reach it.
 
 import { GROUP_SILENT_MS } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
@@ -13,7 +13,10 @@ import { isRecoveryChange, type RecoveryChange } from './recovery-change.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
 
-/** Ends a transient rejection. Released versions of shardctl match this text, so it must not change. */
+/**
+ * The last words of a rejection that may soon pass. Released versions of shardctl match this text,
+ * so it must not change.
+ */
 export const RETRY_HINT = `if it has just failed, retry in ${GROUP_SILENT_MS / 1000} s`
 
 /** Whether a recovery was rejected only because its group was alive a moment ago. */
@@ -31,7 +34,10 @@ export class RecoveryGuard {
     this.leadsSince = now.micros
   }
 
-  /** Ignores polls from an incarnation that was replaced, or that bootstrapped on empty disks. */
+  /**
+   * Records a poll as a sign of life, unless it comes from an incarnation that was replaced or that
+   * bootstrapped on empty disks.
+   */
   onPoll(gid: number, poll: { life?: string; after: number }, { now, store }: Context): void {
     const { id } = readIncarnation(store, gid)
     const { life = poll.after < 0 ? '' : id } = poll

@@ -56,7 +56,8 @@ export function applyRecovery(
     return conflict(`replica ${gid}/${replica} was removed: give it an address again first`)
   }
   const formation = recoveredLogId(change.formation, num, replica)
-  // With its addresses on record, the survivor promotes the replicas that come back empty.
+  // Record the group's addresses, so that the surviving replica promotes the others when they come
+  // back empty.
   const addresses = { ...latest.addresses, [gid]: places }
   const cause = { ...change, formation, actor, reason }
   return { type: 'config', config: { ...next, addresses, cause } }

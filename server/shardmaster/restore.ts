@@ -1,6 +1,6 @@
-// A restore of the whole cluster is framed by two configurations. Groups that have adopted the
-// first reject all clients. The second makes the restored data visible, or has the groups discard
-// it. No shard moves in between.
+// A restore of the whole cluster from a backup begins with one configuration and ends with another.
+// Groups that have adopted the first reject all clients. The second makes the restored data
+// visible, or has the groups discard it. No shard moves in between.
 
 import { MESSAGE_TEXT_MAX } from '../base/limits.ts'
 import { integer, object, oneOf, optional, text, uint } from '../base/schema.ts'
@@ -9,17 +9,23 @@ import { nextEpoch } from './epoch.ts'
 export const RESTORE_STEPS = ['begin', 'finish', 'abandon'] as const
 export const RESTORE_PHASES = ['loading', 'finished', 'abandoned'] as const
 export const BACKUP_ID = /^[\da-f]{64}$/
-/** Leaves room for hundreds of later epochs below 2^53. */
+/**
+ * The highest key version that a backup may contain. The limit leaves room below 2^53 for the
+ * version floor (epoch.ts) to rise hundreds of times.
+ */
 export const BACKUP_VERSION_MAX = 2 ** 53 - 2 ** 50
 
-/** The latest restore. Later configurations keep it. */
+/** The state of the latest restore, which every later configuration carries on. */
 export type Restore = {
   /** The checksum of the backup. */
   readonly backup: string
   /** The number of the configuration that began the restore. */
   readonly since: number
   readonly phase: (typeof RESTORE_PHASES)[number]
-  /** The cluster that was backed up: its identity, or else its name. From cluster version 4. */
+  /**
+   * The cluster that was backed up: its identity, or else its name. Recorded from cluster version 4
+   * on.
+   */
   readonly source?: string
 }
 
@@ -27,9 +33,9 @@ export type RestoreChange = {
   readonly op: 'restore'
   readonly step: (typeof RESTORE_STEPS)[number]
   readonly backup: string
-  /** The highest version in the backup. */
+  /** The highest key version in the backup. */
   readonly version: number
-  /** As in Restore; the step `begin` records it. */
+  /** The cluster that was backed up. The step `begin` records it in the configuration. */
   readonly source?: string | undefined
 }
 
@@ -65,15 +71,17 @@ export function isRestoring(config: Pick<Latest, 'restore'> | null): boolean {
 }
 
 /**
- * A join during a restore is rejected outside the log: a new group retries under one request
- * number, and its session would repeat a logged rejection for ever.
+ * Whether a new group's join must wait for a restore to end. Such a join is rejected without being
+ * logged: the group retries under one request number, and its session would repeat a logged
+ * rejection for ever.
  */
 export function joinMustWait(latest: Latest, gid: number): boolean {
   return isRestoring(latest) && !Object.hasOwn(latest.groups, gid)
 }
 
 /**
- * What the step sets in the next configuration, or why it is refused. Each step resets all watches.
+ * The fields that a restore step sets in the next configuration, or why the step is refused. Each
+ * step raises the epoch, which resets all watches.
  */
 export function restoreStep(
   latest: Latest,

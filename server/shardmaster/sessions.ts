@@ -30,8 +30,8 @@ export function countSessions(store: StoreReader): number {
 }
 
 /**
- * One step of expiry. An idle session first loses its kept replies (`retire`), and is later deleted
- * (`forget`). Returns how many sessions were deleted.
+ * Runs one step of the expiry scan. An idle session first loses its stored replies (`retire`), and
+ * is later deleted (`forget`). Returns how many sessions were deleted.
  */
 export function expireSessions(
   transaction: StoreTransaction,
@@ -51,7 +51,8 @@ export function expireSessions(
 }
 
 /**
- * Whether a step would change anything, and where the next begins. Avoids logging useless steps.
+ * Whether a step of the expiry scan would change anything, and where the next step begins. The
+ * leader uses this to avoid logging useless steps.
  */
 export function previewExpiry(
   store: StoreReader,
@@ -71,7 +72,10 @@ function actionFor(session: Session, bounds: Bounds, wallMs: number): 'keep' | '
   return idleMs > bounds.idleMs && session.kept.length > 0 ? 'retire' : 'keep'
 }
 
-/** Reads the whole step first, because a range must not be modified while it is iterated. */
+/**
+ * Reads the sessions of one step into an array, because the store must not be modified while a
+ * range is iterated. `next` is the client to continue after, or '' at the end.
+ */
 function readStep(
   store: StoreReader,
   { after, limit }: Pick<Bounds, 'after' | 'limit'>,

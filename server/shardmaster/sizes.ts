@@ -7,17 +7,18 @@ import type { Config } from './config.ts'
 
 type Poll = Extract<Message, { type: 'configPoll' }>
 
-/** Keys, bytes and load of one shard, as groups report them with their polls. */
+/** Keys, bytes and load of one shard, as its group reports them in configuration polls. */
 export type ShardSize = Poll['sizes'][number]
+/** The copy rate and the pause of requests that a group expects of a shard move. */
 export type Pace = NonNullable<Poll['pace']>
 
 export class ReportedSizes {
-  /** By shard. `by`: the group that reported the size. */
+  /** Shard → its last reported size, and the group that reported it (`by`). */
   private readonly sizes = new Map<number, ShardSize & { readonly by: number }>()
   private readonly paces = new Map<number, Pace>()
   private keysTotal = 0
 
-  /** A shard's newest report replaces earlier ones. */
+  /** Records the report of group `by`. A shard's newest report replaces earlier ones. */
   take(by: number, { sizes, pace }: Pick<Poll, 'sizes' | 'pace'>, shardCount: number): void {
     if (pace !== undefined) this.paces.set(by, pace)
     for (const size of sizes) {

@@ -119,7 +119,7 @@ export class ShardmasterState {
     return { type: 'backupRecorded', at: applied.wallMs }
   }
 
-  /** Two leaders may each have proposed configuration 0, with different options. The first wins. */
+  /** Appends configuration 0 unless it exists: two leaders may each have proposed their own. */
   private init(config: Config, context: ApplyContext): void {
     if (this.history.latest === null) this.append(config, context)
   }
@@ -146,7 +146,7 @@ export class ShardmasterState {
     { configs, formations }: Extract<Command, { type: 'rebuild' }>,
     context: ApplyContext,
   ): void {
-    // The rebuild was proposed twice.
+    // Ignore a rebuild that was proposed twice and is already applied.
     if ((configs[0]?.num ?? 0) <= this.history.latestNum) return
     for (const config of configs) this.append(config, context)
     for (const [gid, formation] of formations)
@@ -155,7 +155,7 @@ export class ShardmasterState {
 
   private change(command: ChangeCommand, context: ApplyContext): ShardmasterReply {
     const latest = this.history.latest
-    // The first leader proposes configuration 0 before it accepts any change.
+    // Not expected: the first leader proposes configuration 0 before it accepts any change.
     if (latest === null) return { type: 'notLeader', leader: null }
     const { transaction, applied } = context
     const { session: id } = command
@@ -167,7 +167,7 @@ export class ShardmasterState {
     if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, context)
     const outcome = this.run(command, latest, context)
     if (session === null) this.sessions += 1
-    const reply = encodeOutcome(kept(outcome, applied.rules))
+    const reply = encodeOutcome(storedOutcome(outcome, applied.rules))
     const run = { id, fingerprint, reply, at: applied.wallMs }
     const next = remember(session, run, applied.rules.session)
     writeSession(transaction, id.client, next)
@@ -280,7 +280,8 @@ export class ShardmasterState {
   }
 }
 
-function kept(outcome: Outcome, { keepsRefusalWords }: Rules): Outcome {
+/** The outcome as a session stores it. Only cluster version 0 stores a rejection's text. */
+function storedOutcome(outcome: Outcome, { keepsRefusalWords }: Rules): Outcome {
   return outcome.type === 'refused' && !keepsRefusalWords ? { ...outcome, detail: '' } : outcome
 }
 

@@ -19,9 +19,9 @@ type Poll = Extract<Message, { type: 'configPoll' }>
 export class Subscribers {
   private readonly history: ConfigHistory
   private readonly emptyStarts: EmptyStarts
-  /** By request id. */
+  /** The waiting clients, by request id. */
   private readonly watches = new WaitList<number, number>(WATCHES_MAX)
-  /** By the polling replica's `gid/replica`. */
+  /** The waiting replicas of groups, by `gid/replica`. */
   private readonly polls = new WaitList<string, Address>(CONFIG_POLLS_MAX)
   /** The newest configuration that waiting subscribers were notified of. */
   private notifiedNum = -1
@@ -36,7 +36,8 @@ export class Subscribers {
   }
 
   /**
-   * µs of the monotonic clock. 0 if a configuration arrived by snapshot and is still to be sent.
+   * When the next subscriber needs a response, in µs of the monotonic clock. 0 if a configuration
+   * has arrived by snapshot and has not been sent yet.
    */
   get wakeAt(): number {
     const { watches, polls } = this
@@ -45,7 +46,10 @@ export class Subscribers {
     return Math.min(watches.firstDeadline, polls.firstDeadline)
   }
 
-  /** A client wants the configuration after `after`. A negative number accepts any. */
+  /**
+   * Responds to a client with the configuration after `after`, now or once it exists. A negative
+   * `after` asks for the first configuration.
+   */
   onWatch(id: number, after: number, context: Context): void {
     const waiter = { requester: id, after: Math.max(after, -1) }
     if (waiter.after < this.history.latestNum) {
@@ -56,7 +60,10 @@ export class Subscribers {
     if (dropped !== null) context.reply(dropped.requester, { type: 'overloaded' })
   }
 
-  /** A replica of a group wants the configurations after `after`. Replaces its earlier poll. */
+  /**
+   * Responds to a group's replica with the configurations after `after`, now or once they exist.
+   * The poll replaces that replica's earlier one.
+   */
   onPoll(requester: Address, after: number, context: Context): void {
     const key = `${requester.gid}/${requester.replica}`
     const waiter = { requester, after: Math.max(after, -1) }
@@ -94,7 +101,10 @@ export class Subscribers {
     for (const watch of this.watches.takeBehind(latestNum)) this.answerWatch(watch, context)
   }
 
-  /** Makes groups poll again after a rebuild: their earlier polls had no incarnation check. */
+  /**
+   * Sends empty responses after a rebuild of the history, so that the groups poll again. Their
+   * waiting polls were not checked against the incarnations that the rebuild recorded.
+   */
   private dismissPolls({ send }: Context): void {
     const latest = this.history.latestNum
     for (const { requester, after } of this.polls.takeBehind(latest)) {

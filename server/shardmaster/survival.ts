@@ -1,14 +1,15 @@
-// The steps of a membership change, and how many more failures the group survives before, during
-// and after it. The shardmasters' plan counts addresses; shardctl and the dashboard count live
-// replicas.
+// Describes a change of a group's replicas: its steps, and how many more failures the group
+// survives before, during and after it. The shardmasters' plan assumes that every replica runs;
+// shardctl and the dashboard use the observed state.
 
 import { parseBaseUrl } from './base-url.ts'
 import { type Config, placesOf } from './config.ts'
 
 /** A group's observed and desired membership. */
 export type MembershipChange = {
-  /** Base URLs by replica id, with '' for a removed replica. */
+  /** The present base URLs by replica id, with '' for a removed replica. */
   readonly before: readonly string[]
+  /** The desired base URLs, in the same form. */
   readonly after: readonly string[]
   /** Ids of the voters, according to the leader; null if no leader responds. */
   readonly voters: readonly number[] | null
@@ -22,7 +23,7 @@ export type MembershipChange = {
 export type Survival = {
   readonly now: number
   readonly during: number
-  /** Once the new replicas are running and have been promoted. */
+  /** The count once the new replicas are running and have been promoted. */
   readonly after: number
   /** Ids of the replicas that keep their address and do not respond. */
   readonly silent: readonly number[]
@@ -40,8 +41,9 @@ export function spareOf(healthy: number, voters: number): number {
 }
 
 /**
- * A leader removes unresponsive voters first and healthy ones last (paxos/promotion.ts), so no step
- * is worse than the first or the last. A replica whose address changes counts as down meanwhile.
+ * Counts the failures that the group tolerates. A leader removes unresponsive voters first and
+ * healthy ones last (paxos/promotion.ts), so no step is worse than the first or the last. A replica
+ * whose address changes counts as down during the change.
  */
 export function survivalOf({
   before,

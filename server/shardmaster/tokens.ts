@@ -27,7 +27,9 @@ export type TokenAction =
       readonly force: boolean
       readonly actor: string
     }
-  /** Entries that a node's copy has and the table lacks, after the shardmasters were recovered. */
+  /**
+   * Adds the entries that a node's copy has and the table lacks, after the shardmasters lost data.
+   */
   | { readonly op: 'merge'; readonly entries: readonly TokenEntry[] }
 
 const entries = list(tokenEntry, TOKEN_BATCH_MAX)
@@ -51,6 +53,9 @@ export function versionRefusal(action: TokenAction, rules: Rules): string | null
   return !rules.hasJobRoles && named.some(hasJobRole) ? JOB_ROLES_REFUSAL : null
 }
 
+/**
+ * The table's revision, and the latest creation time among the invalid entries that were dropped.
+ */
 type Counters = { readonly revision: number; readonly forgottenUpTo: number }
 
 const PREFIX = 't'
@@ -60,7 +65,7 @@ export class TokenTable {
   private readonly byHash = new Map<string, TokenEntry>()
   private counters: Counters = { revision: 0, forgottenUpTo: 0 }
 
-  /** Grows with every change. */
+  /** A counter that grows with every change of the table. */
   get revision(): number {
     return this.counters.revision
   }
@@ -79,7 +84,7 @@ export class TokenTable {
     }
   }
 
-  /** Returns the entries that changed, or why the action is refused. */
+  /** Applies an action. Returns the entries that changed, or why the action is refused. */
   apply(
     action: TokenAction,
     transaction: StoreTransaction,
@@ -93,7 +98,8 @@ export class TokenTable {
       this.byHash.set(entry.hash, entry)
       transaction.put(PREFIX + entry.hash, Buffer.from(JSON.stringify(entry)))
     }
-    // While copies are merged the table is incomplete, and must not declare the rest forgotten.
+    // Only a create drops old entries. During a merge the table is incomplete, and raising
+    // `forgottenUpTo` would invalidate the tokens that are still to be merged.
     const forgotten = action.op === 'create' ? this.forgetOldest(transaction, applied) : 0
     const forgottenUpTo = Math.max(this.counters.forgottenUpTo, forgotten)
     this.counters = { revision: this.revision + 1, forgottenUpTo }
@@ -152,7 +158,10 @@ export function isFullAdmin({ role, prefix }: TokenEntry): boolean {
   return role === 'admin' && prefix === undefined
 }
 
-/** An admin token may be revoked only if another one lasts at least as long. */
+/**
+ * Why revoking the tokens in `going` could lock the operator out; null if it cannot. An admin token
+ * may be revoked only if another one lasts at least as long.
+ */
 function lockoutRefusal(
   going: readonly TokenEntry[],
   all: readonly TokenEntry[],

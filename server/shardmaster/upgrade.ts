@@ -32,7 +32,7 @@ export class Upgrade {
   private readonly reports = new Map<number, Report>()
   /** Since when all replicas support the newest version, µs. */
   private readyAt = NEVER
-  /** When to check that next, µs. */
+  /** When to check next whether all replicas support the newest version, µs. */
   private checkAt = NEVER
 
   constructor(history: ConfigHistory, isHeld: boolean) {
@@ -40,7 +40,7 @@ export class Upgrade {
     this.isHeld = isHeld
   }
 
-  /** A new leader collects all reports again. */
+  /** Starts over when leadership changes, since a new leader must collect all reports again. */
   onLeadership({ isLeader, now }: Context): void {
     this.reports.clear()
     this.readyAt = NEVER
@@ -54,15 +54,15 @@ export class Upgrade {
       context.send([{ gid: self.gid, replica: leader }], report)
     }
     if (from.gid === self.gid) return
-    // Shardmasters on an unmounted volume start at the newest version, and must not force it on old
-    // groups.
+    // Shardmasters without a history may be running on an unmounted volume. They start at the
+    // newest cluster version, and must not force it on existing groups.
     if (this.history.latestNum <= 0 && report.rules > 0) return
     const { current, without } = rules
     const to = { gid: from.gid, replica: from.replica }
     context.send([to], { type: 'clusterRules', rules: current.number, without })
   }
 
-  /** µs of the monotonic clock. */
+  /** When `tick` is next due, in µs of the monotonic clock. */
   get wakeAt(): number {
     return this.checkAt
   }
@@ -105,8 +105,8 @@ export class Upgrade {
   }
 
   /**
-   * The replicas that belong to no known group. A group outside the configuration counts if it
-   * reports, since it follows the cluster version too.
+   * The given replicas that belong to no known group. A group outside the configuration is known if
+   * it reports, since it follows the cluster version too.
    */
   private unknownReplicas(replicas: readonly Address[], context: Context): readonly Address[] {
     const groups = this.groups(context)

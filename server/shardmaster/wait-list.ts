@@ -20,7 +20,7 @@ export class WaitList<Key, Requester> {
     this.sizeMax = sizeMax
   }
 
-  /** If the list is full, evicts and returns the oldest waiter. `micros` is the current time. */
+  /** Adds a waiter at the time `micros`. If the list overflows, evicts and returns the oldest. */
   add(key: Key, waiter: Waiter<Requester>, micros: number): Waiter<Requester> | null {
     const deadline = micros + CONFIG_POLL_MS * 1000
     this.waiters.delete(key)

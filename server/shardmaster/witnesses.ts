@@ -7,13 +7,16 @@ import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader } from '../base/store.ts'
 import type { ConfigHistory } from './history.ts'
 
-/** A group's newest configuration: its number and, from newer releases, when it was decided. */
+/**
+ * A group's newest configuration. `after` is its number, and `at` is when it was decided, which
+ * only newer releases report.
+ */
 type Known = { readonly after: number; readonly at?: number | undefined }
 type Witness = { readonly gid: number; readonly config: number }
 
 export class Witnesses {
   private readonly history: ConfigHistory
-  /** By gid. `since`: when the evidence first arrived, µs. */
+  /** Gid → the unknown configuration that the group reported, and since when (µs). */
   private readonly ahead = new Map<number, Known & { readonly since: number }>()
 
   constructor(history: ConfigHistory) {
@@ -21,8 +24,10 @@ export class Witnesses {
   }
 
   /**
-   * Only an emptied group withdraws its evidence. A lower number does not: a group's new leader
-   * knows only the adopted configuration.
+   * Records a group as a witness if its newest configuration is unknown here. The record is
+   * withdrawn only if the group reports having no configuration at all. A lower number is not
+   * enough, because a group's new leader knows only the adopted configuration, not later received
+   * ones.
    */
   observe(
     { gid }: { readonly gid: number },
@@ -36,7 +41,7 @@ export class Witnesses {
     this.ahead.set(gid, { after, at, since: now.micros })
   }
 
-  /** Whether this history has other contents under the same number. */
+  /** Whether this history has a different configuration under the same number. */
   differs({ after, at }: Known, store: StoreReader): boolean {
     if (at === undefined || after < this.history.first) return false
     return (this.history.read(store, after)?.at ?? at) !== at
@@ -51,7 +56,10 @@ export class Witnesses {
     return null
   }
 
-  /** A witness whose evidence has lasted. A leader that was just deposed is briefly behind too. */
+  /**
+   * A witness whose evidence is at least HISTORY_MISSING_MS old. Newer evidence proves nothing,
+   * because a leader that was just deposed is briefly behind too.
+   */
   confirmed(store: StoreReader, micros: number): Witness | null {
     return this.first(store, micros - HISTORY_MISSING_MS * 1000)
   }

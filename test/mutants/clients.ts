@@ -279,7 +279,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-first-attempt-forgotten',
     file: 'server/client/retry.ts',
-    find: 'made !== null || time.hasTime()',
+    find: 'started !== null || time.hasTime()',
     replace: 'time.hasTime()',
     by: { file: 'test/server/client/clerk.test.ts', test: 'flight at the deadline' },
   },

@@ -70,8 +70,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'pinned-shard-moved-by-a-join',
     file: CHANGE,
-    find: 'rebalance(latest.shards, gidsOf(made.groups), pinned)',
-    replace: 'rebalance(latest.shards, gidsOf(made.groups))',
+    find: 'rebalance(latest.shards, gidsOf(fields.groups), pinned)',
+    replace: 'rebalance(latest.shards, gidsOf(fields.groups))',
     by: moves('a pinned shard stays'),
   },
   {
@@ -84,7 +84,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'pin-outlives-its-group',
     file: CHANGE,
-    find: 'return Object.hasOwn(made.groups, String(latest.shards[shard]))',
+    find: 'return Object.hasOwn(fields.groups, String(latest.shards[shard]))',
     replace: 'return shard >= 0',
     by: moves('a pinned shard stays'),
   },

@@ -1,6 +1,6 @@
-// The messages by which shardmasters that lost their history learn the cluster's state from the
-// groups. The shardmasters may know no addresses, so a survey is always sent in response to a
-// group.
+// The messages by which shardmasters that lost their history rebuild it: they send a `survey`, and
+// each group responds with a `groupReport`. The shardmasters may know no addresses, so a survey is
+// always sent in response to a message from the group.
 
 import { GROUPS_MAX, SHARDS_MAX } from '../../base/limits.ts'
 import {
@@ -22,8 +22,12 @@ export type Reservation = { readonly num: number; readonly by: string }
 
 export type ReportedShard = {
   readonly shard: number
-  /** `frozen`: handed to `peer`, which may have installed it. `awaited`: expected from `peer`. */
+  /**
+   * `held`: the group has the whole shard. `frozen`: it was handed to `peer`, which may have
+   * installed it. `awaited`: it is expected from `peer`. `gone`: the group no longer has it.
+   */
   readonly state: 'held' | 'frozen' | 'awaited' | 'gone'
+  /** The other group of the shard's move; 0 if there is none. */
   readonly peer: number
   /** The configuration that led to this state. */
   readonly config: number
@@ -43,6 +47,7 @@ export type GroupReport = {
   readonly configs: readonly Config[]
   /** The configuration that decided the group's last recovery; 0: none. */
   readonly recoveredIn: number
+  /** The highest reservation that the group has logged. */
   readonly reservation: Reservation | null
   readonly shards: readonly ReportedShard[]
   /** Gid → base URLs, including groups that have left. */
@@ -58,8 +63,9 @@ export type RebuildPlan = {
   readonly need: 'recovered' | 'behind' | null
   /** The groups have had enough time to report. */
   readonly isComplete: boolean
-  /** This shardmaster's newest configuration. `newest` includes those that groups reported. */
+  /** The number of this shardmaster's newest configuration. */
   readonly own: number
+  /** The number of the newest configuration that this shardmaster or any group knows. */
   readonly newest: number
   /** The number with which the history continues. */
   readonly next: number

@@ -14,7 +14,9 @@ export type Placement = {
   readonly holders: readonly number[]
   /** The groups of `newest`, and those that have left but still hold shards. */
   readonly groups: Config['groups']
+  /** The groups that are silent, have no leader, or have no data. */
   readonly absent: readonly number[]
+  /** The shards whose holder is only a guess, or is absent. */
   readonly unlocated: readonly number[]
   /** Gid → how many of its shards have a newer copy in another group. */
   readonly duplicates: ReadonlyMap<number, number>
@@ -24,7 +26,8 @@ type GroupRecord = ReportedShard & { readonly gid: number }
 
 export function locateShards(own: Config, reports: Reports): Placement {
   const reported = [...reports.values()].flatMap(({ configs }) => configs)
-  // Of two with the same number the older wins: the other was made after the history was lost.
+  // Of two configurations with the same number, the older wins: the newer was made after the
+  // history was lost.
   const configs = [own, ...reported].sort((a, b) => a.num - b.num || b.at - a.at)
   const newest = configs.at(-1) ?? own
   const isAbsent = (gid: number): boolean => gid !== 0 && !hasReported(reports.get(gid))
@@ -55,7 +58,10 @@ export function hasReported(report: GroupReport | undefined): boolean {
   return report?.isLeader === true && hasData(report)
 }
 
-/** Empty shardmasters hand out configuration 0 to any group, so it is no evidence of data. */
+/**
+ * Whether the group has adopted a configuration above 0. Configuration 0 is no evidence of data,
+ * because empty shardmasters hand it to any group.
+ */
 export function hasData({ configs }: GroupReport): boolean {
   return (configs[0]?.num ?? 0) > 0
 }
@@ -74,6 +80,7 @@ function recordsByShard(reports: Reports): ReadonlyMap<number, readonly GroupRec
   return records
 }
 
+/** The holder according to the group that installed the shard last; null if that is not known. */
 function holderIn(
   [last]: readonly GroupRecord[],
   isAbsent: (gid: number) => boolean,
@@ -83,7 +90,11 @@ function holderIn(
   return isAbsent(last.peer) ? last.peer : last.gid
 }
 
-/** The first absent group that was assigned the shard after it was last seen. */
+/**
+ * Guesses the holder of a shard that no group reports holding. If groups await the shard, the
+ * earliest such move decides. Otherwise the guess is the first absent group that was assigned the
+ * shard after it was last seen.
+ */
 function guessHolder(
   of: { shard: number; known: readonly GroupRecord[]; configs: readonly Config[] },
   isAbsent: (gid: number) => boolean,

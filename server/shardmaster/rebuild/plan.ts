@@ -1,4 +1,5 @@
-// Computes a rebuild's preview, and the configurations with which the history continues.
+// Computes the preview of a rebuild, which restores the shardmasters' lost history from the groups'
+// reports, and the configurations with which the history then continues.
 
 import { RULES } from '../../base/rules.ts'
 import { gidsOf } from '../change.ts'
@@ -9,13 +10,15 @@ import type { GroupReport, PlannedGroup, RebuildPlan } from './messages.ts'
 import { hasData, type Placement, type Reports } from './placement.ts'
 
 /**
- * The lost shardmasters may have issued up to this many numbers that no reporting group has seen.
+ * How many configuration numbers a rebuild skips at least. The lost shardmasters may have issued
+ * numbers that no reporting group has seen.
  */
 export const NUMBER_GAP = 1_000
 
 /**
- * A number at least NUMBER_GAP above all known ones, and above the reservations of other
- * shardmaster incarnations. An own reservation yields the same number again.
+ * The number of the rebuilt configuration: at least NUMBER_GAP above all known numbers, including
+ * those that earlier shardmasters have reserved at the groups. A reservation by these shardmasters,
+ * whose log has the id `formation`, yields the same number again.
  */
 export function nextNumber(newest: Config, reports: Reports, formation: string): number {
   let highest = newest.num

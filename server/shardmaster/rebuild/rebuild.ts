@@ -32,7 +32,8 @@ const TICK_MICROS = 200_000
 const REQUEST_MICROS = 8_000_000
 const WAITERS_MAX = 100
 /**
- * After a forced recovery the operator has this long to request the rebuild; then the leader does.
+ * After a forced recovery the operator has this long to request the rebuild. Then the leader starts
+ * the rebuild by itself, with the request UNATTENDED.
  */
 const UNATTENDED_MICROS = 4_000_000
 const UNATTENDED: Request = {
@@ -53,12 +54,15 @@ export class Rebuild {
   private readonly history: ConfigHistory
   private readonly peers: readonly string[]
   private pending: { readonly request: Request; readonly until: number } | null = null
+  /** The ids of the requests that wait for the rebuild's outcome. */
   private waiters: number[] = []
   private isProposed = false
+  /** When leadership last changed, µs. */
   private leadsSince = 0
+  /** The last seen `history.first`, which changes when a rebuild is applied. */
   private first = 0
 
-  /** `peers`: base URLs of the shardmasters, from this node's flags. */
+  /** `peers` are the base URLs of the shardmasters, from this node's flags. */
   constructor(history: ConfigHistory, peers: readonly string[]) {
     this.peers = peers
     this.history = history
@@ -82,7 +86,7 @@ export class Rebuild {
     return this.problem === null ? RETRY : this.conflict(this.problem)
   }
 
-  /** Updates `problem`. */
+  /** Updates `problem`, and emits an event when a problem first appears. */
   private review(context: Context): void {
     const { isLeader, now, store, event } = context
     const before = this.problem
@@ -96,7 +100,10 @@ export class Rebuild {
     event({ type: 'historyMissing', gid: witness?.gid ?? 0, config: witness?.config ?? 0, latest })
   }
 
-  /** False if this history cannot be trusted to respond to the group, not even with a rejection. */
+  /**
+   * Checks a group's configuration poll for signs of lost history. Returns false if the history
+   * cannot be trusted, so that the group must get no response, not even a rejection.
+   */
   onPoll(gid: number, poll: Extract<Message, { type: 'configPoll' }>, context: Context): boolean {
     this.witnesses.observe({ gid }, poll, context)
     this.review(context)
@@ -105,7 +112,8 @@ export class Rebuild {
 
   onReport(from: Sender, report: GroupReport, context: Context): void {
     const newest = report.configs.at(-1)
-    // Reports count as evidence too, because a group without a leader does not poll.
+    // A report can reveal lost configurations too. A group without a leader reports but never
+    // polls.
     if (newest !== undefined)
       this.witnesses.observe(from, { after: newest.num, at: newest.at }, context)
     this.review(context)
@@ -176,14 +184,15 @@ export class Rebuild {
   }
 
   /**
-   * Below cluster version 3 a survivor keeps its history, unless a group shows that it is behind.
+   * Takes the place of a rebuild below cluster version 3, which has none. A forcibly recovered
+   * shardmaster keeps its history, unless a group shows that the history is behind.
    */
   private continueUnchanged(latest: Config, context: Context): void {
     const { now, rules, store, life } = context
     if (this.isStale(context) && rules.members().length === 1) {
       this.survey.open(null, context)
       const ahead = [...this.survey.reports(now.micros).values()].find(supportsRebuild)
-      // The survivor has missed the upgrade too, so it adopts the groups' cluster version.
+      // A group is at a newer cluster version: this replica has missed the upgrade, and adopts it.
       if (ahead !== undefined) return rules.change({ rules: ahead.rules, without: [] })
       if (now.micros - this.leadsSince < SURVEY_MICROS) return
     }
@@ -224,7 +233,8 @@ export class Rebuild {
       return null
     }
     const isListed = need === 'recovered' || placesOf(placement.newest, 0) !== null
-    // A survivor promotes only the replicas that a configuration lists.
+    // List the shardmasters' addresses: a forcibly recovered replica promotes only the replicas
+    // that a configuration lists.
     const servers =
       request.servers.length > 0 ? request.servers : (placesOf(latest, 0) ?? this.peers)
     const shardmasters = isListed && servers.length > 0 ? servers : placesOf(latest, 0)

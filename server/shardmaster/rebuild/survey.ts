@@ -1,5 +1,6 @@
-// Collects the groups' reports on one shardmaster. Not replicated, and it needs no leader: the
-// preview of a forced recovery comes from a replica that has lost its majority.
+// Collects the groups' reports of their configurations and shards, from which lost shardmaster
+// state is rebuilt. A survey is not replicated and needs no leader, because the preview of a forced
+// recovery comes from a replica that has lost its majority.
 
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -9,14 +10,15 @@ import type { Reports } from './placement.ts'
 type Context = Pick<MachineContext<never>, 'now' | 'send' | 'rules' | 'self'>
 type Received = { readonly gid: number; readonly report: GroupReport; readonly at: number }
 
-/** Every running group polls at least twice in this time. */
+/** How long a survey waits for reports. Every running group polls at least twice in this time. */
 export const SURVEY_MICROS = 3_000_000
 /** How long a survey stays open, and how long a report remains valid. */
 const KEEP_MICROS = 5_000_000
 
 export class Survey {
-  /** By sender. */
+  /** The sender's `gid/replica` → its latest report. */
   private readonly received = new Map<string, Received>()
+  /** The configuration number that the groups are asked to reserve, if any. */
   private reservation: Reservation | null = null
   private openedAt = 0
   private closesAt = Number.NEGATIVE_INFINITY
@@ -71,7 +73,10 @@ export class Survey {
   }
 }
 
-/** A recovered group supersedes its former replicas, even if those still have a leader. */
+/**
+ * Orders reports from least to most current. Recoveries are compared first: a recovered group
+ * supersedes its former replicas, even if those still have a leader.
+ */
 function byCurrency(a: Received, b: Received): number {
   const adopted = ({ report }: Received): number => report.configs[0]?.num ?? -1
   return (
