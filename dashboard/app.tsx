@@ -51,6 +51,7 @@ export type DashboardOptions = {
   /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
   readonly ownHosts: readonly string[]
   readonly loginLink: LoginLink | null
+  /** Receives unexpected errors, which indicate a bug in the dashboard. */
   readonly onFault: (error: unknown) => void
 }
 
@@ -90,7 +91,8 @@ export class Dashboard {
   private async respond(request: Request): Promise<Response> {
     const { headers, method } = request.req.raw
     const { path } = request.req
-    // Served for any Host: Prometheus bypasses the proxy, and this route ignores cookies.
+    // /metrics is served for any Host: Prometheus bypasses the proxy, and the route ignores
+    // cookies.
     if (path === '/metrics' && method === 'GET') return this.metrics(request)
     const foreign = hostProblem(headers.get('host') ?? undefined, this.ownHosts)
     if (foreign !== null) return this.responses.error(request, null, 421, foreign)
@@ -197,7 +199,7 @@ export class Dashboard {
     return redirect(wanted === '/' ? '/login' : `/login?to=${encodeURIComponent(wanted)}`)
   }
 
-  /** The page that held a form which was submitted after its session had ended. */
+  /** The page to return to after a login, if a form was submitted after its session had ended. */
   private refererPage(request: globalThis.Request): string {
     const from = request.headers.get('referer') ?? ''
     if (!URL.canParse(from)) return '/'
@@ -234,7 +236,7 @@ export class Dashboard {
     }
     const html = await this.responses.rendered(partOf(model, target.part, context, pageUrl))
     const response = htmlResponse(200, html)
-    // Lets dashboard.js tell our response from a proxy's error or login page.
+    // This header lets dashboard.js distinguish our response from a proxy's error or login page.
     response.headers.set('shardglass-part', target.part)
     return response
   }
@@ -268,6 +270,7 @@ export class Dashboard {
     return new Response(isHead ? null : this.streams.stream(url, page, context), { headers })
   }
 
+  /** Handles a form post: checks the role and the CSRF secret, then runs the action. */
   private async act(request: Request, session: Session): Promise<Response> {
     const { path } = request.req
     const action = this.actionOf(path)

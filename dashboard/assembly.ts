@@ -32,9 +32,12 @@ export type AssemblyOptions = Omit<
   readonly onFault: (error: unknown) => void
   readonly nowMs: () => number
   readonly loginLink: LoginLink | null
-  /** The dashboard's reader token, if it has one. */
+  /**
+   * Returns the token with which the dashboard polls the cluster; null if it has none of its own.
+   */
   readonly ownToken?: () => string | null
   readonly log?: Log
+  /** Replaces the network in tests. */
   readonly source?: ClusterSource
   /** The shardmasters' current URLs, which may differ from the flags. */
   readonly currentShardmasters?: () => readonly string[]
@@ -44,7 +47,7 @@ export type AssembledDashboard = {
   readonly app: Dashboard
   readonly services: Services
   readonly sessions: Sessions
-  /** Options for the HTTP server that nodes use too, so the same limits apply. */
+  /** Options for the HTTP server. Nodes use the same server, so the same limits apply. */
   readonly http: Omit<HttpServerOptions, 'host' | 'port'>
   close(): Promise<void>
 }
@@ -143,7 +146,7 @@ function httpApp(app: Dashboard, auth: Auth, onFault: (error: unknown) => void) 
   }
 }
 
-/** Never called: the dashboard accepts no peer credential. */
+/** Handlers that the server requires but never calls: the dashboard accepts no peer credential. */
 const NO_PEERS: Pick<HttpServerOptions, 'onPeerPost' | 'onUpgrade'> = {
   onPeerPost: () => Promise.reject(new Error('a dashboard has no peers')),
   onUpgrade: (_request, socket) => void socket.destroy(),

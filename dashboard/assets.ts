@@ -34,8 +34,8 @@ export class Assets {
     this.urls = {
       style: this.add('dashboard.css', join(folder, 'dashboard.css'), 'text/css; charset=utf-8'),
       script: this.add('dashboard.js', join(folder, 'dashboard.js'), SCRIPT),
-      // One file for both: htmx scans the page as soon as its script has run, so an extension
-      // loaded later would miss the scan.
+      // htmx and its extension are served as one file: htmx scans the page as soon as its script
+      // has run, so an extension loaded later would miss the scan.
       htmx: this.add(
         'htmx.js',
         HTMX.map(path => join(htmx, path)),
@@ -45,7 +45,7 @@ export class Assets {
     }
   }
 
-  /** Null when there is no such file. */
+  /** The response for an asset's path; null if there is no such asset. */
   response(path: string, acceptEncoding: string): Response | null {
     const asset = this.byPath.get(path)
     if (asset === undefined) return null

@@ -10,7 +10,10 @@ export type Target = {
   readonly part: string | null
 }
 
-/** Splits `/groups/1.json` or `/groups/1/-/replicas` into the page's path and the form wanted. */
+/**
+ * Splits `/groups/1.json` or `/groups/1/-/replicas` into the page's path and what is requested of
+ * the page: its JSON, or one named fragment (`part`).
+ */
 export function targetOf(path: string): Target {
   const part = /^(.+)\/-\/([a-z]+)$/.exec(path)
   if (part !== null) return { path: part[1] ?? '', isJson: false, part: part[2] ?? '' }
@@ -40,7 +43,9 @@ export function isTextEncoded(text: string): boolean {
 
 export const NOT_UTF8 = 'Keys and names must be valid UTF-8.'
 
-/** Allows only local paths, so that the login cannot redirect to another site. */
+/**
+ * Returns `to` if it is a local path, else `/`, so that a login cannot redirect to another site.
+ */
 export function safeTarget(to: string | null): string {
   return to !== null && /^\/(?![/\\])[\x21-\x7e]*$/.test(to) ? to : '/'
 }

@@ -1,5 +1,5 @@
-// One stream of server-sent events per open page. After each poll of the cluster, every part of the
-// page that changed is sent whole. Viewers of the same page share one rendering.
+// Serves one stream of server-sent events per open page. After each poll of the cluster, every part
+// (live HTML fragment) that changed is sent whole. Viewers of the same page share one rendering.
 
 import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
@@ -9,16 +9,24 @@ import { rendered, withBasePath } from './views/html.ts'
 import { partOf } from './views/part.tsx'
 
 const STREAMS_MAX = 300
-/** Heartbeats show the page that the stream is alive, and end expired streams without a poll. */
+/**
+ * The interval of heartbeats. They show the page that the stream is alive, and close the stream of
+ * an expired session even if no poll happens.
+ */
 const HEARTBEAT_MS = 3_000
 
+/** Part name → its rendered HTML. */
 type Parts = ReadonlyMap<string, string>
 
 export class LiveStreams {
   private readonly reader: ClusterReader
   private readonly sessions: Sessions
+  /** One function per open stream, which closes that stream. */
   private readonly ends = new Set<() => void>()
-  /** Reader access and page URL → the parts rendered for one version of the cluster view. */
+  /**
+   * Caches the rendered parts for one version of the cluster view. The key is the page's URL and
+   * whether the viewer has the reader role.
+   */
   private readonly shared = new Map<
     string,
     { readonly version: number; readonly parts: Promise<Parts> }
@@ -59,7 +67,8 @@ export class LiveStreams {
         const sent = new Map<string, string>()
         let isBusy = false
         const send = (text: string): void => control.enqueue(Buffer.from(text))
-        // Also drop a client that has stopped reading, instead of buffering its events.
+        // A stream ends with its session, or when its client has stopped reading and events pile
+        // up.
         const shouldEnd = (): boolean =>
           !sessions.isValid(context.session) || (control.desiredSize ?? 0) < -20
         const beat = (): void => (shouldEnd() ? stop() : send('event: beat\ndata: .\n\n'))
@@ -99,7 +108,7 @@ export class LiveStreams {
 
   private parts(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
     const { version } = this.reader.view
-    // A monitor must not receive parts rendered with a reader's token.
+    // A session with only the monitor role must not receive parts rendered with a reader's token.
     const key = `${hasRole(context.session, 'reader')} ${url}`
     const known = this.shared.get(key)
     if (known?.version === version) return known.parts

@@ -45,12 +45,12 @@ export type Section =
   | 'settings'
 
 export type Page<Model> = {
-  /** `/groups/{gid}`; a parameter is one segment. */
+  /** The path template, such as `/groups/{gid}`. A parameter matches one segment. */
   readonly path: string
   /** Narrows which paths matching the template belong to this page; default: all. */
   fits?(params: Readonly<Record<string, string>>): boolean
   readonly role: Role
-  /** `key` also admits tokens that are restricted to a key prefix. */
+  /** With the scope `key`, tokens that are restricted to a key prefix may open the page too. */
   readonly scope?: 'key' | 'node'
   readonly section: Section
   readonly title: (model: Model) => string
@@ -92,7 +92,7 @@ export type LoadedPage = {
   /** The content of the page's JSON form. */
   json(): unknown
   view(context: PageContext, part: (name: string) => Html): Html
-  /** Null if the page has no such part. */
+  /** Renders one part; null if the page has no such part. */
   part(name: string, context: PageContext): Html
 }
 

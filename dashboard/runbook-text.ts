@@ -13,14 +13,14 @@ export type Block =
   | { readonly type: 'paragraph'; readonly spans: readonly Span[] }
 
 const HERE = dirname(fileURLToPath(import.meta.url))
-/** This file runs either from dashboard/ or, compiled, from dist/dashboard/. */
+/** The package's root. This file runs either from dashboard/ or, compiled, from dist/dashboard/. */
 const ROOT = resolve(HERE, import.meta.url.endsWith('.js') ? '../..' : '..')
 
 export function readRunbook(): readonly Block[] {
   return blocksOf(readFileSync(join(ROOT, 'ops/RUNBOOK.md'), 'utf8'))
 }
 
-/** Blocks are separated by empty lines, so a code block must not contain one. */
+/** Splits Markdown into blocks at empty lines, so a code block must not contain one. */
 export function blocksOf(markdown: string): readonly Block[] {
   return markdown
     .split(/\n{2,}/)

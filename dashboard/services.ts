@@ -19,7 +19,7 @@ export type Services = {
   readonly keyNodes: readonly string[]
   readonly audit: Audit
   readonly written: WrittenSlots
-  /** Null if the dashboard may not change the tokens file. */
+  /** The path of the tokens file; null if the dashboard may not change it. */
   readonly tokensFile: string | null
   readonly nowMs: () => number
   /** Grafana's base URL; null if not configured. */
@@ -41,7 +41,9 @@ export class Clients {
     readonly shardmasters: () => readonly string[]
     readonly archive: string | null
   }
-  /** Shared by all tokens, so that a hanging archive delays one page rather than every page. */
+  /**
+   * One circuit breaker for all tokens, so that a hanging archive delays one page, not every page.
+   */
   private readonly breaker = new CircuitBreaker()
   private readonly byToken = new Map<string, TokenClients>()
 

@@ -86,7 +86,10 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   }
 }
 
-/** Throws if the file is invalid at startup; on a reload, keeps the previous token instead. */
+/**
+ * Returns a function that reads the file's current token. An invalid file throws at startup; on a
+ * later reload, the previous token is kept instead.
+ */
 function followReaderToken(path: string, { log }: Lifecycle): () => string {
   const read = (): string => {
     const text = readSecret(path)

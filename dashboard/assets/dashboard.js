@@ -1,5 +1,6 @@
-// Shows the state of the live connection, and polls the page's parts while the event stream is
-// silent. Also keeps the URL fragment across a login, and the focus across page steps.
+// Shows the state of the live connection, and polls the page's live fragments while the event
+// stream is silent. Also keeps the URL fragment across a login, and the keyboard focus when a
+// previous/next control or a slider loads another page.
 ;(() => {
   const QUIET_MS = 8000
   const POLL_MS = 2000

@@ -11,7 +11,7 @@ import { isDiskFull } from '../recorder/journal.ts'
 
 const auditEntry = z.object({
   id: z.string(),
-  /** ms since 1970. */
+  /** When the line was written, ms since 1970. */
   at: z.number(),
   who: z.string(),
   what: z.string(),
@@ -56,8 +56,8 @@ export class Audit {
   }
 
   /**
-   * Ignores a full disk, so that an operator can still log in to investigate. Changes, in contrast,
-   * fail if they cannot be logged.
+   * Logs a login or logout. Ignores a full disk, so that an operator can still log in to
+   * investigate. Changes, in contrast, fail if they cannot be logged.
    */
   noteSession(who: string, what: 'log in' | 'log out'): void {
     try {

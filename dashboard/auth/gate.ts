@@ -73,7 +73,7 @@ export function accessProblem(
   return `This needs a token with the role ${wanted.role}; ${grant.name} has the role ${grant.role}.`
 }
 
-/** For hiding controls and data that require `role`. */
+/** Whether the session has at least `role`. Pages use this to hide controls and data. */
 export function hasRole(session: Session, role: Role): boolean {
   return roleProblem(session.grant, role) === null
 }

@@ -11,6 +11,7 @@ export type Session = {
   readonly csrf: string
   readonly grant: Grant
   readonly openedAt: number
+  /** The time of the session's last request, ms since 1970. */
   seenAt: number
 }
 
@@ -24,7 +25,7 @@ export const SESSION_BOUNDS = {
 export class Sessions {
   private readonly auth: Auth
   private readonly nowMs: () => number
-  /** Least recently used first. */
+  /** The sessions by id, least recently used first. */
   private readonly byId = new Map<string, Session>()
 
   constructor(auth: Auth, nowMs: () => number) {
@@ -42,7 +43,10 @@ export class Sessions {
     return session
   }
 
-  /** Null if the session is unknown or expired, or its token is no longer valid. */
+  /**
+   * Finds a session and extends its idle timeout. Null if the session is unknown or expired, or its
+   * token is no longer valid.
+   */
   find(id: string | undefined): Session | null {
     const session = id === undefined ? undefined : this.byId.get(id)
     if (session === undefined) return null

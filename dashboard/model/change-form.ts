@@ -46,7 +46,10 @@ export function parseChange(fields: URLSearchParams): RequestedChange | string {
   return { op: 'moves', moves: shards.map(shard => ({ shard, gid })), pin: pinOf(fields) }
 }
 
-/** An empty field selects all moves, so an invalid field must not be treated as empty. */
+/**
+ * Parses the form that cancels moves. An empty field selects all moves, so an invalid field is an
+ * error instead of being treated as empty.
+ */
 function cancelOf(fields: URLSearchParams): PlannedChange | string {
   const [gid = '', text = ''] = ['gid', 'shards'].map(name => (fields.get(name) ?? '').trim())
   if (!/^\d{0,10}$/.test(gid))
@@ -56,7 +59,7 @@ function cancelOf(fields: URLSearchParams): PlannedChange | string {
   return { op: 'cancel', gid: Number(gid), shards, force: fields.get('force') === 'yes' }
 }
 
-/** Base URLs by replica id. In the form, `-` marks an unused id. */
+/** Parses the replicas' base URLs, indexed by replica id. In the form, `-` marks an unused id. */
 function addressesIn(fields: URLSearchParams): readonly string[] {
   const words = (fields.get('servers') ?? '').split(/[\s,]+/).filter(Boolean)
   return words.map(word => (word === '-' ? '' : word.replace(/\/+$/, '')))
@@ -84,7 +87,10 @@ function plannedMoves(fields: URLSearchParams): Moves | string {
   return { op: 'moves', moves, pin: pinOf(fields) }
 }
 
-/** A single move without pinning is sent as `move`, which the first release understands too. */
+/**
+ * Converts a planned change to the request for the shardmasters. A single move without pinning is
+ * sent as `move`, which the first release understands too.
+ */
 export function changeOf(change: PlannedChange): Change {
   if (change.op !== 'moves' || change.pin !== null) return change
   const [first, ...others] = change.moves

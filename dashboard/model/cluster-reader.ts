@@ -27,7 +27,10 @@ export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
   readonly currentShardmasters?: () => readonly string[]
   readonly archive?: string | null
-  /** Nodes from the flags. They add spares to the configuration's nodes, and supply names. */
+  /**
+   * The nodes named in the flags. They supply display names, and add spare nodes that are in no
+   * configuration.
+   */
   readonly nodes: readonly KnownNode[]
   /** The token to poll with; null suspends polling. */
   readonly token: () => string | null
@@ -50,7 +53,7 @@ export type ClusterSource = {
 export type ClusterView = {
   /** Incremented by every poll. */
   readonly version: number
-  /** ms since 1970. */
+  /** When the poll finished, ms since 1970. */
   readonly at: number
   /** The latest configuration seen; null before the first. */
   readonly config: ConfigView | null
@@ -58,11 +61,12 @@ export type ClusterView = {
   readonly configError: string | null
   /** The newest few configurations, newest first. */
   readonly recent: readonly ConfigView[]
-  /** Shardmasters first, then by group and replica as far as known. */
+  /** All polled nodes: the shardmasters first, then ordered by group and replica id where known. */
   readonly nodes: readonly NodeView[]
 }
 
 const STATUS_TIMEOUT_MS = 1_000
+/** The poll interval while a page is open. */
 const WATCHED_MS = 1_000
 /** The poll interval while no page is open; the recorder still needs polls. */
 const UNWATCHED_MS = 5_000
@@ -70,9 +74,9 @@ const UNWATCHED_MS = 5_000
 const WATCH_EXPIRY_MS = 12_000
 /** How long a page waits for a poll before it shows the last view. */
 const PAGE_WAIT_MS = 1_500
-/** The age that a view can reach while a node uses its whole timeout. */
+/** A view up to this age is shown without waiting. Views get this old if a node times out. */
 const RECENT_MS = 3_000
-/** Length of `ClusterView.recent`. */
+/** The maximum length of `ClusterView.recent`. */
 const RECENT_CONFIGS = 50
 /** A node whose group has left is polled for this long after its last response. */
 const DEPARTED_MS = 30_000
@@ -85,7 +89,7 @@ export class ClusterReader {
   readonly health: ClusterHealth
   view: ClusterView = { version: 0, at: 0, config: null, configError: null, recent: [], nodes: [] }
   private readonly options: ClusterReaderOptions
-  /** A status request must not wait behind a scrape. */
+  /** Two connections per node, so that a status request does not wait behind a metrics scrape. */
   private readonly connections = new Connections({ perNode: 2 })
   private readonly source: ClusterSource
   private masters: { readonly token: string; readonly client: ShardmasterClient } | null = null
@@ -250,6 +254,7 @@ export class ClusterReader {
     }
   }
 
+  /** The shardmaster client for this token. A new token replaces the client. */
   private master(token: string): ShardmasterClient {
     const shardmasters = this.options.currentShardmasters?.() ?? this.options.shardmasters
     this.masters?.client.alsoTry(shardmasters)
@@ -319,7 +324,7 @@ function sourcesOf({ nodes, recent }: ClusterView): readonly string[] {
     .filter(Boolean)
 }
 
-/** A lagging shardmaster must not replace the configuration with an older one. */
+/** Picks the newer configuration, because a lagging shardmaster may return an older one. */
 function newest(before: ConfigView | null, found: ConfigView | null): ConfigView | null {
   if (found === null) return before
   return before !== null && before.num > found.num ? before : found

@@ -8,9 +8,11 @@ export type ConfigDiff = {
   readonly from: number
   readonly to: number
   readonly moved: readonly { readonly shard: number; readonly from: number; readonly to: number }[]
-  /** Ids of the groups that joined, and of those that left. */
+  /** The ids of the groups that joined. */
   readonly joined: readonly number[]
+  /** The ids of the groups that left. */
   readonly left: readonly number[]
+  /** Each group's number of shards in the two configurations. */
   readonly counts: readonly {
     readonly gid: number
     readonly before: number

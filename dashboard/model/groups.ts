@@ -9,10 +9,10 @@ import { isResponding, type NodeView } from './node-status.ts'
 import { leaversOf } from './pending-removals.ts'
 
 export type GroupView = {
-  /** 0: the shardmasters. */
+  /** The group's id; 0 for the shardmasters. */
   readonly gid: number
   readonly name: string
-  /** False until a configuration has been read; members and shards are unknown until then. */
+  /** Whether the group's members and shards are known, which requires a configuration. */
   readonly isPlaced: boolean
   /** Whether the group is in the latest configuration. */
   readonly isMember: boolean
@@ -22,7 +22,7 @@ export type GroupView = {
   readonly replicas: readonly NodeView[]
   /** Base URLs of replicas that are pending removal and still vote. */
   readonly leavers: readonly string[]
-  /** Base URLs by replica id, '' where there is none. */
+  /** The replicas' base URLs by replica id; '' for an unused id. */
   readonly places: readonly string[]
   readonly leader: NodeView | null
   /** The number of replicas that respond. */
@@ -35,13 +35,17 @@ export type GroupView = {
   readonly assigned: readonly number[]
   /** The shards held, according to the leader or else the replica that has applied the most. */
   readonly held: readonly HeldShard[]
+  /** The handoffs that the group reports, with their progress. */
   readonly transfers: readonly Transfer[]
+  /** The configuration that the group has adopted; null while no replica responds. */
   readonly configNum: number | null
-  /** Both are null while no replica responds. */
+  /** The number of keys that the group stores; null while no replica responds. */
   readonly keys: number | null
+  /** The size of the group's data; null while no replica responds. */
   readonly bytes: number | null
   /** Slots by which the slowest responding replica is behind. */
   readonly lag: number | null
+  /** The highest decided slot; null while no replica responds. */
   readonly decided: number | null
   readonly isSafeToStop: boolean
 }
@@ -100,7 +104,10 @@ function placesFrom(
   return Array.from(places, url => url ?? '')
 }
 
-/** For group 0, adds shardmasters that never responded, which only their name identifies. */
+/**
+ * Returns `known`, and for group 0 also the shardmasters that never responded, which are recognized
+ * by their names (`sm1`, …).
+ */
 function mastersOf(gid: number, view: ClusterView, known: readonly NodeView[]) {
   if (gid !== 0) return known
   const unresponsive = view.nodes.filter(node => node.status === null && /^sm\d/.test(node.name))
@@ -198,7 +205,7 @@ export function appliedOf(node: NodeView): number {
   return node.status?.slots.applied ?? 0
 }
 
-/** A ballot reads `round.replica…`. */
+/** The round of the node's ballot, which is formatted as `round.replica…`. */
 function roundOf(node: NodeView): number {
   return Number.parseInt(node.status?.ballot ?? '0', 10) || 0
 }

@@ -18,6 +18,7 @@ export type TrackedHandoff = {
   readonly sentBytes: number
   /** Bytes per second since the previous poll; null at the first. */
   readonly rate: number | null
+  /** When a poll first reported the handoff, ms since 1970. */
   readonly since: number
   readonly doneAt: number | null
 }
@@ -27,7 +28,7 @@ const KEPT_MS = 600_000
 const KEPT_MAX = 20_000
 
 export class HandoffTracker {
-  /** `lookedAt` is the last poll that reported the handoff; the pages' JSON exposes that name. */
+  /** The handoffs by `config/shard`. `lookedAt` is the time of the last poll that reported one. */
   private readonly known = new Map<
     string,
     TrackedHandoff & Reported & { readonly lookedAt: number }
@@ -43,6 +44,7 @@ export class HandoffTracker {
       )
   }
 
+  /** Updates the handoffs from the view of a new poll. */
   note(_before: ClusterView, after: ClusterView): void {
     const open = openHandoffs(after)
     for (const found of open) this.update(found, after.at)
@@ -105,7 +107,7 @@ export class HandoffTracker {
 
 type Reported = Omit<TrackedHandoff, 'rate' | 'since' | 'doneAt'>
 
-/** Merges the reports of source and destination; only the source knows the total size. */
+/** The handoffs in progress, merged from both groups' reports: only the source knows the size. */
 function openHandoffs(view: ClusterView): readonly Reported[] {
   const found = new Map<string, Reported>()
   for (const group of groupsOf(view)) {

@@ -1,4 +1,5 @@
-// Scrapes the cluster's processes, evaluates the rules of ops/health/, and keeps the verdict.
+// Scrapes the metrics of the cluster's processes, evaluates the alert rules of ops/health/, and
+// keeps the verdict: the overall status with its findings.
 
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import {
@@ -13,7 +14,7 @@ import { hostOf, seconds } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 
-/** The tone of a notice or an event. */
+/** The severity of a notice or an event, which sets its colour. */
 export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
 export type ClusterHealthOptions = {
@@ -26,20 +27,20 @@ export type ClusterHealthOptions = {
 }
 
 /**
- * Scrape intervals. `urgent`: after a start or a status change. `attentive`: while a page is open
- * or a condition is pending. `quiet`: otherwise.
+ * The scrape intervals. `urgent` applies after a start or a status change, `attentive` while a page
+ * is open or an alert is about to fire, and `quiet` otherwise.
  */
 const INTERVAL_MS = { urgent: 2_000, attentive: 5_000, quiet: 10_000 }
 /**
- * An older verdict counts as unknown. After such a gap the monitor restarts, because a condition
- * may not have held throughout.
+ * A verdict older than this counts as unknown. After such a gap between scrapes the monitor
+ * restarts, because an alert's condition may not have held throughout the gap.
  */
 const STALE_MS = 45_000
 /** How long a page waits for a running scrape. */
 const PAGE_WAIT_MS = 300
 
 export class ClusterHealth {
-  /** The dashboard's own `/metrics`. */
+  /** Returns the text of the dashboard's own `/metrics`, which is checked along with the nodes'. */
   ownMetrics: (() => string | Promise<string>) | null = null
   private readonly options: ClusterHealthOptions
   private monitor = new HealthMonitor()
@@ -74,6 +75,7 @@ export class ClusterHealth {
     return replicasOf(view, this.options.shardmasters())
   }
 
+  /** One replica's recent measurements, such as its fsync latency. */
   figures(gid: number, replica: number): NodeFigures {
     return this.monitor.figures(gid, replica)
   }

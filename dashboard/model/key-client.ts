@@ -19,7 +19,7 @@ export type KeyResult = {
   /** The value for a get; the previous value for a puthash. */
   readonly value: Buffer | null
   readonly version: string | null
-  /** For a get: seconds until the key expires; null if it has no TTL. */
+  /** The seconds until the key expires, as returned by a get; null if the key has no TTL. */
   readonly ttl: string | null
   /** An error message; null on success. */
   readonly problem: string | null
@@ -34,9 +34,9 @@ export type KeyOperation = {
   readonly value?: Buffer
   /** `*` requires the key to be absent; a version requires the key to have that version. */
   readonly condition?: string
-  /** For a put or an add: seconds, or a duration with a unit. */
+  /** The TTL of a put or an add: seconds, or a duration with a unit. */
   readonly ttl?: string
-  /** For a put: keep the key's current expiry. */
+  /** Whether a put keeps the key's current expiry. */
   readonly keepTtl?: boolean
 }
 
@@ -45,7 +45,10 @@ export const TIMEOUT_MS = 5_000
 export type KeyAccess = {
   readonly connections: Connections
   readonly view: ClusterView
-  /** Tried in order if the view has no ready node, as when no token may poll the cluster. */
+  /**
+   * Base URLs to try in order if the view has no ready node, for example because no token is
+   * allowed to poll the cluster.
+   */
   readonly keyNodes: readonly string[]
   readonly token: string
 }
@@ -74,7 +77,7 @@ export function nodesFor({ view, keyNodes }: KeyAccess): readonly string[] {
   return node === null ? keyNodes : [node]
 }
 
-/** Any node can forward a request; prefer one in the configuration, which may save a hop. */
+/** Chooses a ready node. Any node can forward, but one in the configuration may save a hop. */
 function nodeFor(view: ClusterView): string | null {
   const members = new Set(view.config === null ? [] : nodesOf(view.config))
   const live = view.nodes.filter(

@@ -76,7 +76,7 @@ export function fingerprintOf({ text, form }: FieldValue): string {
   return `${form}.${createHash('sha256').update(text).digest('base64url')}`
 }
 
-/** Null if the value should be hexadecimal but is not. */
+/** The bytes of the form's value; null if it should be hexadecimal but is not. */
 function valueIn(fields: URLSearchParams): Buffer | null {
   const text = typedValue(fields)
   const isUnedited = (form: ValueForm) => fields.get('shown') === fingerprintOf({ text, form })
@@ -84,7 +84,7 @@ function valueIn(fields: URLSearchParams): Buffer | null {
   return isHex ? fromHex(text) : Buffer.from(text, 'utf8')
 }
 
-/** Browsers send the lines of a text field with CR LF. */
+/** The form's value with LF line ends. Browsers send the lines of a text area with CR LF. */
 export function typedValue(fields: URLSearchParams): string {
   return (fields.get('value') ?? '').replaceAll('\r\n', '\n')
 }

@@ -17,7 +17,7 @@ const listed = z.object({ instances: z.array(instanceLine) })
 
 export type NodeAccess = { readonly connections: Connections; readonly token: string }
 
-/** Newest first. */
+/** The newest instances in the memory of the group's leader, newest first. */
 export async function recentInstances(
   { connections, token }: NodeAccess,
   group: GroupView,
@@ -44,7 +44,7 @@ export async function instanceFromNodes(
   return found.flatMap(response => response?.spans ?? [])
 }
 
-/** Null if the request failed or the response is invalid. */
+/** Fetches and validates a JSON response; null if the request failed or the response is invalid. */
 async function fetchJson<T extends z.ZodType>(
   connections: Connections,
   { url, path, token }: { readonly url: string; readonly path: string; readonly token: string },

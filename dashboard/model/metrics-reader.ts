@@ -8,14 +8,17 @@ import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
 /** One group's activity between two scrapes. Values are null if the group did not respond. */
 export type Point = {
-  /** ms since 1970. */
+  /** The time of the second scrape, ms since 1970. */
   readonly at: number
-  /** Per second. */
+  /** Client requests per second. */
   readonly requests: number | null
+  /** Failed requests per second. */
   readonly failed: number | null
+  /** Decided Paxos instances per second. */
   readonly instances: number | null
-  /** Request latency in seconds; null without requests. */
+  /** The median request latency in seconds; null without requests. */
   readonly p50: number | null
+  /** The p99 of request latency in seconds; null without requests. */
   readonly p99: number | null
   /** The p99 of log syncs, in seconds. */
   readonly sync: number | null
@@ -31,14 +34,16 @@ const EMPTY_POINT: Omit<Point, 'at'> = {
 
 /** Key operations per second by shard, over all nodes, between two scrapes. */
 export type Heat = {
-  /** The times of the two scrapes, ms since 1970. */
+  /** The time of the first scrape, ms since 1970. */
   readonly since: number
+  /** The time of the second scrape. */
   readonly at: number
   readonly rates: ReadonlyMap<number, number>
 }
 
 type NodeScrape = { readonly url: string; readonly at: number; readonly scrape: Scrape }
 
+/** The minimum time between two points. */
 const POINT_MS_MIN = 4_000
 const KEPT_MS = 900_000
 
@@ -75,7 +80,7 @@ export class MetricsReader {
     return isOld ? [...points, { at: now, ...EMPTY_POINT }] : points
   }
 
-  /** Oldest first; the same times as the points. */
+  /** The per-shard rates, oldest first, for the same scrapes as the points. */
   get heat(): readonly Heat[] {
     const now = this.nowMs()
     return this.heats.filter(({ at }) => now - at < KEPT_MS)
@@ -90,7 +95,7 @@ export class MetricsReader {
     return [...this.series.keys()].sort((one, other) => one - other)
   }
 
-  /** Scrapes that come sooner than a point is due are skipped. */
+  /** Adds the points for a new scrape, unless it follows the last one within POINT_MS_MIN. */
   note(nodes: readonly NodeView[], scraped: readonly Scraped[]): void {
     const at = this.nowMs()
     if (at - this.scrapedAt < POINT_MS_MIN) return
@@ -156,7 +161,7 @@ function dropOld(entries: { readonly at: number }[], now: number): void {
   entries.splice(0, Math.max(0, kept))
 }
 
-/** Sums per-node differences; a counter that was reset by a restart contributes 0. */
+/** Operations per second by shard, summed over nodes. A counter reset by a restart counts as 0. */
 function shardRates(
   before: ReadonlyMap<string, Scrape>,
   now: ReadonlyMap<string, Scrape>,

@@ -1,5 +1,5 @@
-// Every node with the findings that blame it, worst first. The order comes from the verdict and has
-// no thresholds of its own, so it agrees with the overview and healthy rows keep their place.
+// Lists every node with the findings that blame it, worst first. The order follows the findings and
+// has no thresholds of its own, so it agrees with the overview and healthy rows keep their place.
 
 import type { Target } from '../../ops/health/scrape.ts'
 import type { Finding } from '../../ops/health/verdict.ts'
@@ -10,14 +10,15 @@ export type NodeProblem = Pick<Finding, 'condition' | 'level' | 'runbook'>
 
 export type RankedNode = {
   readonly node: NodeView
-  /** Both are null if the node never responded and no configuration names it. */
+  /** The node's group; null if the node never responded and no configuration names it. */
   readonly group: GroupView | null
+  /** The node's replica id; null in the same case as `group`. */
   readonly replica: number | null
-  /** Causes first. */
+  /** The findings that blame the node: root causes first, then their symptoms. */
   readonly problems: readonly NodeProblem[]
 }
 
-/** `findings`: causes, the most urgent first. */
+/** Sorts the nodes, worst first. `findings` are the root causes, the most urgent first. */
 export function rankNodes(
   nodes: readonly NodeView[],
   groups: readonly GroupView[],
@@ -42,7 +43,7 @@ export function rankNodes(
   return ranked.sort((one, other) => one.rank - other.rank)
 }
 
-/** Ranks a node that no cause blames by its state: unresponsive first, unused last. */
+/** Ranks a node that no root cause blames: unresponsive nodes first, unused ones last. */
 function stateRank({ node, group, problems }: RankedNode): number {
   const isUnused = group === null || (group.isPlaced && !group.isMember)
   if (isUnused && problems.length === 0) return 4

@@ -11,12 +11,13 @@ export type NodeRow = {
   readonly url: string
   readonly gid: number | null
   readonly replica: number | null
-  /** Null while the node does not respond; `error` then says why. */
+  /** The node's Paxos role; null while the node does not respond, and `error` then says why. */
   readonly role: string | null
   readonly error: string | null
   readonly seenAt: number | null
   readonly isReady: boolean
   readonly problems: readonly NodeProblem[]
+  /** Recent measurements, such as the fsync latency. */
   readonly figures: NodeFigures
   readonly lagSlots: number | null
   readonly disk: Disk | null

@@ -5,7 +5,7 @@ import type { NodeStatus } from '../../ops/views/node-status.ts'
 /** One node as the dashboard last saw it. */
 export type NodeView = {
   readonly url: string
-  /** `kv1a`, or host and port where there is no name. */
+  /** The node's name, such as `kv1a`, or its host and port if it has no name. */
   readonly name: string
   /** The last status received, however old; null if the node never responded. */
   readonly status: NodeStatus | null

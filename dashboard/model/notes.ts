@@ -1,5 +1,5 @@
-// Notes shown below the verdict: an unreadable configuration, spare and departed groups, and
-// defragmentation.
+// Builds the notes shown below the health findings: about an unreadable configuration, spare and
+// departed groups, and defragmentation.
 
 import { diskFindings } from '../../ops/views/disk-text.ts'
 import { plural } from '../views/format.ts'

@@ -7,7 +7,7 @@ import { plural } from '../views/format.ts'
 import { groupName } from './groups.ts'
 
 export type Observation = {
-  /** ms since 1970. */
+  /** The time of the change, ms since 1970. */
   readonly at: number
   readonly kind: 'leader' | 'config' | 'node' | 'shard'
   readonly text: string
@@ -23,7 +23,7 @@ const KINDS: Readonly<Partial<Record<EventKind, Observation['kind']>>> = {
   restart: 'node',
 }
 
-/** `events`: newest first. */
+/** The first `count` changes in `events` (newest first), for one group or, with null, for all. */
 export function latestChanges(
   events: readonly TimelineEvent[],
   count: number,
@@ -44,13 +44,14 @@ function groupOfText(gid: number): string {
   return gid === 0 ? 'the shardmasters' : groupName(gid)
 }
 
+/** Descriptions of the configuration changes that concern no single group. */
 const WITHOUT_GROUP: Readonly<Record<string, string>> = {
   init: 'initial configuration',
   rebuild: 'rebuild of the shardmasters',
   reopen: 'reopening of lost shards',
 }
 
-/** `join of group 3 by admin: why`. */
+/** Describes what created a configuration, such as `join of group 3 by admin (reason)`. */
 export function causeText(config: ConfigView): string {
   const { op, actor, reason, gid, shard, moves } = config.cause
   const subject = Array.isArray(moves)

@@ -7,7 +7,7 @@ import { isResponding, type NodeView } from './node-status.ts'
 
 type ClusterState = {
   readonly config: ConfigView | null
-  /** Newest first. */
+  /** The latest configurations, newest first. */
   readonly recent: readonly ConfigView[]
   readonly nodes: readonly NodeView[]
 }
@@ -31,7 +31,10 @@ export function leaversOf(gid: number, { config, recent, nodes }: ClusterState):
   })
 }
 
-/** Trusts the replica that has applied the most: a removed one may never learn of its removal. */
+/**
+ * The group's voters according to the replica that has applied the most. Other replicas may be
+ * outdated: a removed one may never learn of its removal.
+ */
 function votersBy(nodes: readonly NodeView[]) {
   const statuses = nodes.filter(isResponding).flatMap(({ status }) => status ?? [])
   return statuses.sort((one, other) => other.slots.applied - one.slots.applied)[0]?.members ?? []

@@ -5,7 +5,8 @@ import type { PlanView } from '../../server/client/clerk.ts'
 
 const size = z.number().nullable().catch(null)
 
-// Invalid moves or warnings throw: showing them as empty would mislead the operator.
+// Most invalid fields fall back to a default, but invalid moves or warnings throw: showing them as
+// empty would mislead the operator.
 const plan = z.object({
   base: z.number(),
   moves: z

@@ -19,14 +19,17 @@ import { isResponding } from './node-status.ts'
 import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
-  /** The requested change. The page's JSON exposes this name, and `obstacles` too. */
+  /** The requested change. The field's name is part of the page's JSON. */
   readonly wish: PlannedChange
+  /** The fewest moves that can balance the groups; null if the change lists its moves. */
   readonly movesMin: number | null
-  /** Totals over the moving shards whose size is known. */
+  /** The number of keys in the moving shards whose size is known. */
   readonly keys: number
+  /** The total size of those shards. */
   readonly bytes: number
+  /** The number of moving shards whose size is unknown. */
   readonly unknownSizes: number
-  /** Blockers: the change cannot be applied while there are any. */
+  /** The reasons why the change cannot be applied; empty if it can. */
   readonly obstacles: readonly string[]
   readonly warnings: readonly string[]
   /** Why the change needs a typed confirmation; null if it needs none. */
@@ -40,7 +43,10 @@ export type PreviewInputs = {
   readonly probe: (url: string) => Promise<NodeStatus | null>
 }
 
-/** Rejects with a ShardglassError if the shardmasters reject the change or do not respond. */
+/**
+ * Builds the preview. Rejects with a ShardglassError if the shardmasters reject the change or do
+ * not respond.
+ */
 export async function previewOf(given: RequestedChange, inputs: PreviewInputs): Promise<Preview> {
   const { requested, notes } = await keepingReplaced(given, inputs)
   const { shardmasters } = inputs
@@ -73,7 +79,10 @@ function dangerOf(wish: PlannedChange): string | null {
   return wish.op === 'cancel' && wish.force ? `group ${wish.gid} must be stopped for good` : null
 }
 
-/** If the change removes a replacement replica, keeps the running replica that it would replace. */
+/**
+ * Adjusts a change that removes a new replica before it has replaced an old one, so that the old
+ * replica stays in the group if it is still running.
+ */
 async function keepingReplaced(
   requested: RequestedChange,
   { view, probe }: PreviewInputs,
@@ -101,12 +110,17 @@ async function keepingReplaced(
   return { requested: { ...requested, servers }, notes }
 }
 
-/** Fixes a balance plan's moves, so that the previewed moves are applied even if loads change. */
+/**
+ * Turns a balance plan into explicit moves, so that what was previewed is applied even if the load
+ * changes meanwhile.
+ */
 function fixedMovesOf(plan: PlanView, isPinned: boolean): PlannedChange {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
 
-/** The plan's summary of its moves (shardmaster/plan.ts), which the preview replaces by a table. */
+/**
+ * Matches the plan's summary of its moves (shardmaster/plan.ts). The preview shows a table instead.
+ */
 const SIZE_OF_MOVE = /^moves \d+ shards? \(/
 
 /** How long a page waits for the plan. */
@@ -142,7 +156,10 @@ async function checks(
   return { obstacles, warnings }
 }
 
-/** Replaces the plan's warnings, which assume that all replicas are up. Null for other changes. */
+/**
+ * The warnings for a membership change; null for other changes. They replace the plan's warnings,
+ * which assume that all replicas are up.
+ */
 function membershipFindings(
   wish: PlannedChange,
   view: ClusterView,
@@ -164,7 +181,10 @@ function membershipFindings(
   return { warnings, danger: quorumWarning(gid, survival) }
 }
 
-/** A group without a quorum can neither send nor receive shards, so they would be unavailable. */
+/**
+ * A blocker if the group has no quorum: it can neither send nor receive shards, so the moving
+ * shards would be unavailable.
+ */
 function quorumBlockers(group: GroupView | undefined, role: string): readonly string[] {
   if (group === undefined || group.answering >= group.majority) return []
   const { gid, answering, replicas } = group

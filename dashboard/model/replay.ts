@@ -23,7 +23,7 @@ export type StepKind =
 
 export type Step = {
   readonly kind: StepKind
-  /** µs since the start of the span. */
+  /** The time of the step, in µs since the start of the span. */
   readonly at: number
   /** The acceptor involved; null for a step of the leader alone. */
   readonly acceptor: number | null
@@ -34,10 +34,11 @@ export type Step = {
 
 export type Replay = {
   readonly leader: number | null
-  /** Replica ids, ascending. */
+  /** The acceptors' replica ids, ascending. */
   readonly acceptors: readonly number[]
-  /** In order of time. */
+  /** The steps in chronological order. */
   readonly steps: readonly Step[]
+  /** The length of the timeline in µs. */
   readonly total: number
   /** The archive dropped the span's events, so some steps are missing. */
   readonly isThin: boolean
@@ -121,7 +122,7 @@ const TEXTS: Readonly<Record<string, readonly [StepKind, string]>> = {
   applied: ['applied', 'The leader applied the commands and responded to the clients'],
 }
 
-/** Null for an unknown event, as from another release. */
+/** Converts an event to a step; null for an unknown event, such as one from another release. */
 function stepOf({ name, at, attributes }: TimedEvent, span: ArchivedSpan): Step | null {
   const known = Object.hasOwn(TEXTS, name) ? TEXTS[name] : undefined
   if (known === undefined) return null

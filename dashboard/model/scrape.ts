@@ -1,26 +1,27 @@
-// Extracts from a node's `/metrics` the few families that the pages draw. They are declared in
-// server/telemetry/metrics/metric-catalog.ts.
+// Extracts from a node's `/metrics` the few metric families that the pages draw. They are declared
+// in server/telemetry/metrics/metric-catalog.ts.
 
 import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
 import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
-/** Upper bound in seconds → observations at or below it. */
+/** A histogram: a bucket's upper bound in seconds → the number of observations at or below it. */
 export type Buckets = ReadonlyMap<number, number>
 
 export type Scrape = {
   /** Client operations completed. */
   readonly requests: number
   readonly latency: Buckets
+  /** The durations of the log's fsyncs. */
   readonly sync: Buckets
   /** The requests that failed through a fault of the cluster. */
   readonly failed: number
   /** Shard → key operations; empty if the node does not count them by shard. */
   readonly shards: ReadonlyMap<number, number>
-  /** Null if the node stores its data in memory. */
+  /** The node's disk usage; null if it stores its data in memory. */
   readonly disk: Disk | null
 }
 
-/** In bytes. */
+/** A node's disk usage, in bytes. */
 export type Disk = {
   /** The size of the node's log and store. */
   readonly used: number
@@ -69,7 +70,7 @@ function diskOf(values: ReadonlyMap<string, number>): Disk | null {
   return { used: (values.get(DISK.log) ?? 0) + (values.get(DISK.store) ?? 0), free, size }
 }
 
-/** Sums by a numeric label: a bucket's bound or a shard. */
+/** Adds `value` to the sum for a numeric label, which is a bucket's bound or a shard. */
 function addTo(sums: Map<number, number>, label: string | undefined, value: number): void {
   const key = label === '+Inf' ? Number.POSITIVE_INFINITY : Number(label)
   if (!Number.isNaN(key)) sums.set(key, (sums.get(key) ?? 0) + value)

@@ -19,7 +19,7 @@ export type SearchFields = {
 
 const TEXT_MAX = 200
 
-/** Invalid fields are dropped; `ignoredOf` lists them. */
+/** Parses the filters. Invalid fields are dropped; `ignoredOf` lists them. */
 export function searchOf(query: URLSearchParams): SearchFields {
   const text = (name: string): string | undefined => {
     const value = query.get(name)?.trim() ?? ''

@@ -1,12 +1,15 @@
-// Which shards cannot be served now, and why. A replica without a quorum still lists its shards as
-// serving, so the state of its group decides.
+// Determines which shards cannot be served now, and why. A replica without a quorum still lists its
+// shards as serving, so the state of the whole group is checked too.
 
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import type { GroupView } from './groups.ts'
 
 type Copy = HeldShard & { readonly gid: number }
 
-/** shard → the cause, or null. `owners`: shard → gid, from the configuration. */
+/**
+ * Returns the cause of each shard's outage, or null if the shard is served. `owners` maps each
+ * shard to its group in the configuration.
+ */
 export function outagesOf(
   owners: readonly number[],
   groups: readonly GroupView[],

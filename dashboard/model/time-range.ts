@@ -4,7 +4,7 @@ import { endOf, timeOf } from '../../ops/archive/times.ts'
 import { RETENTION_MS } from '../recorder/journal.ts'
 import { time } from '../views/format.ts'
 
-/** ms since 1970. */
+/** A time interval; both ends are in ms since 1970. */
 export type Interval = { readonly from: number; readonly to: number }
 
 export type TimeRange = Interval & {
@@ -16,7 +16,7 @@ export type TimeRange = Interval & {
 
 const CONTEXT_MS = 60_000
 
-/** `span`: the length of the range if `from` is missing, such as `1h`. */
+/** Parses the range. `span`, such as `1h`, is its length if the query has no `from`. */
 export function rangeOf(query: URLSearchParams, now: number, span: string): TimeRange {
   const ignored: string[] = []
   const typed = (name: string): string => {

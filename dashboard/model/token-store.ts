@@ -9,7 +9,7 @@ import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import type { Session } from '../auth/session.ts'
 import type { Services } from '../services.ts'
 
-/** Methods reject with a ShardglassError. */
+/** Lists, creates and revokes tokens. The methods reject with a ShardglassError. */
 export type TokenStore = {
   readonly isFile: boolean
   list(): Promise<readonly ListedToken[]>
@@ -57,7 +57,7 @@ function fileStore(file: string): TokenStore {
       changeTokens(file, known => [...known, { name, role, prefix, hash: hashToken(token) }])
       return { token, ...LOCAL_ONLY }
     },
-    // The admin who is logged in cannot revoke their own token, so one always remains.
+    // No last-admin check is needed here: the logged-in admin cannot revoke their own token.
     revoke: async name => {
       changeTokens(file, known => known.filter(token => token.name !== name))
       return LOCAL_ONLY

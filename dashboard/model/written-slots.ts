@@ -21,7 +21,10 @@ export class WrittenSlots {
     if (this.known.size > ENTRIES_MAX && oldest !== undefined) this.known.delete(oldest)
   }
 
-  /** Null if another client wrote that version, or its entry was evicted. */
+  /**
+   * The group and slot that wrote this version of the key; null if another client wrote it, or its
+   * entry was evicted.
+   */
   of(key: string, version: string | null): Written['place'] | null {
     const written = this.known.get(key)
     return written !== undefined && written.version === version ? written.place : null

@@ -15,22 +15,26 @@ import { type EventKind, type EventLog, endOf, type TimelineEvent } from './even
 import { RETENTION_MS } from './journal.ts'
 import { theGroup } from './states.ts'
 
+/** The state at the last poll, against which the next poll is compared. */
 const BASELINE = z.object({
-  /** By URL. */
+  /** Each node's process, by base URL. */
   nodes: z.record(
     z.string(),
     z.object({ startedAt: z.number(), incarnation: z.string(), version: z.string() }),
   ),
-  /** By gid. */
+  /** Each group's leader and voters, by gid. */
   groups: z.record(
     z.string(),
     z.object({ ballot: z.string(), leader: z.string(), voters: z.string() }),
   ),
 })
 
-/** Times that are computed from an age vary by the duration of the request. */
+/**
+ * The tolerance for a timestamp derived from an age, such as a start time from an uptime. Such a
+ * timestamp varies with the duration of the request.
+ */
 const JITTER_MS = 2_000
-/** Backups that follow each other this closely are one event. */
+/** Backups that follow each other within this time are merged into one event. */
 const BACKUP_SERIES_MS = 600_000
 const CONFIG_KINDS: Readonly<Record<string, EventKind>> = {
   move: 'move',
@@ -57,7 +61,10 @@ export class Changes {
     this.lastBackup = log.between(0).find(({ id }) => id.startsWith('backup'))
   }
 
-  /** `isAfterGap`: the previous poll was long ago, so the time of a change is not known. */
+  /**
+   * Records the changes since the previous poll. `isAfterGap` says that the previous poll was long
+   * ago, so the time of a change is not known.
+   */
   note(view: ClusterView, groups: readonly GroupView[], isAfterGap: boolean): void {
     for (const node of view.nodes.filter(isResponding)) this.noteStart(node)
     for (const group of groups) this.noteGroup(group, view.at, isAfterGap)
@@ -97,7 +104,7 @@ export class Changes {
     this.log.put(this.lastBackup)
   }
 
-  /** Never rejects. */
+  /** Writes the baseline to disk if it has changed. Never rejects. */
   async save(): Promise<void> {
     const text = JSON.stringify(this.baseline)
     if (text === this.saved) return

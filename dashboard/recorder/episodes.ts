@@ -1,4 +1,5 @@
-// Turns the states that hold at each poll into events with a start and an end.
+// Turns the states that hold at each poll, such as "node X is down", into timeline events with a
+// start and an end.
 
 import type { EventLog, TimelineEvent } from './event-log.ts'
 
@@ -8,7 +9,7 @@ export type State = Omit<TimelineEvent, 'id' | 'at' | 'endedAt' | 'key'> & {
   readonly at?: number
 }
 
-/** A state that recurs within this time continues its event, so that flapping makes one row. */
+/** A state that recurs within this time continues its event, so that flapping yields one event. */
 const FLAP_MS = 12_000
 /** Replaces FLAP_MS after a dashboard restart, since findings take a while to reappear. */
 const RESTART_MS = 60_000
@@ -19,7 +20,7 @@ export class Episodes {
   /** State key → its event, while the event is ongoing or may be continued. */
   private readonly latest = new Map<string, TimelineEvent>()
 
-  /** `stoppedAt`: when the previous process last recorded. */
+  /** Loads the events left ongoing, and ends them at `stoppedAt`, when recording last ran. */
   constructor(log: EventLog, stoppedAt: number) {
     this.log = log
     for (const event of log.between(0)) {
@@ -46,6 +47,7 @@ export class Episodes {
     for (const state of states) this.hold(state, now)
   }
 
+  /** Starts or continues the event of a state that holds now. */
   private hold(state: State, now: number): void {
     const { key, at = now } = state
     const known = this.latest.get(key)

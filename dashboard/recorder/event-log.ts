@@ -1,5 +1,5 @@
-// The events of the last week, in memory and in a journal. An event that changes is written again
-// under its id, and the last line wins.
+// Keeps the timeline's events of the last week, in memory and in an append-only file (journal.ts).
+// An event that changes is written again under its id, and the last line wins.
 
 import * as z from 'zod'
 import { Journal, RETENTION_MS } from './journal.ts'
@@ -20,7 +20,7 @@ export const EVENT_KINDS = [
 const EVENT = z.object({
   id: z.string(),
   at: z.number(),
-  /** Absent if the event has no duration; null while it is ongoing. */
+  /** When the event ended. Absent if the event has no duration; null while it is ongoing. */
   endedAt: z.number().nullable().optional(),
   /** Recording stopped at `endedAt`; the event may have lasted longer. */
   isCutOff: z.boolean().optional(),
@@ -30,11 +30,13 @@ const EVENT = z.object({
   href: z.string().nullable(),
   /** The groups involved; empty for the whole cluster. */
   gids: z.array(z.number()),
-  /** Base URL. */
+  /** The base URL of the node involved. */
   node: z.string().optional(),
   /** Identifies an ongoing state from poll to poll. */
   key: z.string().optional(),
+  /** The name of the alert, if the event is a finding. */
   condition: z.string().optional(),
+  /** What the operator should do about the finding. */
   action: z.string().optional(),
   symptoms: z.array(z.string()).optional(),
 })
@@ -43,13 +45,14 @@ export type TimelineEvent = Readonly<z.infer<typeof EVENT>>
 export type EventKind = TimelineEvent['kind']
 
 const EVENTS_MAX = 50_000
+/** The longest time for which `amend` defers a write. */
 const AMENDMENT_MS = 300_000
-/** Ongoing events are rewritten this often, so that they outlive their first segment. */
+/** Ongoing events are rewritten this often, so that they survive the deletion of old files. */
 const REFRESH_MS = 6 * 3_600_000
 
 export class EventLog {
   readonly journal: Journal<TimelineEvent>
-  /** Least recently changed first. */
+  /** The events by id, least recently changed first. */
   private readonly byId = new Map<string, TimelineEvent>()
   private readonly amended = new Set<TimelineEvent['id']>()
   private readonly nowMs: () => number

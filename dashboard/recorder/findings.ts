@@ -1,17 +1,20 @@
-// The verdict's findings as states of the timeline, and as log lines.
+// Converts the health check's findings into timeline states (episodes.ts) and into log lines.
 
 import type { Finding, Verdict } from '../../ops/health/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
 import { type State, withoutNumbers } from './episodes.ts'
 
-/** Conditions about the dashboard itself, which the recorder reports with its own events. */
+/** Alerts about the dashboard itself, which the recorder reports with its own events instead. */
 const UNRECORDED = new Set(['Checking', 'NoRecentData', 'ShardglassNotRecording'])
 
 export function causesIn({ findings }: Verdict): readonly Finding[] {
   return findings.filter(({ condition }) => !UNRECORDED.has(condition))
 }
 
-/** A finding starts a new event when its diagnosis changes, but not when only its numbers do. */
+/**
+ * The timeline state of a finding. Its key ignores numbers, so a new event starts when the
+ * diagnosis changes, but not when only a measurement does.
+ */
 export function stateOf(finding: Finding): State {
   const { key, level, text, href, gid, condition, action, symptoms } = finding
   return {
@@ -24,6 +27,7 @@ export function stateOf(finding: Finding): State {
   }
 }
 
+/** Writes a log line when a finding begins, changes or is resolved. */
 export class FindingLines {
   private readonly log: Log
   private readonly logged = new Map<string, Finding>()

@@ -1,5 +1,5 @@
-// An append-only series of JSON lines in segment files, bounded by age and size. A damaged line
-// costs that line alone. While the disk refuses writes, lines wait in memory.
+// An append-only series of JSON lines in segment files, bounded by age and size. A damaged line is
+// skipped without affecting the others. While the disk refuses writes, lines wait in memory.
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { mkdir, open, readFile, rm } from 'node:fs/promises'
@@ -10,7 +10,7 @@ import { isCode } from '../../server/credentials/secrets.ts'
 export const RETENTION_MS = 7 * 86_400_000
 
 const SEGMENT_MS = 3 * 3_600_000
-/** The size limit is reached with this many full segments. */
+/** A segment is full at `bytesMax` divided by this number. */
 const SEGMENTS = 64
 const PENDING_BYTES_MAX = 4 * 2 ** 20
 
@@ -20,7 +20,7 @@ export type JournalOptions<T> = {
   readonly name: string
   readonly schema: z.ZodType<T>
   readonly bytesMax: number
-  /** Whether each write is synced, at the expense of nodes on the same disk. */
+  /** Whether each write is fsynced, which can slow down nodes that use the same disk. */
   readonly isSynced?: boolean
 }
 
@@ -31,11 +31,12 @@ export class Journal<T> {
   /** Why the last write failed; null after a successful write. */
   problem: string | null = null
   private readonly options: JournalOptions<T>
-  /** Oldest first. */
+  /** The segment files, oldest first. */
   private readonly segments: Segment[]
   private pending: Line[] = []
   private pendingBytes = 0
   private writing: Promise<void> = Promise.resolve()
+  /** Whether the file may end in a partial line, so that the next write must start a new line. */
   private mayBeTorn = true
 
   constructor(options: JournalOptions<T>) {
@@ -51,7 +52,7 @@ export class Journal<T> {
     return this.segments[0]?.startedAt ?? null
   }
 
-  /** When the last segment starts. */
+  /** The start time of the newest segment; null if there is none. */
   get newestAt(): number | null {
     return this.segments.at(-1)?.startedAt ?? null
   }
@@ -67,7 +68,7 @@ export class Journal<T> {
     this.pendingBytes += text.length
   }
 
-  /** Never rejects. */
+  /** Deletes old segments and writes the buffered records. Never rejects; errors set `problem`. */
   flush(now: number): Promise<void> {
     this.writing = this.writing.then(async () => {
       try {
@@ -94,7 +95,10 @@ export class Journal<T> {
     })
   }
 
-  /** Yields whole segments, so records outside the range too. A deleted segment yields nothing. */
+  /**
+   * Yields the records of each segment that overlaps the range, including records outside the
+   * range. A segment that was deleted meanwhile counts as empty.
+   */
   async *read(from: number, to: number): AsyncIterable<readonly T[]> {
     for (const segment of this.overlapping(from, to)) {
       const text = await readFile(this.pathOf(segment), 'utf8').catch(error => {

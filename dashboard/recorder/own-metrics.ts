@@ -42,7 +42,7 @@ export function ownMetrics(
   return createRegistry('dashboard', sources, { isBare: true })
 }
 
-/** For a bearer token, as on a node. */
+/** Responds to a scrape. As on a node, the caller needs a bearer token with the monitor role. */
 export async function metricsResponse(
   registry: MetricRegistry,
   auth: Auth,

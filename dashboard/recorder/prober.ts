@@ -12,20 +12,27 @@ import { rejectsToken } from './reader-token.ts'
 
 export type Probe = {
   readonly at: number
-  /** Null for the shardmasters, whose probe is the poll's query of the configuration. */
+  /**
+   * The probe's duration. Null for the shardmasters, whose probe is the dashboard's regular query
+   * of the configuration.
+   */
   readonly ms: number | null
   readonly error: string | null
   readonly failingSince: number | null
   readonly counts: { readonly ok: number; readonly failed: number }
 }
 
-/** Null: the token was rejected, which says nothing about the group. */
+/** The outcome of one probe; null if it says nothing about the group, as with a rejected token. */
 type Result = Pick<Probe, 'ms' | 'error'> | null
 
-/** Polls come every 1 or 5 s, and a little early at times. */
+/** The minimum time between probes. It is under 5 s because the 5 s polls can come a bit early. */
 const INTERVAL_MS = 4_500
-/** The deadline at one replica, which forwards and retries by itself. Covers an election. */
+/**
+ * The deadline given to one replica, which forwards and retries by itself. It is long enough for an
+ * election.
+ */
 const DEADLINE_MS = 2_000
+/** Extra time after the deadline for the response to arrive. */
 const RESPONSE_MS = 500
 /** No further replica is tried after this time. */
 const FAILOVER_MS = 3_000
@@ -45,7 +52,10 @@ export class Prober {
     this.nowMs = nowMs
   }
 
-  /** By gid. Without a token nothing is probed, and old results must not pass for new ones. */
+  /**
+   * The latest probe of each group, by gid. Empty once probing has stopped, for example for lack of
+   * a token, so that old results are not taken for new ones.
+   */
   get results(): ReadonlyMap<number, Probe> {
     return this.nowMs() - this.startedAt > STALE_MS ? new Map() : this.latest
   }
@@ -74,7 +84,10 @@ export class Prober {
     )
   }
 
-  /** Prefers a shard that is being served: a moving or lost shard has its own findings. */
+  /**
+   * Chooses a key to read in the group. Prefers a shard that is being served, because a moving or
+   * lost shard is reported separately.
+   */
   private keyFor({ gid, held, assigned }: GroupView, config: ConfigView): string | null {
     const served = held
       .filter(

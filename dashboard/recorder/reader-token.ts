@@ -39,7 +39,7 @@ export class ReaderToken {
     return `The dashboard's token is rejected by ${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}, so recording is complete only while a user is logged in. Upgrade nodes of earlier releases, or give the dashboard a valid --reader-token-file.`
   }
 
-  /** Called after each poll to update which nodes reject the dashboard's token. */
+  /** Updates the list of nodes that reject the dashboard's token. Called after each poll. */
   async note(nodes: readonly NodeView[], now: number): Promise<void> {
     const own = this.sources.own()
     if (own === null) return
@@ -55,7 +55,10 @@ export class ReaderToken {
   }
 }
 
-/** 403: a token with a prefix. 429: too many invalid tokens. */
+/**
+ * Whether the node refused the token at the last poll. That includes 403 (the token is restricted
+ * to a key prefix) and 429 (too many invalid tokens).
+ */
 export function rejectsToken({ error }: NodeView): boolean {
   return /^token rejected$|^HTTP status (?:403|429)$/.test(error ?? '')
 }

@@ -1,4 +1,5 @@
-// Records the cluster after every poll, whether or not anybody is logged in.
+// Records the cluster's history (timeline events and metric samples) after every poll, whether or
+// not anybody is logged in.
 
 import type { Finding } from '../../ops/health/verdict.ts'
 import { lastBackupOf } from '../../ops/views/last-backup.ts'
@@ -27,7 +28,7 @@ export type RecorderOptions = {
 
 /** Without a scrape for this long, a sample is taken that holds only the probes. */
 const SAMPLE_MS_MAX = 15_000
-/** Polls that are further apart leave a gap in the record. */
+/** Two polls that are further apart than this leave a gap in the history. */
 const GAP_MS = 30_000
 
 export class Recorder {
@@ -37,6 +38,7 @@ export class Recorder {
   private readonly episodes: Episodes
   private readonly changes: Changes
   private readonly findingLines: FindingLines
+  /** The findings of the last health check, without those about the dashboard itself. */
   private causes: readonly Finding[] = []
   private isDirty = false
   private polledAt: number | null
@@ -44,6 +46,7 @@ export class Recorder {
   /** gid → the prober's counts at the last sample. */
   private probeCounts = new Map<number, { readonly ok: number; readonly failed: number }>()
   private isFirstPoll = true
+  /** The `problem` that was last logged. */
   private reported: string | null = null
   private flushing: Promise<void> | null = null
 
@@ -72,13 +75,13 @@ export class Recorder {
     return this.journals.reduce((sum, { bytes }) => sum + bytes, 0)
   }
 
-  /** How far back the samples reach. */
+  /** The start of the oldest stored samples, ms since 1970; null if there are none. */
   get oldestAt(): number | null {
     const times = [this.store.detail, this.store.rollups].flatMap(({ oldestAt }) => oldestAt ?? [])
     return times.length === 0 ? null : Math.min(...times)
   }
 
-  /** Newest first. */
+  /** The events that overlap the range, newest first. */
   events(from: number, to?: number): readonly TimelineEvent[] {
     return this.eventLog.between(from, to)
   }
@@ -93,7 +96,7 @@ export class Recorder {
     this.record(view.at)
   }
 
-  /** Called after each scrape of the nodes' metrics. */
+  /** Records the findings and the last backup. Called after each scrape of the nodes' metrics. */
   onVerdict(): void {
     const { reader, nowMs } = this.options
     const backup = lastBackupOf(reader.view.nodes)
@@ -102,7 +105,10 @@ export class Recorder {
     this.record(nowMs())
   }
 
-  /** Never rejects. Only one write runs at a time, so a hanging disk never delays a poll. */
+  /**
+   * Writes the history to disk, and never rejects. Only one write runs at a time, and polls do not
+   * wait for it, so a hanging disk delays no poll.
+   */
   flush(): Promise<void> {
     this.isDirty = true
     this.flushing ??= this.write()
@@ -146,6 +152,7 @@ export class Recorder {
     return [this.eventLog.journal, this.store.detail, this.store.rollups]
   }
 
+  /** Records a gap if the last poll was long ago or before a restart. Returns whether it did. */
   private noteGap(now: number): boolean {
     const { polledAt: at, isFirstPoll } = this
     this.polledAt = now

@@ -6,7 +6,7 @@ import { downsample, SAMPLE, type Sample } from './sample.ts'
 
 const MEMORY_MS = 3_660_000
 const ROLLUP_MS = 300_000
-/** Longer ranges are drawn from the rollups. */
+/** Ranges longer than this are read from the rollups. */
 const DETAIL_RANGE_MS = 6 * 3_600_000
 const POINTS_MAX = 240
 /** How long a range read from disk is cached, since an open page reloads it every second. */

@@ -17,7 +17,7 @@ const MERGES = {
   keys: 'last',
   bytes: 'last',
   logBytes: 'last',
-  /** Seconds. */
+  /** The duration of a probe (prober.ts), in seconds. */
   probe: 'max',
   /** The fraction of probes that failed. */
   probeFailed: 'mean',

@@ -1,5 +1,5 @@
-// Describes the conditions at one poll as timeline states: unresponsive nodes, outages, moves and
-// recording problems.
+// Describes what holds at one poll as states, which episodes.ts turns into timeline events:
+// unresponsive nodes, outages, moves and recording problems.
 
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import type { NodeView } from '../model/node-status.ts'
@@ -13,7 +13,8 @@ export function theGroup(gid: number): string {
 }
 
 /**
- * Skips a node that has never responded: it may be starting, and otherwise a finding reports it.
+ * One state per node that has stopped responding. A node that never responded is skipped: it may be
+ * starting, and otherwise a finding reports it.
  */
 export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] {
   return nodes.flatMap((node): State[] => {

@@ -5,6 +5,7 @@ import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archi
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { theGroup } from '../recorder/states.ts'
 
+/** The inputs for explaining one request. */
 export type Evidence = {
   readonly request: ArchivedSpan
   /** The deciding instance and the spans of the transaction, as far as the archive has them. */
@@ -14,7 +15,10 @@ export type Evidence = {
   readonly nameOf: (gid: number, replica: number) => string
 }
 
-/** `isVague`: the part says where the time went, but not why. */
+/**
+ * A share of the request's time, with its cause. `isVague` marks a cause that says where the time
+ * went, but not why.
+ */
 type Part = { readonly micros: number; readonly cause: string; readonly isVague?: boolean }
 
 const NO_LEADER = '{group} had no leader'
@@ -127,7 +131,10 @@ function attemptsOf({ events }: ArchivedSpan): readonly Attempt[] {
     }))
 }
 
-/** A rejected attempt counts until the next one starts. The remaining time goes to the last. */
+/**
+ * Splits the request's time at the node by attempt. A rejected attempt is charged until the next
+ * one starts, and the remaining time goes to the request's final outcome.
+ */
 function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
   const attempts = attemptsOf(request)
   const parts: Part[] = []

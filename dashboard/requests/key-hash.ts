@@ -10,7 +10,7 @@ const RESPONSE = z.object({ hash: z.string() })
 const NODES_QUERIED = 4
 const TIMEOUT_MS = 3_000
 
-/** Null if no queried node returns the hash. */
+/** The key's hash from the first node that returns it; null if none does. */
 export function keyHashOf(
   key: string,
   nodes: readonly NodeView[],

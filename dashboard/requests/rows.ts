@@ -10,7 +10,7 @@ import { explain, failureOf, groupOf, numberIn } from './explanation.ts'
 
 export type RequestRow = {
   readonly traceId: string
-  /** ms since 1970. */
+  /** The start of the request, ms since 1970. */
   readonly at: number
   readonly micros: number
   readonly op: string
@@ -21,6 +21,7 @@ export type RequestRow = {
   /** False if the span identifies only the shards, not the keys. */
   readonly hasKeyHashes: boolean
   readonly isFailed: boolean
+  /** The explanation of where the time went. */
   readonly sentence: string
   /** A link to the instance that decided the request, if the archive still has it. */
   readonly replay: string | null
@@ -31,19 +32,25 @@ export type RequestRow = {
 export type RowSources = {
   readonly archive: Pick<ArchiveClient, 'instance' | 'trace'>
   readonly nodes: readonly NodeView[]
-  /** shard → gid, as of now. */
+  /** Each shard's group in the current configuration. */
   readonly owners?: readonly number[] | undefined
   /** The hash of the key that was searched for. */
   readonly keyHash?: string | null
   readonly events: readonly TimelineEvent[]
 }
 
-/** Attempts of one call report the same start, up to network delay and clock skew. */
+/**
+ * The attempts of one client call report the same start time, within this tolerance for network
+ * delay and clock skew.
+ */
 export const SAME_START_MS = 2_000
 /** The recorder sees an election or a finding up to this much later. */
 const DETECTION_MS = 10_000
 
-/** `served`: further spans that may include the successful retries of failed requests. */
+/**
+ * Builds one row per client call. `served` holds further spans, which may include the successful
+ * retries of failed requests.
+ */
 export function rowsOf(
   spans: readonly ArchivedSpan[],
   sources: RowSources,
@@ -64,7 +71,10 @@ function hashesOf({ attributes }: ArchivedSpan): readonly string[] {
   return (attributes[ATTR.keyHash] ?? attributes[ATTR.keyHashes])?.toString().split(',') ?? []
 }
 
-/** Matches retries by key, because a client regroups its operations from attempt to attempt. */
+/**
+ * The last retry of a failed request, or else the span itself. Retries are matched by key hash,
+ * because a client regroups its operations from attempt to attempt.
+ */
 function lastRetryOf(span: ArchivedSpan, hash: string, all: readonly ArchivedSpan[]): ArchivedSpan {
   if (failureOf(span) === null) return span
   const endOfSpan = (one: ArchivedSpan): number => one.startMicros + one.durationMicros
@@ -107,7 +117,7 @@ async function rowOf(
   const nameOf = (group: number, replica: number): string =>
     nodes.find(({ status }) => status?.gid === group && status.replica === replica)?.name ??
     `replica ${replica} of ${theGroup(group)}`
-  // Polls are slower during an outage.
+  // An election is noticed later during an outage, because polls then wait for timeouts.
   const lagMs = meanwhile.some(({ kind }) => kind === 'outage') ? 6 * DETECTION_MS : DETECTION_MS
   const hadElection = events.some(
     event =>

@@ -9,7 +9,7 @@ export function ArchiveNote({ result }: { readonly result: ArchiveResult<unknown
   return <Notice level="warn">{visible(result.problem)}</Notice>
 }
 
-/** The archive stops a search after a second, and returns only what it has scanned. */
+/** Whether a search result is incomplete: the archive stops a search after a second. */
 function isPartial(value: unknown): boolean {
   return (
     typeof value === 'object' && value !== null && 'isPartial' in value && value.isPartial === true

@@ -32,7 +32,7 @@ export function BackupPanel({
 }
 
 type JobProps = Pick<LastBackup, 'at' | 'alertAfterMs'> & {
-  /** Null if the shardmasters' release has no backup jobs. */
+  /** The backup job's name; null if the shardmasters' release has no backup jobs. */
   readonly name: string | null
   readonly nowMs: number
 }

@@ -29,7 +29,8 @@ export function MapAt({
   return shardMap({ cells, href: null, marked })
 }
 
-const LISTED = 400
+/** The most shards that one table cell lists. */
+const SHARDS_LISTED_MAX = 400
 
 export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
   const { moved, joined, left, details } = diff
@@ -81,8 +82,9 @@ function Assignments({ diff }: { readonly diff: ConfigDiff }) {
 
 function listed(diff: ConfigDiff, side: 'from' | 'to', gid: number): string {
   const shards = diff.moved.filter(move => move[side] === gid).map(({ shard }) => shard)
-  const more = shards.length > LISTED ? ` and ${whole(shards.length - LISTED)} more` : ''
-  return ranges(shards.slice(0, LISTED)) + more
+  const more =
+    shards.length > SHARDS_LISTED_MAX ? ` and ${whole(shards.length - SHARDS_LISTED_MAX)} more` : ''
+  return ranges(shards.slice(0, SHARDS_LISTED_MAX)) + more
 }
 
 /** Steps through the configurations with a slider or buttons. */

@@ -1,11 +1,12 @@
-// The verdict: causes with what to do about them, their symptoms folded, and notes.
+// Shows the result of the health check: each root cause with what to do about it and a collapsed
+// list of its symptoms, then the notes.
 
 import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/health/verdict.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
 
-/** Further causes are folded, so that they do not push the rest of the page out of sight. */
+/** Causes beyond this number are collapsed, so that they do not push the page out of sight. */
 const CAUSES_SHOWN = 6
 
 export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {

@@ -10,7 +10,7 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${whole(count)} ${count === 1 ? one : many}`
 }
 
-/** Bytes in powers of 1024. */
+/** Formats a size in binary units (KiB, MiB, …). */
 export function bytes(value: number | null | undefined): string {
   if (value === null || value === undefined) return '–'
   if (value < 1024) return `${Math.round(value)} B`
@@ -25,7 +25,7 @@ export function bytes(value: number | null | undefined): string {
   return `${short(size)} ${unit}`
 }
 
-/** A time span, given in µs. */
+/** Formats a duration that is given in µs. */
 export function micros(value: number | null | undefined): string {
   if (value === null || value === undefined) return '–'
   if (value < 1000) return `${short(value)} µs`
@@ -58,7 +58,7 @@ export function clock(ms: number): string {
   return isoOf(ms).slice(11, 23)
 }
 
-/** For `datetime` attributes. */
+/** The ISO 8601 form of a time, for `datetime` attributes. An invalid time becomes 1970. */
 export function isoOf(ms: number): string {
   const date = new Date(ms)
   return Number.isNaN(date.getTime()) ? new Date(0).toISOString() : date.toISOString()

@@ -50,7 +50,7 @@ export function HeatMap({
   )
 }
 
-/** Draws one path per level, since a rectangle per cell would be thousands of elements. */
+/** Builds the SVG with one path per shade: a rectangle per cell would be thousands of elements. */
 function picture(shown: readonly Heat[], shards: number, max: number): string {
   const start = shown[0]?.since ?? 0
   const perMs = WIDTH / Math.max(1, (shown.at(-1)?.at ?? 0) - start)

@@ -5,7 +5,7 @@ import type { KeyResult } from '../model/key-client.ts'
 import { keyFields } from '../model/key-form.ts'
 import { Csrf } from './layout.tsx'
 
-/** Prefills the remaining TTL, so that editing a value does not make the key permanent. */
+/** The TTL fields. The remaining TTL is prefilled, so that editing a value keeps an expiry. */
 export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
   const shown = ttl === null ? '' : `${ttl} s`
   return (
@@ -30,7 +30,7 @@ export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
 
 type Counter = { readonly name: string; readonly found: KeyResult; readonly session: Session }
 
-/** Shown for a key that is absent or holds an integer. */
+/** The form that adds to a counter. Shown only for a key that is absent or holds an integer. */
 export function CounterForm({ name, found, session }: Counter) {
   const isInteger = /^-?\d{1,16}$/.test(found.value?.toString('latin1') ?? '')
   if (!found.isAbsent && !isInteger) return null

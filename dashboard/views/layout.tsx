@@ -12,12 +12,13 @@ import { Areas, Tabs } from './navigation.tsx'
 export type FrameOptions = {
   readonly title: string
   readonly section: Section | null
-  /** Null: nobody is logged in. */
+  /** The user's session; null if nobody is logged in. */
   readonly session: Session | null
   readonly cluster: string | null
   readonly assets: AssetUrls
-  /** URL of the event stream that updates the parts; null for a static page. */
+  /** The URL of the event stream that updates the page's live fragments; null for a static page. */
   readonly live: string | null
+  /** Whether a browser without scripts reloads the page every few seconds. */
   readonly isReloading: boolean
   readonly jsonHref: string | null
   readonly children?: Child

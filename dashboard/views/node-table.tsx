@@ -13,12 +13,13 @@ type Figure = NodeFigures['fsyncP99']
 type Column = {
   readonly title: string
   readonly meaning: string
-  /** The conditions that concern this column, without PREFIX. */
+  /** The alerts that highlight this column, named without PREFIX. */
   readonly conditions: readonly string[]
-  /** The value and an optional second line; null if unknown. */
+  /** Returns the cell's value (null if unknown) and an optional second line. */
   readonly lines: (row: NodeRow) => readonly [string | null, (string | null)?]
 }
 
+/** The prefix of all alert names. */
 const PREFIX = 'Shardglass'
 
 export const NODE_COLUMNS: readonly Column[] = [
@@ -97,7 +98,7 @@ export function NodeTable({
   return (
     <Table label="Nodes" head={HEAD}>
       {rows.map(row => (
-        // A replaced node and its successor share a replica id.
+        // A replaced node and its successor share a replica id; only the first gets the anchor.
         <tr
           id={row === rows.find(one => anchorOf(one) === anchorOf(row)) ? anchorOf(row) : undefined}
         >
@@ -177,7 +178,7 @@ function anchorOf({ gid, replica }: NodeRow): string | undefined {
   return gid === null || replica === null ? undefined : `node-${gid}-${replica}`
 }
 
-/** `ShardglassDiskSlow` → `disk slow` */
+/** Turns an alert's name into a label: `ShardglassDiskSlow` → `disk slow`. */
 function labelOf({ condition }: NodeProblem): string {
   return condition
     .replace(PREFIX, '')
@@ -185,7 +186,7 @@ function labelOf({ condition }: NodeProblem): string {
     .toLowerCase()
 }
 
-/** A percentile beyond the histogram's last bucket is only a lower bound. */
+/** Formats a latency. A percentile beyond the histogram's last bucket is shown as a lower bound. */
 function duration(figure: Figure): string | null {
   return figure ? `${figure.isLowerBound ? 'over ' : ''}${micros(figure.value * 1e6)}` : null
 }

@@ -1,4 +1,5 @@
-// Derives the URLs of a page's JSON form, event stream and parts, and renders a part.
+// Derives the URLs of a page's JSON form, event stream and parts, and renders a part. A part is a
+// fragment of the page that is updated live.
 
 import type { LoadedPage, PageContext } from '../page.ts'
 import type { Html } from './html.ts'

@@ -28,7 +28,7 @@ export function RangeFields({ range }: { readonly range: TimeRange }) {
 type LinksProps = {
   readonly path: string
   readonly range: TimeRange
-  /** The page's other filters. */
+  /** The page's other filters, which the links preserve. */
   readonly kept?: LinkFields
 }
 

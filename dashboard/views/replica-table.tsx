@@ -43,7 +43,7 @@ const REPLICA_HEAD = [
 type ReplicaTableProps = {
   readonly group: GroupView
   readonly disks: Disks
-  /** ms since 1970. */
+  /** The time of the poll, ms since 1970. */
   readonly at: number
 }
 

@@ -24,8 +24,9 @@ export type Cell = {
 
 const NAMED_MAX = 1_024
 const COLUMNS = 125
-/** Limits of the outage list below the map. */
+/** The outage list below the map shows at most this many causes. */
 const CAUSES_SHOWN = 5
+/** The outage list names at most this many shards per cause. */
 const SHARDS_SHOWN = 32
 
 /** Combines each shard's configured owner with the group that actually holds it. */
@@ -108,7 +109,7 @@ function titleOf({ shard, gid, phase, from, keys, bytes: size, outage }: Cell): 
   return `shard ${shard}: ${owner}${way}${amount}${outage === null ? '' : `; unavailable: ${outage}`}`
 }
 
-/** Draws one path per colour, since ten thousand elements would take a megabyte. */
+/** Builds the SVG with one path per colour, since ten thousand elements would take a megabyte. */
 function picture(cells: readonly Cell[]): string {
   const columns = Math.min(COLUMNS, Math.ceil(Math.sqrt(cells.length * 2)))
   const rows = Math.ceil(cells.length / columns)

@@ -10,7 +10,7 @@ export type Series = {
   readonly name: string
   /** The CSS class that sets the colour. */
   readonly tone: string
-  /** Oldest first. */
+  /** The samples, oldest first. */
   readonly samples: readonly Sample[]
 }
 
@@ -42,7 +42,7 @@ const SPARK_MS = 300_000
 export type ChartOptions = {
   readonly label: string
   readonly series: readonly Series[]
-  /** Samples further apart are not joined; default GAP_MS. */
+  /** Samples further apart than this are not joined by a line; default GAP_MS. */
   readonly gapMs?: number
   /** Round the axis to multiples of 1024. */
   readonly isBinary?: boolean
@@ -85,8 +85,9 @@ type Frame = {
   readonly top: number
   readonly bottom: number
   readonly max: number
-  /** Times at the left and the right end, ms. */
+  /** The time at the left end, in ms. */
   readonly from: number
+  /** The time at the right end, in ms. */
   readonly to: number
 }
 
@@ -111,11 +112,11 @@ function pathOf(samples: readonly Sample[], frame: Frame, gapMs = GAP_MS): strin
 export type Bar = {
   readonly label: string
   readonly tone: string
-  /** µs since the start of the waterfall. */
+  /** The bar's start, in µs since the start of the waterfall. */
   readonly from: number
   readonly to: number
   readonly marks?: readonly { readonly at: number; readonly tone: string }[]
-  /** Depth in a tree. */
+  /** The depth in the span tree, which indents the label. */
   readonly depth?: number
 }
 

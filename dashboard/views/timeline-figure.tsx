@@ -1,5 +1,5 @@
-// Events above latency, errors and load, on one time axis. Only the shapes are SVG and stretch with
-// the page, so that the labels stay legible on a phone.
+// Draws the timeline: lanes of events above plots of latency, errors and load, on one time axis.
+// Only the shapes are SVG and stretch with the page, so that the labels stay legible on a phone.
 
 import type { Child } from 'hono/jsx'
 import { around, fieldsOf, type Interval, type LinkFields, linkTo } from '../model/time-range.ts'
@@ -20,7 +20,7 @@ type FigureProps = {
   readonly range: Interval
   readonly events: readonly TimelineEvent[]
   readonly points: readonly TimelinePoint[]
-  /** The page's other filters. */
+  /** The page's other filters, which the links preserve. */
   readonly kept: LinkFields
 }
 
@@ -75,7 +75,10 @@ export function TimelineFigure(props: FigureProps) {
   )
 }
 
-/** Hidden from screen readers: its links are mouse shortcuts that the form and table also offer. */
+/**
+ * The SVG area of one lane or plot. It is hidden from screen readers, because its links are only
+ * mouse shortcuts for what the form and the table also offer.
+ */
 function Strip(props: { readonly class: string; readonly children?: Child }) {
   return (
     <svg

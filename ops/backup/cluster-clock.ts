@@ -5,14 +5,14 @@
 import type { Answer, Connections } from '../../server/client/connections.ts'
 
 /**
- * The node's wall time minus this process's monotonic time lies between `low` and `high`. `at`:
- * monotonic.
+ * One node's clock offset: its wall time minus this process's monotonic time lies between `low` and
+ * `high`. `at` is the monotonic time of the measurement.
  */
 type Sample = { readonly low: number; readonly high: number; readonly at: number }
 
-/** `Date` has whole seconds. */
+/** The `Date` header has whole seconds. */
 const RESOLUTION_MS = 1_000
-/** Servers cache the header, and renew it late when they are busy. */
+/** How far clocks may differ and still agree. Busy servers renew their cached `Date` late. */
 const TOLERANCE_MS = 2_000
 /** A node's sample stops counting once another is this much newer. */
 const SAMPLE_AGE_MS = 60_000
@@ -22,7 +22,10 @@ const MEASURE_MS = 2_000
 export class ClusterClock {
   private readonly samples = new Map<string, Sample>()
 
-  /** ms since 1970. Uses the more precise local clock while at least half of the nodes agree. */
+  /**
+   * The cluster's time, ms since 1970. Uses the more precise local clock while at least half of the
+   * nodes agree with it.
+   */
   now(): number {
     return Date.now() - this.skewMs
   }
@@ -42,7 +45,7 @@ export class ClusterClock {
     return Math.round(local - (offsets[(offsets.length - 1) >> 1] ?? local))
   }
 
-  /** `sentAt`: monotonic time of the request. */
+  /** Takes a sample from a response's `Date` header. `sentAt` is the request's monotonic time. */
   observe(url: string, answer: Answer, sentAt: number): void {
     const date = answer.type === 'failed' ? Number.NaN : Date.parse(String(answer.headers.date))
     if (Number.isNaN(date)) return
@@ -53,7 +56,7 @@ export class ClusterClock {
     }
   }
 
-  /** Asks the first few of these nodes. Resolves to whether any clock is known afterwards. */
+  /** Samples the clocks of the first few nodes. Resolves to whether any clock is now known. */
   async measure(
     connections: Connections,
     urls: readonly string[],
@@ -66,7 +69,8 @@ export class ClusterClock {
         const sentAt = performance.now()
         this.observe(url, await connections.exchange(url, request, { timeoutMs }), sentAt)
       })
-    // A frozen node costs only the short round, unless no node is fast enough for that.
+    // A short timeout comes first, so that a frozen node costs little. The full timeout is used
+    // only if no node responded.
     await Promise.all(round(Math.min(MEASURE_MS, timeoutMs)))
     if (this.samples.size === 0) await Promise.all(round(timeoutMs))
     return this.samples.size > 0

@@ -15,13 +15,15 @@ import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
 
-/** Without changes, a cut only shows that the backup is alive. */
+/** The interval between cuts while nothing changes. Such cuts only show that the backup runs. */
 const IDLE_CUT_MS = 60_000
 const PRUNE_EVERY_MS = 60_000
 const RETRY_MS = 1_000
 /** The last cut waits this long for the tokens: the shardmasters may have been stopped first. */
 const LAST_TOKENS_MS = 2_000
-/** A folder's last cut that is further ahead of the cluster's clock is reported. */
+/**
+ * A warning is given if the folder's last cut is ahead of the cluster's clock by more than this.
+ */
 const AHEAD_MS = 60_000
 
 export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'> & {
@@ -32,7 +34,7 @@ export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'
   readonly cutEveryMs: number
   readonly fullEveryMs: number
   readonly keepMs: number
-  /** Asks for one more cut, and then the end. */
+  /** When aborted, the backup makes one more cut and then ends. */
   readonly finishing: AbortSignal
   /** Ends the backup at once. */
   readonly signal: AbortSignal
@@ -70,7 +72,7 @@ class Chains {
   private readonly options: ContinuousOptions
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
-  /** The chain that has finished the newest full scan. */
+  /** The abort signal, and thus the identity, of the chain with the newest finished full scan. */
   private current: AbortSignal | null = null
   private lastCut: LastCut | null = null
   private hasFinalCut = false
@@ -93,7 +95,8 @@ class Chains {
   }
 
   /**
-   * Only warns about a second writer: after a reboot, its pid may belong to an unrelated process.
+   * Removes abandoned files, and warns of problems in the folder. A second writer causes only a
+   * warning, because after a reboot its pid may belong to an unrelated process.
    */
   private async inspectFolder(): Promise<void> {
     const { folder, recipients, onPartialDeleted, onWarning } = this.options
@@ -140,7 +143,7 @@ class Chains {
   private async runChain(signal: AbortSignal): Promise<void> {
     const port = this.options.portWith(signal)
     const description = await this.describe(port, signal)
-    // Before the first write: outdated chains may be what fills the disk.
+    // Prune before the first write, because outdated chains may be what fills the disk.
     await this.prune(description.origin, port)
     try {
       await this.writeChain({ ...description, port, signal, contents: new Contents() })
@@ -202,7 +205,7 @@ class Chains {
       }
     } finally {
       await file.abort()
-      // Fails if a file was completed after all, which then stays.
+      // Remove the chain's empty directory. This fails, as it should, if a file was completed.
       if (isFull) await Promise.allSettled([rmdir(chain.path)])
     }
   }
@@ -256,8 +259,8 @@ class Chains {
   }
 
   /**
-   * Returns a function that refreshes the tokens. It never rejects, so cuts continue while the
-   * shardmasters are down. `isFresh`: do not reuse a request that is already in flight.
+   * Returns a function that refreshes the tokens. That function never rejects, so cuts continue
+   * while the shardmasters are down. With `isFresh`, it does not reuse a request in flight.
    */
   private tokenReader({ origin, signal, contents }: Run): (isFresh: boolean) => Promise<void> {
     let pending: Promise<void> | null = null
@@ -308,7 +311,10 @@ class Chains {
     return last.lastAt
   }
 
-  /** Runs beside the cuts: a chain may have tens of thousands of files. Never rejects. */
+  /**
+   * Deletes outdated chains while the cuts continue, since a chain may have tens of thousands of
+   * files. Never rejects.
+   */
   private prune(origin: Origin, port: Port): Promise<void> {
     const { folder, keepMs, onChainDeleted: onDeleted } = this.options
     if (!existsSync(folder)) return Promise.resolve()

@@ -1,5 +1,5 @@
-// Reads one backup file as a stream, decrypting it if necessary. No record is returned before its
-// frame's checksum is verified, and no cut before the whole file is.
+// Reads one backup file as a stream, decrypting it if necessary. A record is returned only after
+// its frame's checksum is verified, and the cut only after the whole file is verified.
 
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
@@ -51,20 +51,21 @@ export type Reading = {
    * instead of an error. The cut still comes only after every byte is verified.
    */
   readonly acceptsSummary?: boolean
+  /** Called if only the clear-text summary of an encrypted file was read, not its records. */
   readonly onSummaryOnly?: () => void
   /** Called for each file that is encrypted. */
   readonly onEncrypted?: () => void
   readonly onWarning?: (text: string) => void
 }
 
-type Content =
+type FrameContent =
   | { readonly type: 'header'; readonly header: Header }
   | { readonly type: 'records'; readonly records: readonly BackupRecord[] }
-  /** `unreadRecords`: the number of records in the file, if only its summary was read. */
+  /** `unreadRecords` is the number of records in the file, set if only its summary was read. */
   | { readonly type: 'cut'; readonly cut: Cut; readonly unreadRecords?: number }
 
-/** `bytes`: the size of this part in the file. */
-export type FilePart = Content & { readonly checksum: string; readonly bytes: number }
+/** One decoded frame, with its checksum and its size in the file. */
+export type FilePart = FrameContent & { readonly checksum: string; readonly bytes: number }
 
 type Frame = { readonly kind: number; readonly payload: Buffer; readonly checksum: Buffer }
 
@@ -97,10 +98,10 @@ const SUMMARY = object<Summary>({
   payloadSha256: text(2 * CHECKSUM_BYTES),
 })
 
-/** Stray messages and tape padding after a backup are shorter than this. */
+/** The most bytes tolerated after the end of a backup, such as stray messages or tape padding. */
 const TRAILING_BYTES_MAX = 1024 * 1024
 
-/** Throws a BackupError that begins with `name`. */
+/** Yields the file's header, records and cut. Throws a BackupError that begins with `name`. */
 export async function* readBackup(
   chunks: AsyncIterable<Uint8Array>,
   name: string,
@@ -186,7 +187,10 @@ function summaryOf(ageHeader: string, input: Input): Summary | null {
   }
 }
 
-/** Another backup may not follow: after `backup - >>file`, the oldest one would be restored. */
+/**
+ * Skips data after the end of the backup, with a warning. A second backup there is an error: after
+ * `backup - >>file`, the oldest backup would otherwise be restored.
+ */
 async function skipTrailingBytes(input: Input, { onWarning }: Reading): Promise<void> {
   const end = input.offset
   const trailing = await input.upTo(TRAILING_BYTES_MAX + 1)
@@ -239,7 +243,11 @@ async function readFrame(input: Input, before: Buffer): Promise<Frame> {
   throw input.damaged(start, 'a checksum does not match')
 }
 
-function decode(frame: Frame, header: Header | null, damaged: (reason: string) => Error): Content {
+function decode(
+  frame: Frame,
+  header: Header | null,
+  damaged: (reason: string) => Error,
+): FrameContent {
   try {
     const options = { chunkSize: 64 * 1024, maxOutputLength: PAYLOAD_BYTES_MAX }
     return contentOf(frame.kind, brotliDecompressSync(frame.payload, options), header)
@@ -248,7 +256,7 @@ function decode(frame: Frame, header: Header | null, damaged: (reason: string) =
   }
 }
 
-function contentOf(kind: number, bytes: Buffer, header: Header | null): Content {
+function contentOf(kind: number, bytes: Buffer, header: Header | null): FrameContent {
   if (header === null) {
     if (kind === FRAME.header) return { type: 'header', header: parse(HEADER, bytes) }
     throw new Error('the header is missing')
@@ -260,7 +268,7 @@ function contentOf(kind: number, bytes: Buffer, header: Header | null): Content 
   throw new Error(`the cut has ${cut.times.length} of ${header.shards} shards`)
 }
 
-/** Skips the fields that a later release has added. */
+/** Decodes JSON with a schema, ignoring fields that a later release has added. */
 function parse<T>(schema: Schema<T>, json: Buffer): T {
   const reading = { bytes: () => new Uint8Array(0), isStrict: false, further: 0 }
   return schema.decode(JSON.parse(json.toString()), reading)

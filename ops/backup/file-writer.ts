@@ -28,7 +28,7 @@ export type Writing = {
   readonly previous?: string | null
   /** Public age keys. With none, the file is not encrypted. */
   readonly recipients?: readonly string[]
-  /** Ends the wait for a pipe that nobody reads. */
+  /** Aborts the wait for a pipe that nobody reads. */
   readonly signal?: AbortSignal
 }
 
@@ -61,8 +61,8 @@ export class BackupWriter {
   }
 
   /**
-   * Copies the records at once, so calls may overlap. Resolves when the blocks of earlier calls are
-   * written.
+   * Appends records. They are copied at once, so calls may overlap. Resolves when the blocks of
+   * earlier calls are written.
    */
   write(records: Iterable<BackupRecord>): Promise<void> {
     const earlier = this.written
@@ -74,7 +74,7 @@ export class BackupWriter {
     return earlier
   }
 
-  /** The cut is the end mark: without it, readers refuse the file. */
+  /** Writes the cut and commits the file. The cut is the end mark, which readers require. */
   async finish(cut: Cut): Promise<Written> {
     const { at, config, version, times, localAt, puts, tokensAt } = cut
     if (this.block.size > 0) this.closeBlock()

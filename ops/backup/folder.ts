@@ -11,9 +11,9 @@ import { BackupWriter } from './file-writer.ts'
 import type { Cut, Origin } from './records.ts'
 import { fileSink, syncDirectory } from './sink.ts'
 
-/** `at`: the time of the file's cut, ms since 1970. */
+/** One file of a chain. `at` is the time of its cut, ms since 1970. */
 export type ChainFile = { readonly path: string; readonly sequence: number; readonly at: number }
-/** Its files are ordered by sequence. */
+/** A chain's directory and its files, ordered by sequence number. */
 export type Chain = { readonly path: string; readonly files: readonly ChainFile[] }
 
 const CHAIN_NAME = /^\d{8}T\d{6}\.\d{3}Z-[\da-f]{8}$/
@@ -43,12 +43,12 @@ export class ChainWriter {
     this.path = join(folder, `${stampOf(at)}-${randomBytes(4).toString('hex')}`)
   }
 
-  /** Whether something has removed the chain's full backup, without which no later file can be restored. */
+  /** Whether the chain's full backup was deleted, without which no later file can be restored. */
   get hasLostFullBackup(): boolean {
     return this.fullPath !== null && !existsSync(this.fullPath)
   }
 
-  /** The file that follows the last finished one. Only one may be open at a time. */
+  /** Opens the file that follows the last finished one. Only one may be open at a time. */
   async next(): Promise<BackupWriter> {
     if (this.sequence === 0) {
       await mkdir(this.path, { recursive: true, mode: 0o700 })
@@ -68,7 +68,7 @@ export class ChainWriter {
   }
 }
 
-/** Ordered by name. Files and directories with other names are ignored. */
+/** The folder's chains, ordered by name. Entries that are not named like chains are ignored. */
 export async function chainsIn(folder: string): Promise<readonly Chain[]> {
   const chains: Chain[] = []
   for (const name of (await readdir(folder)).sort()) {

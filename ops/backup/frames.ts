@@ -1,6 +1,6 @@
-// The envelope of a backup file: a signature line, then frames. Each frame's checksum covers the
-// one before it, so a frame that is missing, repeated or taken from another file is noticed like a
-// changed byte.
+// The framing of a backup file: a signature line, then frames. Each frame's checksum covers the
+// previous checksum, so a frame that is missing, repeated or taken from another file is detected
+// just like a changed byte.
 
 import { createHash } from 'node:crypto'
 import type { Origin } from './records.ts'
@@ -16,11 +16,14 @@ export const FRAME = { header: 1, records: 2, cut: 3 } as const
  */
 export const HEAD_BYTES = 9
 export const CHECKSUM_BYTES = 32
-/** Applies before and after compression. The largest frame is the cut of a million shards. */
+/**
+ * The size limit of a payload, both before and after compression. The largest frame is the cut of a
+ * million shards.
+ */
 export const PAYLOAD_BYTES_MAX = 32 * 1024 * 1024
 
 export type Header = Origin & {
-  /** Random, so that no two files have the same checksums. */
+  /** A random id, so that no two files have the same checksums. */
   readonly id: string
   /** The last checksum of the file that this one continues, in hex; null in a full backup. */
   readonly previous: string | null
@@ -52,7 +55,7 @@ export function headOf(kind: number, length: number): Buffer {
   return head
 }
 
-/** `before`: the previous frame's checksum, or the file's first line. */
+/** A frame's checksum. `before` is the previous frame's checksum, or the file's first line. */
 export function checksumOf(before: Uint8Array, head: Uint8Array, payload: Uint8Array): Buffer {
   return createHash('sha256').update(before).update(head).update(payload).digest()
 }

@@ -1,5 +1,5 @@
-// The bytes of a backup, which arrive in chunks of any size, read in the sizes that the format
-// needs.
+// A buffered reader for a backup's bytes. They arrive in chunks of any size, and are read in the
+// sizes that the format needs.
 
 import { BackupError } from './frames.ts'
 
@@ -20,7 +20,7 @@ export class Input {
     while (this.offset < end && (await this.hasMore())) yield this.take(end - this.offset)
   }
 
-  /** Shorter only at the end of the input. */
+  /** Reads `length` bytes; fewer only at the end of the input. */
   async upTo(length: number): Promise<Buffer> {
     const pieces: Uint8Array[] = []
     for await (const piece of this.pieces(length)) pieces.push(piece)
@@ -41,7 +41,9 @@ export class Input {
     return bytes
   }
 
-  /** As Latin-1 text, with its line feed unless it is longer than `lengthMax`. */
+  /**
+   * Reads a line as Latin-1 text, with its line feed. An overlong line is cut after `lengthMax`.
+   */
   async line(lengthMax: number): Promise<string> {
     let line = ''
     while (!line.endsWith('\n') && line.length < lengthMax) {

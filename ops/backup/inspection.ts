@@ -1,5 +1,5 @@
-// What the guards, pruning and the choice of a chain learn from backup files. None of it needs the
-// key of an encrypted file: the header and the cut are readable without it.
+// Reads the metadata of backup files, for pruning, the overwrite checks and the choice of a chain
+// to restore. An encrypted file needs no key for this: its header and cut are in clear text.
 
 import { createReadStream, statSync } from 'node:fs'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
@@ -8,8 +8,8 @@ import { BackupError, type Header } from './frames.ts'
 import type { Cut } from './records.ts'
 
 /**
- * A chain with at least one file. `at` and `lastAt`: the times of its first and last cuts.
- * `origin`: null if no file has a readable header.
+ * A chain with at least one file. `at` and `lastAt` are the times of its first and last cuts.
+ * `origin` is the first readable header of its files; null if there is none.
  */
 export type KnownChain = Chain & {
   readonly origin: Header | null
@@ -30,7 +30,10 @@ export async function headerOf(path: string): Promise<Header> {
   throw new BackupError('backup-damaged', `${path} has no header`)
 }
 
-/** Reads the whole file. For a release that did not write `puts`, it counts those of this file. */
+/**
+ * Reads the whole file and returns its cut. If an earlier release left out the cut's `puts`, the
+ * put records of this file are counted instead.
+ */
 export async function cutOf(path: string): Promise<Cut & { readonly puts: number }> {
   let puts = 0
   for await (const part of partsOf(path)) {
@@ -41,7 +44,7 @@ export async function cutOf(path: string): Promise<Cut & { readonly puts: number
   throw new BackupError('backup-damaged', `${path} has no end mark`)
 }
 
-/** Leaves out the chains without a finished file. Ordered by their first cuts. */
+/** Adds origin and times to each chain that has a finished file, and sorts them by first cut. */
 export async function inspectChains(chains: readonly Chain[]): Promise<readonly KnownChain[]> {
   const known: KnownChain[] = []
   for (const chain of chains) {

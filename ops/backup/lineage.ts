@@ -1,6 +1,6 @@
-// Sorts the chains of a folder by cluster, and chooses the cluster to restore from. After a
-// disaster a folder has several: the job that keeps running backs up the new cluster beside the old
-// one.
+// Groups the chains of a backup folder by cluster, and chooses the cluster to restore from. After a
+// disaster a folder holds several clusters, because the backup job keeps running and backs up the
+// new cluster beside the old one.
 
 import { BackupError } from './frames.ts'
 import { hasKeys, type KnownChain } from './inspection.ts'
@@ -21,13 +21,13 @@ export type Choice = {
 
 export type Wanted = {
   readonly at: number
-  /** An identity, its first digits, or a name. */
+  /** Selects a cluster by its identity, the identity's first digits, or its name. */
   readonly fromCluster?: string | undefined
 }
 
 const IDENTITY_DIGITS_MIN = 4
 
-/** Throws rather than guess between unrelated clusters. */
+/** Chooses the chains to restore from. Throws rather than guess between unrelated clusters. */
 export async function chooseCluster(
   chains: readonly KnownChain[],
   wanted: Wanted,
@@ -78,8 +78,8 @@ function ancestorsOf(cluster: Cluster, clusters: readonly Cluster[]): ReadonlySe
 }
 
 /**
- * The cluster with the last cut up to `at`, if it descends from all others. Null if there is no
- * such cut.
+ * The cluster with the last cut up to `at`; null if there is no such cut. Throws unless that
+ * cluster was restored, directly or not, from all other candidates.
  */
 async function successorAt(clusters: readonly Cluster[], at: number): Promise<Cluster | null> {
   const lastCutOf = ({ chains }: Cluster): number =>

@@ -16,7 +16,7 @@ export function originOf(cluster: string, config: ConfigView): Origin {
   }
 }
 
-/** What `restoredFrom` and `restore --from-cluster` call the cluster. */
+/** The cluster's id as used in `restoredFrom` and `restore --from-cluster`. */
 export function clusterKey({ cluster, identity }: Pick<Origin, 'cluster' | 'identity'>): string {
   return identity?.id ?? cluster
 }
@@ -40,8 +40,8 @@ export function isBackupOf(
 }
 
 /**
- * Whether the cluster that was `before` is still the same one. It may have got its identity
- * meanwhile.
+ * Whether `now` describes the same cluster as `before`, which may have been given its identity
+ * since.
  */
 export function isStill(
   before: Pick<Origin, 'cluster' | 'identity'>,

@@ -13,12 +13,12 @@ import { PARTIAL_SUFFIX } from './sink.ts'
 import { filesOf, verify } from './snapshot.ts'
 
 export type Pruning = {
-  /** The cluster that is being backed up. Chains of any other stay. */
+  /** The cluster that is being backed up. Chains of other clusters are never deleted. */
   readonly origin: Origin
-  /** Every moment from here on stays restorable, ms since 1970. */
+  /** Every moment from this time on must stay restorable; ms since 1970. */
   readonly keepFromMs: number
   readonly onDeleted?: (chain: KnownChain) => void
-  /** The chain that would replace the outdated ones is damaged, so they stay. */
+  /** Called if the chain that would replace the outdated ones is damaged, so they are kept. */
   readonly onDamaged?: (chain: KnownChain, error: BackupError) => void
   /** The paths of chains that were reported as damaged before, and need not be read again. */
   readonly damaged?: ReadonlySet<string>
@@ -27,7 +27,7 @@ export type Pruning = {
 /** A partial file from another host, whose process cannot be checked, is abandoned at this age. */
 const ABANDONED_MS = 3_600_000
 
-/** Removes the chains that no moment from `keepFromMs` on needs. Returns how many. */
+/** Removes the chains not needed to restore a moment from `keepFromMs` on. Returns their count. */
 export async function pruneFolder(folder: string, pruning: Pruning): Promise<number> {
   const { origin: own, keepFromMs, onDeleted } = pruning
   const chains = (await inspectChains(await chainsIn(folder))).filter(
@@ -44,8 +44,8 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   const isCovered = (await hasKeys(oldestNeeded)) === true
   let count = 0
   for (const chain of outdated) {
-    // An empty chain never displaces one with keys: without an identity, it may be of a cluster
-    // that was rebuilt.
+    // An empty chain never displaces one with keys: if the cluster has no identity, the empty chain
+    // may belong to a cluster that was rebuilt under the same name.
     if (!isCovered && (await hasKeys(chain)) !== false) continue
     if (await isBeingWritten(chain)) continue
     await removeChain(chain)
@@ -73,7 +73,10 @@ async function isRestorable(chain: KnownChain, { damaged, onDamaged }: Pruning):
   }
 }
 
-/** To be called before this process writes into the folder. Returns the paths that it removed. */
+/**
+ * Removes the unfinished files of dead processes, and returns their paths. Call it before this
+ * process writes into the folder.
+ */
 export async function removeAbandonedFiles(folder: string): Promise<readonly string[]> {
   const removed: string[] = []
   for (const chain of await chainsIn(folder)) {
@@ -96,7 +99,10 @@ export async function isBeingWritten(chain: Chain): Promise<boolean> {
   return false
 }
 
-/** Spares the file of a second running process, or the two would keep failing each other. */
+/**
+ * Whether the process that wrote this unfinished file is gone. A running process's file must stay,
+ * or two backups would keep failing each other.
+ */
 async function isAbandoned(path: string): Promise<boolean> {
   const writer = writerOf(path)
   if (writer === null) return true
@@ -113,7 +119,7 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** Newest file first: what an interruption leaves is still a valid chain. */
+/** Deletes a chain, newest file first, so that an interruption still leaves a valid chain. */
 async function removeChain(chain: Chain): Promise<void> {
   for (const file of chain.files.toReversed()) await rm(file.path, { force: true })
   for (const path of await partialFilesOf(chain)) await rm(path, { force: true })

@@ -1,12 +1,11 @@
-// Holds a backup or a restore to a number of bytes per second.
+// Limits a backup or a restore to a number of bytes per second.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const RATE = /^(\d+(?:\.\d+)?) *(?:([kmg])(i?)b?|b)?(?:\/s)?$/i
 const BYTES_PER_SECOND_MIN = 1000
 /**
- * Time spent on other things counts up to this much, so that a stall is not followed by a long
- * burst.
+ * The most idle time that counts towards the rate, so that a stall is not followed by a long burst.
  */
 const CREDIT_MS = 250
 
@@ -15,8 +14,8 @@ export class RateLimit {
   private paidUntil = performance.now()
 
   /**
-   * `text`: as given to `--rate`, such as `20MB` or `512 KiB/s`. A bare number is in MB. Undefined:
-   * no limit.
+   * `text` is the value of `--rate`, such as `20MB` or `512 KiB/s`; a bare number is in MB.
+   * Undefined means no limit.
    */
   constructor(text: string | undefined) {
     this.bytesPerSecond = text === undefined ? Number.POSITIVE_INFINITY : rateOf(text)

@@ -20,7 +20,7 @@ export type Origin = {
   readonly cluster: string
   readonly shards: number
   readonly partitioner: Partitioner
-  /** Missing if the cluster had none, or shardctl was older than 0.4.0. */
+  /** The cluster's identity. Missing if it had none, or shardctl was older than 0.4.0. */
   readonly identity?: ClusterIdentity
   /** The cluster whose backup was restored into this one: see `clusterKey`. */
   readonly restoredFrom?: string
@@ -40,9 +40,9 @@ export type Cut = {
   readonly version: number
   /** Shard → the shard's own time at the cut, on the same scale as `dueAt`. */
   readonly times: readonly number[]
-  /** Put records in this file and the earlier ones of its chain. Missing before 0.4.0. */
+  /** The number of put records in this file and the chain's earlier files. Missing before 0.4.0. */
   readonly puts?: number
-  /** The time of the last cut so far in the chain whose file has a `tokens` record. */
+  /** The cut time of the chain's latest file, up to this one, that has a `tokens` record. */
   readonly tokensAt?: number
 }
 
@@ -61,13 +61,13 @@ export type KeyRecord = {
 
 export type BackupRecord =
   | KeyRecord
-  /** All earlier records of the shard are void, also those of earlier files. */
+  /** Voids all earlier records of the shard, including those in earlier files. */
   | { readonly type: 'rescan'; readonly shard: number }
   /** All of the cluster's token hashes and revocations. */
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
 const KINDS = ['put', 'delete', 'rescan', 'tokens'] as const
-/** The size of a frame limits the entries. */
+/** The list needs no limit of its own, because a frame's size is limited. */
 const TOKENS = object<TokenList>({
   entries: list(tokenEntry, Number.MAX_SAFE_INTEGER),
   forgottenUpTo: uint,
@@ -81,7 +81,7 @@ export function writeRecord(writer: ByteWriter, record: BackupRecord): void {
   if (record.type === 'put') writer.uint(record.dueAt).bytes(record.value)
 }
 
-/** Values are views on `block`. */
+/** Decodes a block of records. Their values share memory with `block`. */
 export function readRecords(block: Uint8Array, shards: number): readonly BackupRecord[] {
   const reader = new ByteReader(block)
   const records: BackupRecord[] = []

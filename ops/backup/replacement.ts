@@ -1,5 +1,5 @@
-// The guard of `shardctl backup FILE`. After a disaster the nightly job backs up the new, empty
-// cluster, to the name of the one file that can restore the old.
+// Keeps `shardctl backup FILE` from overwriting an irreplaceable backup. After a disaster, the
+// nightly job backs up the new, empty cluster to the very file that can restore the old cluster.
 
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { link, rename } from 'node:fs/promises'
@@ -11,12 +11,12 @@ import { clusterText, isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 import { syncDirectory } from './sink.ts'
 
-/** `reason` continues a sentence that begins with the file. */
+/** An earlier file that was kept at `path`. `reason` completes the sentence "The file …". */
 export type Kept = { readonly path: string; readonly reason: string }
 
 type Successor = { readonly origin: Origin; readonly puts: number }
 
-/** Gives the file at `path` a second name, unless the successor may replace it. */
+/** Keeps the file at `path` under a second name, unless the new backup may replace it. */
 export async function keepIfIrreplaceable(
   path: string,
   successor: Successor,
@@ -31,8 +31,8 @@ export async function keepIfIrreplaceable(
     format({ dir, name: `${name}.kept-${stampOf(stats.mtimeMs)}${suffix}`, ext })
   let kept = nameOf('')
   for (let count = 2; existsSync(kept); count++) kept = nameOf(`-${count}`)
-  // A link leaves the file in place if the new backup fails after all. FAT and some network file
-  // systems have none.
+  // A hard link leaves the file in place if the new backup fails after all. FAT and some network
+  // file systems have no links, so the file is renamed there.
   await link(file, kept).catch(() => rename(file, kept))
   await syncDirectory(dirname(file))
   return { path: kept, reason }

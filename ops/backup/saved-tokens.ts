@@ -7,7 +7,10 @@ import { BackupError } from './frames.ts'
 import { cutOf, firstReadable, type KnownChain, partsOf } from './inspection.ts'
 import type { Choice } from './lineage.ts'
 
-/** `afterMs`: the cut that is being restored, whose tokens are known already. */
+/**
+ * Merges each cluster's newest tokens, from the chains that end after `afterMs`. That is the time
+ * of the cut being restored, whose tokens are already known.
+ */
 export async function tokensAfter(
   lineage: Choice['lineage'],
   afterMs: number,
@@ -26,7 +29,10 @@ export async function tokensAfter(
   return tokens
 }
 
-/** Damage here does not stop the restore, whose own files are intact. */
+/**
+ * The newest readable tokens of a chain. Damage only causes a warning, because the files being
+ * restored are intact.
+ */
 function lastTokensOf({ files }: KnownChain, reading: Reading): Promise<TokenList | null> {
   const causes = new Set<string>()
   return firstReadable(files.toReversed(), async last => {

@@ -14,7 +14,7 @@ import type { Cut } from './records.ts'
 
 export type Sink = {
   write(bytes: Uint8Array): Promise<void>
-  /** Replaces the first bytes. Absent where that is impossible. */
+  /** Overwrites the first bytes. Absent if the destination cannot seek, as with a pipe. */
   readonly rewriteStart?: (bytes: Uint8Array) => Promise<void>
   commit(cut: Cut, checksum: string): Promise<void>
   discard(): Promise<void>
@@ -25,7 +25,7 @@ export const PARTIAL_SUFFIX = '.partial'
 const READER_POLL_MS = 50
 const SYNC_UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS']
 
-/** Writes beside `path`. `pathOf` gives the final name, in the same directory. */
+/** Writes a temporary file beside `path`. `pathOf` gives its final name, in the same directory. */
 export async function fileSink(
   path: string,
   pathOf: (cut: Cut) => string = () => path,
@@ -53,8 +53,8 @@ export async function fileSink(
 }
 
 /**
- * A rename would replace a link, a named pipe or a device, so these are followed or written in
- * place.
+ * Opens the sink for a path. A rename would replace a symbolic link, a named pipe or a device, so a
+ * link is followed, and the others are written in place.
  */
 export function sinkAt(path: string, signal?: AbortSignal): Promise<Sink> {
   const existing = statSync(path, { throwIfNoEntry: false })
@@ -69,7 +69,10 @@ async function deviceSink(path: string): Promise<Sink> {
   return { write: bytes => file.writeFile(bytes), commit, discard: () => file.close() }
 }
 
-/** Never blocks a thread: Node cannot exit while one waits for a reader. */
+/**
+ * Opens a named pipe, polling until it has a reader. A blocking open would occupy a thread, and
+ * Node cannot exit while a thread is blocked.
+ */
 async function pipeSink(path: string, signal?: AbortSignal): Promise<Sink> {
   for (;;) {
     try {
@@ -84,7 +87,7 @@ async function pipeSink(path: string, signal?: AbortSignal): Promise<Sink> {
   }
 }
 
-/** Leaves the stream open. */
+/** A sink that writes to a stream, and leaves the stream open at the end. */
 export function streamSink(stream: Writable, signal?: AbortSignal): Sink {
   const write = (bytes: Uint8Array): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -106,7 +109,10 @@ export async function syncDirectory(path: string): Promise<void> {
   await syncIfSupported(directory).finally(() => directory.close())
 }
 
-/** Directories on SMB and some FUSE file systems cannot be synced, and neither can most devices. */
+/**
+ * Syncs a file, unless unsupported: most devices, and directories on SMB and some FUSE file
+ * systems, cannot be synced.
+ */
 async function syncIfSupported(file: FileHandle): Promise<void> {
   try {
     await file.sync()

@@ -29,11 +29,11 @@ export type Snapshot = {
   readonly bytes: number
   readonly records: number
   /**
-   * No key was written since the last scan of each shard. Meaningful only if the records could be
-   * read.
+   * Whether the backup has no keys: no shard has a put record since its last scan began. Meaningful
+   * only if the records could be decrypted.
    */
   readonly isEmpty: boolean
-  /** As of the cut. */
+  /** The tokens as of the cut. */
   readonly tokens: TokenList
   /** Reads the tokens of the folder's newest cut, if that is later than this one. */
   laterTokens(): Promise<TokenList>
@@ -48,12 +48,13 @@ type OnRead = (bytes: number) => void
 type Index = {
   /** The id in each file's header. */
   readonly ids: string[]
-  /** shard → the number of its last `rescan` among all records. */
+  /** shard → the position of its last `rescan` record, counted over all files. */
   readonly rescans: Map<number, number>
 }
 
 /**
- * `filledAt`: the last cut at which any shard had a put record in effect; null if there is none.
+ * A verified snapshot. `filledAt` is the time of the last cut at which any shard had a put record
+ * since its last rescan; null if there is no such cut.
  */
 type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
 type Read = (files: readonly BackupFile[]) => Promise<Verified>
@@ -83,8 +84,8 @@ export async function openSnapshot(path: string, opening: Opening = {}): Promise
 }
 
 /**
- * Before 0.4.0 a cut had the time of the machine that made the backup. A chain from a clock that
- * was ahead must not win over one that has newer data, which its versions show.
+ * Drops the chains that are dated in the future but have older data, as their versions show. Before
+ * 0.4.0 a cut had the time of the machine that made the backup, whose clock may be ahead.
  */
 async function withoutMisdated(chains: readonly KnownChain[]): Promise<readonly KnownChain[]> {
   const isSuspect = ({ origin, lastAt }: KnownChain) =>
@@ -102,8 +103,8 @@ async function withoutMisdated(chains: readonly KnownChain[]): Promise<readonly 
 }
 
 /**
- * Without an identity, an empty backup may be of a cluster that was rebuilt, and must not displace
- * one with keys.
+ * Throws if the newest cut is empty but an earlier one has keys. If the cluster has no identity,
+ * the empty backup may belong to a rebuilt cluster, so the user must choose.
  */
 async function refuseIfEmptied(
   found: Verified,
@@ -160,7 +161,7 @@ export function fileAt(path: string): BackupFile {
   return { name: path, read: () => createReadStream(path, { highWaterMark: READ_BYTES }) }
 }
 
-/** Reads each file once. They must be a full backup and the files that follow it. */
+/** Verifies a full backup and the files that follow it, reading each once. */
 export async function verify(files: readonly BackupFile[], onRead?: OnRead): Promise<Snapshot> {
   return (await readAll(files, onRead)).snapshot
 }

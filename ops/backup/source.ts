@@ -34,8 +34,8 @@ export class Contents {
   }
 
   /**
-   * Merges, so that shardmasters that have lost their data cannot take a revocation out of the
-   * backup.
+   * Merges tokens into the known ones instead of replacing them, so that shardmasters that have
+   * lost their data cannot remove a revocation from the backup.
    */
   addTokens(tokens: TokenList): void {
     const merged = mergeTokens(this.tokens, tokens)

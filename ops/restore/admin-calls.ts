@@ -1,5 +1,5 @@
-// Requests of backups and restores that the client library does not offer. Each is safe to repeat,
-// and is tried at one replica after the other.
+// Sends the requests of backups and restores that the client library does not offer. Each request
+// is safe to repeat, and is tried at one replica after the other.
 
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections, type Exchange, failure } from '../../server/client/connections.ts'
@@ -8,10 +8,10 @@ import { type Attempt, CallTime, untilDone } from '../../server/client/retry.ts'
 
 export type Post = Omit<Exchange, 'method'> & { readonly isWrite: boolean }
 
-/** `timeoutMs`: for one attempt. */
+/** The bearer token, and the timeout of one attempt. */
 export type Credentials = { readonly token: string; readonly timeoutMs: number }
 
-/** A call may take this many timeouts, so that frozen replicas leave time for the others. */
+/** A call's total time, in attempt timeouts, so that a frozen replica leaves time for others. */
 const TIMEOUTS = 3
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
@@ -35,7 +35,10 @@ export class AdminCalls {
     this.credentials = credentials
   }
 
-  /** Resolves to the parsed response. `request` is called for each attempt. */
+  /**
+   * Posts to the replicas in turn, and resolves to the parsed response. `request` builds the
+   * request anew for each attempt.
+   */
   post(replicas: readonly string[], request: () => Post): Promise<unknown> {
     const urls = replicas.filter(Boolean)
     let turn = Math.max(

@@ -9,7 +9,7 @@ import { entryOf, type Source } from './replay.ts'
 import { SortedEntries } from './sorted-entries.ts'
 
 export type Selection = {
-  /** A key is selected if it has any of these. '' selects all. */
+  /** A key is selected if it begins with any of these prefixes; '' selects all keys. */
   readonly prefixes: readonly string[]
   /** Shard numbers refer to `config`, the live cluster's configuration. Null selects all shards. */
   readonly shards: {
@@ -20,10 +20,10 @@ export type Selection = {
   } | null
 }
 
-/** `expiresAt`: the cluster's wall time, null for never. */
+/** A value in the backup. `expiresAt` is in the cluster's wall time; null if it never expires. */
 type Saved = { readonly value: Uint8Array; readonly expiresAt: number | null }
 
-/** `version`: the key's version in the live cluster. */
+/** How one key differs between backup and cluster. `version` is its version in the cluster. */
 export type Difference = { readonly key: string } & (
   | { readonly type: 'missing'; readonly saved: Saved }
   | { readonly type: 'changed'; readonly saved: Saved; readonly version: number }
@@ -48,7 +48,7 @@ export class Comparison {
    */
   readonly unmatched: Set<string>
 
-  /** `now`: the cluster's wall time. */
+  /** `now` returns the cluster's wall time. */
   constructor(clerk: Pick<Clerk, 'list'>, source: Source, selection: Selection, now: () => number) {
     this.clerk = clerk
     this.source = source
@@ -58,7 +58,10 @@ export class Comparison {
     this.unmatched = new Set(selection.prefixes.filter(Boolean))
   }
 
-  /** Reads the selected keys from the backup. Lock queues are left out, as they are from lists. */
+  /**
+   * Reads the selected keys from the backup. Like a list request, it omits the hidden keys that
+   * queue the waiters of a lock.
+   */
   async load(onRead?: (bytes: number) => void): Promise<void> {
     const { shards } = this.selection
     const prefixes = outermost(this.selection.prefixes).map(bytesOf)
@@ -79,7 +82,7 @@ export class Comparison {
     }
   }
 
-  /** Lists the cluster anew on each call. */
+  /** Yields the difference for every selected key. Each call lists the cluster's keys anew. */
   async *differences(): AsyncGenerator<Difference> {
     const live = this.liveKeys()
     let next = await live.next()
@@ -100,7 +103,8 @@ export class Comparison {
   private compare(sorted: ByteString, saved: Saved, listed: ListedKey | null): Difference {
     const key = textOf(sorted.slice(SHARD_DIGITS))
     for (const prefix of this.unmatched) if (key.startsWith(prefix)) this.unmatched.delete(prefix)
-    // Skipped even if the key is live: then a client has renewed it, as with a lock or a session.
+    // An expired key is skipped even if it exists in the cluster: then a client has renewed it, as
+    // with a lock.
     if (saved.expiresAt !== null && saved.expiresAt <= this.now()) return { type: 'expired', key }
     const shard = Number(sorted.slice(0, SHARD_DIGITS))
     if (this.selection.shards?.lost.has(shard)) return { type: 'lost', key }

@@ -41,7 +41,7 @@ export class HttpTarget implements Target {
     return this.clock.now()
   }
 
-  /** To be called before `now` is used. */
+  /** Estimates the cluster's clock. Call it before using `now`. */
   async measureClock(): Promise<void> {
     const { 0: masters = [], ...groups } = await this.shardmasters.members()
     const connections = new Connections({ perNode: 1 })

@@ -7,20 +7,20 @@ import type { Pace } from './replay.ts'
 import type { Target } from './target.ts'
 
 export type Policy = {
-  /** Keys that exist keep their values. */
+  /** Whether keys that exist in the cluster keep their values. */
   readonly onlyMissing?: boolean
-  /** Keys that the backup does not have are deleted. */
+  /** Whether keys that the backup does not have are deleted. */
   readonly deleteExtra?: boolean
 }
 
-/** `skipped`: a client wrote the key between the comparison and the restore's write. */
+/** Counts of keys. A key is `skipped` if a client wrote it between the comparison and our write. */
 export type Applied = { written: number; deleted: number; skipped: number }
 
-/** Other clients wait behind each batch. */
+/** Batches are small, because other clients wait behind each one. */
 const BATCH_KEYS = 500
 const BATCH_BYTES = 512 * 1024
 
-/** Null: the key stays as it is. */
+/** The write that resolves a difference; null if the key stays as it is. */
 export function operationFor(
   difference: Difference,
   policy: Policy,
@@ -50,7 +50,7 @@ export async function applyDifferences(
   const flush = async (): Promise<void> => {
     await options.throttle?.(bytes)
     bytes = 0
-    // Built only now, so that the wait counts against the keys' TTLs.
+    // Build the operations after the throttle's wait, so that the wait counts against the TTLs.
     const operations = batch
       .splice(0)
       .flatMap(one => operationFor(one, options, options.now()) ?? [])

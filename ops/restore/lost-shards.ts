@@ -41,8 +41,8 @@ export async function restoreLostShards(
 }
 
 /**
- * Deletes what an interrupted restore has left, perhaps of another backup. Returns the group's
- * position.
+ * Deletes the keys that an interrupted restore, perhaps of another backup, has left in the lost
+ * shards. Returns the group's position: the counter by which it orders restore batches.
  */
 async function cleared(
   target: Target,

@@ -1,5 +1,5 @@
-// The time given to `restore --at`. A wrong guess would restore the wrong data, so a time of day
-// without a zone is accepted only where the local zone is UTC.
+// Parses the time given to `restore --at`. A wrong guess would restore the wrong data, so a time of
+// day without a zone is accepted only where the local zone is UTC.
 
 import { ambiguityOf, DAY } from '../../server/base/duration.ts'
 import { localOffset, type Offset, offsetAtWall, splitNamedZone } from '../archive/time-zones.ts'
@@ -9,13 +9,15 @@ const FORMS =
   'a time such as 14:02, yesterday 2:02pm or 2026-11-25 14:02:30, with UTC, +01:00, ' +
   'Europe/Berlin or local after it, or a duration ago such as 10min'
 const DAY_MS = DAY / 1000
-/** Clocks of two machines may differ by this much. */
+/** How far in the future a time may be, because the clocks of two machines differ. */
 const SKEW_MS = 60_000
-/** The year 2001: a smaller number, such as 1402, is not meant as seconds since 1970. */
+/**
+ * The earliest accepted time, in 2001. A small number, such as 1402, is not meant as a Unix time.
+ */
 const EARLIEST_MS = 1e12
 const ZONED = /(?:z|utc|gmt|:\d\d(?:[.,]\d+)? *([+-])(\d\d):?(\d\d)?)$/
 
-/** ms since 1970. Throws a RangeError. */
+/** Parses a time to ms since 1970. Throws a RangeError. */
 export function momentOf(text: string, nowMs: number, localAt: Offset = localOffset): number {
   const ambiguity = ambiguityOf(text)
   if (ambiguity !== null) throw new RangeError(`--at ${ambiguity}`)
@@ -32,7 +34,10 @@ export function momentOf(text: string, nowMs: number, localAt: Offset = localOff
   return at
 }
 
-/** Rewrites the stamps in the names of backup files, and a date with a zone but no time. */
+/**
+ * Rewrites two forms as ISO times: the stamp in a backup file's name, and a date with a zone but no
+ * time.
+ */
 function normalized(text: string): string {
   return text
     .replace(/^(\d{4})(\d\d)(\d\dt\d\d)(\d\d)(?=\d\d)/, '$1-$2-$3:$4:')
@@ -44,7 +49,7 @@ function inZone(plain: string, nowMs: number, offsetAt: Offset): number {
   return Number.isNaN(wall) ? wall : wall - offsetAtWall(wall, offsetAt)
 }
 
-/** NaN if the text is not a time. */
+/** Parses a time to ms since 1970; NaN if the text is not a time. */
 function parsed(plain: string, nowMs: number): number {
   const [, sign, hours = 0, minutes = 0] = ZONED.exec(plain) ?? []
   const zoneMs = (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes))

@@ -1,5 +1,6 @@
 // Sends the records of a backup to the groups that own their keys now. Each group has one batch in
-// flight while its next one is filled, so memory does not depend on the size of the backup.
+// flight while its next one is filled, so memory does not depend on the size of the backup. A
+// group's position is a counter of the records it has loaded, by which it orders batches.
 
 import { ByteWriter } from '../../server/base/bytes.ts'
 import { TTL_MS_MAX } from '../../server/base/limits.ts'
@@ -31,13 +32,13 @@ export type Pace = {
 
 type Plan = Pace & {
   readonly config: ConfigView
-  /** As in RestoreBatch. */
+  /** The configuration that began the restore of the cluster; 0 when restoring lost shards. */
   readonly since: number
   /** Gid → the group's position, which each record for that group advances by one. */
   readonly positions: ReadonlyMap<number, number>
   /**
-   * Only these shards, all from the start. Absent: all shards, without the records that a group
-   * already has.
+   * If set, only these shards are sent, with all their records. Otherwise all shards are sent,
+   * except for the records that a group already has from an interrupted run.
    */
   readonly shards?: ReadonlySet<number>
 }
@@ -46,7 +47,7 @@ type Plan = Pace & {
 const BUFFERED_BYTES = 16 * 1024 * 1024
 const STRAGGLER_PAUSE_MS = 100
 
-/** Returns gid → its position at the end. */
+/** Sends the backup's records. Returns each group's final position, by gid. */
 export async function replay(
   target: Target,
   source: Source,
@@ -72,8 +73,9 @@ export async function replay(
 }
 
 /**
- * The latest configuration, after each group has confirmed its position. A forced recovery can roll
- * a group back: an earlier recovery fails this check, and a later one makes a new configuration.
+ * Reads the latest configuration, checks that each group is still at its position, and returns that
+ * configuration. A forced recovery can roll a group back: one before the check fails it, and one
+ * after it makes a newer configuration, which fails the caller's conditional change.
  */
 export async function confirmed(
   target: Target,
@@ -88,7 +90,7 @@ export async function confirmed(
   return config
 }
 
-/** Throws unless the group is at the end of the batch afterwards. */
+/** Sends a batch. Throws unless the group's position is then the end of the batch. */
 export async function sendInOrder(
   target: Target,
   gid: number,
@@ -100,7 +102,7 @@ export async function sendInOrder(
   throw new RestoreError('conflict', `group ${gid} is not where this restore left it: ${causes}`)
 }
 
-/** A key that was already overdue at the cut counts as deleted. */
+/** Converts a record to a restore entry. A key that had expired at the cut becomes a deletion. */
 export function entryOf(record: KeyRecord, { times }: Cut): RestoreEntry {
   const { key } = record
   if (record.type === 'delete') return { key, value: null, ttlMs: 0 }

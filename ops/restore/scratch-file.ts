@@ -12,7 +12,7 @@ export class ScratchFile {
   size = 0
   private file: FileHandle | null = null
 
-  /** One call at a time. */
+  /** Appends bytes, creating the file on first use. Calls must not overlap. */
   async append(bytes: Uint8Array): Promise<void> {
     try {
       this.file ??= await openUnnamed()

@@ -1,18 +1,18 @@
-// The last entry of each key, in the order of the keys, for more entries than fit into memory: an
-// external merge sort. Sorted runs go to a scratch file, and a bounded number of them is merged at
-// a time.
+// An external merge sort that yields the last entry of each key in key order, for more entries than
+// fit into memory. Sorted runs go to a scratch file, and a bounded number of them is merged at a
+// time.
 
 import { assert } from '../../server/base/assert.ts'
 import { type ByteString, ByteWriter } from '../../server/base/bytes.ts'
 import { type RestoreEntry, readEntries, writeEntry } from '../../server/shardkv/restore/batch.ts'
 import { ScratchFile } from './scratch-file.ts'
 
-/** A stretch of the scratch file: blocks of entries, each after its length. */
+/** One sorted run in the scratch file: blocks of entries, each preceded by its length. */
 type Run = { readonly start: number; readonly end: number }
 type Entries = AsyncGenerator<RestoreEntry, void>
 
 const RUN_BYTES = 16 * 1024 * 1024
-/** What an entry takes in memory beside its key and value. */
+/** The memory that an entry takes in addition to its key and value. */
 const ENTRY_BYTES = 200
 const BLOCK_BYTES = 32 * 1024
 const MERGED_RUNS_MAX = 32
@@ -20,7 +20,7 @@ const MERGED_RUNS_MAX = 32
 export class SortedEntries {
   private readonly file = new ScratchFile()
   private readonly runBytes: number
-  /** Oldest first. */
+  /** The runs in the scratch file, oldest first. */
   private runs: Run[] = []
   private newest = new Map<ByteString, RestoreEntry>()
   private bytes = 0
@@ -31,7 +31,7 @@ export class SortedEntries {
 
   async add(entries: readonly RestoreEntry[]): Promise<void> {
     for (const { key, value, ttlMs } of entries) {
-      // A copy: the view would keep its whole block in memory.
+      // Copy the value, because a view would keep its whole block in memory.
       this.newest.set(key, { key, value: value && Buffer.from(value), ttlMs })
       this.bytes += ENTRY_BYTES + key.length + (value?.length ?? 0)
     }

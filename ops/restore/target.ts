@@ -1,5 +1,5 @@
-// The cluster that a backup is restored into, as the restore procedures see it. They use no other
-// transport or clock, so tests can run them against the cores of replicas in virtual time.
+// The interface to the cluster that a backup is restored into. The restore procedures use no other
+// transport or clock, so tests can run them against in-process replicas in virtual time.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { probe, type RestoreBatch, type RestoreStatus } from '../../server/shardkv/restore/batch.ts'
@@ -32,7 +32,9 @@ export class RestoreError extends Error {
 
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
-/** Moves of empty shards take a moment; one that takes this long is stuck. */
+/**
+ * How long to wait for a group's moves to end. Empty shards move quickly, so longer means stuck.
+ */
 const SETTLE_MS = 60_000
 
 /** The group's status, once it has adopted the configuration and has all its shards. */

@@ -5,11 +5,11 @@ import { createHash } from 'node:crypto'
 import { TOKEN_BATCH_MAX, type TokenEntry, type TokenList } from '../../server/base/tokens.ts'
 
 export type TokenPlan = {
-  /** Applied before the data is loaded, so that no revoked token ever reads it. */
+  /** All entries but `own`. Applied before the data is loaded, so no revoked token can read it. */
   readonly others: readonly TokenEntry[]
   /**
-   * The revocation of the token that runs the restore. Applied last, or the restore could not
-   * finish.
+   * The revocation or expiry of the token that runs the restore. It is applied last, or the restore
+   * could not finish.
    */
   readonly own: TokenEntry | null
   readonly created: number
@@ -32,9 +32,9 @@ export function planTokens({ entries }: TokenList, ownToken: string, nowMs: numb
 }
 
 /**
- * The revocation of a file's token also blocks its name (server/base/tokens.ts). The new cluster's
- * files use the same names for new tokens, so it is restored under another name, and blocks only
- * the hash.
+ * Renames the revocation of a token that came from a tokens file, so that it blocks only that
+ * token's hash. It would otherwise also block the name (server/base/tokens.ts), which the new
+ * cluster's files use for new tokens.
  */
 function byHashOnly(entry: TokenEntry): TokenEntry {
   const { name, created } = entry

@@ -1,5 +1,6 @@
-// Restores a backup into an empty cluster of any shape: close it, load every group, open it. All
-// progress is in the cluster itself, so the same procedure resumes after a crash at any step.
+// Restores a backup into an empty cluster with any number of shards and groups: closes the cluster
+// to clients, loads every group, and reopens it. All progress is stored in the cluster, so the same
+// procedure resumes after a crash at any step.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
@@ -23,7 +24,7 @@ export async function restoreCluster(
         step,
         backup: source.id,
         version: source.cut.version,
-        // Shardmasters below cluster version 4 refuse the member.
+        // Shardmasters below cluster version 4, which have no identity, reject `source`.
         ...(step === 'begin' && identity && { source: clusterKey(source.origin) }),
       },
       { ifConfig: num, reason: `backup of ${isoOf(source.cut.at)}` },
@@ -71,7 +72,10 @@ export async function checkTarget(target: Target, { id }: Pick<Source, 'id'>): P
   return config
 }
 
-/** Each group then discards what it has loaded and opens again, also one that is down now. */
+/**
+ * Abandons the restore in progress. Each group then discards what it has loaded and serves again; a
+ * group that is down does so when it returns.
+ */
 export async function abandonRestore(target: Target): Promise<ConfigView> {
   const { num, restore } = await target.query()
   if (restore?.phase !== 'loading') throw new RestoreError('conflict', 'no restore is in progress')

@@ -11,7 +11,7 @@ import { parseJson, refuseRepeatedMembers } from './json-source.ts'
 import { readInput } from './keys.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 
-/** Only these extra fields are checked here; the Clerk validates the rest. */
+/** An operation in JSON form. Only the extra fields are checked here; the Clerk checks the rest. */
 type Operation = AtomicOperation & {
   readonly ttl?: number
   readonly version?: number
@@ -26,7 +26,7 @@ export type AtomicFlags = { readonly results?: boolean }
 
 const FORM =
   'the transaction must be JSON: { "checks": [{ key, version }], "ops": [{ op, key, … }] }'
-/** Levels checked for repeated members: transaction, list of operations, operation, value. */
+/** The JSON levels checked for repeated members: transaction, operation list, operation, value. */
 const DEPTH = 4
 
 export async function atomic(
@@ -75,7 +75,8 @@ function changeOf(text: string): Change {
   const { checks = [], ops = [] } = found
   if (!isRecords(checks) || !isRecords(ops)) throw new UsageError(FORM)
   for (const check of checks) {
-    // Checks are often lines of `get --json` or `list --json`, whose version pins the rest.
+    // Checks are often pasted from `get --json` or `list --json`, so their other fields are
+    // allowed.
     rejectUnknownFields(check, ['key', 'version', 'value', 'base64', 'ttl'])
     if ('value' in check || 'base64' in check)
       say('shardctl: note: a check compares the version, not the value')

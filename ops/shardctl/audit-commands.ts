@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Run } from './session.ts'
 
-/** Loaded on demand: other commands start faster without the archive's schemas. */
+/** Imports the implementation on demand, so that other commands start without its schemas. */
 const loaded = () => import('./audit.ts')
 
 const EXIT_CODES = `

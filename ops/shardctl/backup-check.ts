@@ -22,7 +22,7 @@ const NOT_DECRYPTED =
   'encrypted: the checksums and the chain are verified, but only --identity FILE shows that your key opens it'
 const NOT_ENCRYPTED = 'not encrypted: --identity was not used, so this does not test your key'
 
-/** A damaged chain does not hide the intact ones. */
+/** Checks each chain at `path`, continuing after a damaged one. Returns the worst exit code. */
 export async function check(output: Output, path: string, flags: CheckFlags): Promise<number> {
   const reading = { ...(await readingOf(output, flags.identity)), acceptsSummary: true }
   let code: number = CODE.ok

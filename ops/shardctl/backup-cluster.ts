@@ -1,5 +1,5 @@
-// What `shardctl backup` asks the shardmasters: which cluster this is, its configuration and its
-// tokens.
+// Reads from the shardmasters what `shardctl backup` needs besides keys: the cluster's identity,
+// its configuration and its tokens.
 
 import * as z from 'zod'
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'

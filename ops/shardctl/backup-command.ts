@@ -44,7 +44,7 @@ export function addBackupCommand(program: Command, run: Run): Command {
 
 function addJobCommands(backup: Command, run: Run): void {
   const jobs = () => import('./backup-jobs.ts')
-  // Commander gives a flag to `backup` if both commands have it.
+  // `record` reads the options of `backup`: commander gives a flag to the parent if both have it.
   withJob(backup.command('record'))
     .description('tell the cluster that a backup made with --no-record is now stored')
     .action(run(async session => (await jobs()).record(session, backup.opts<JobFlags>())))
@@ -67,7 +67,7 @@ function withJob(command: Command): Command {
     )
 }
 
-/** Standard output under any name is `-`. */
+/** Returns `-` if the file is standard output under any name, such as /dev/stdout. */
 function targetOf(file: string): string {
   const stream = file === '-' ? 'stdout' : streamAt(file)
   if (stream === null) return file

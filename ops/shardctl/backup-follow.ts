@@ -10,8 +10,9 @@ import { CODE, say, sayFailure, show } from './session.ts'
 export type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>
 
 /**
- * Prints every cut as JSON. As text, only full backups, the first cut after an obstacle, and the
- * last.
+ * Runs the continuous backup until it is interrupted, and returns the exit code. With `--json`,
+ * every cut is printed. Otherwise only full backups, the first cut after a temporary failure, and
+ * the final cut are printed.
  */
 export async function toFolder(job: BackupJob, folder: Folder): Promise<number> {
   const { session, progress, interrupted, source } = job
@@ -61,7 +62,10 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
   return lastAt === null ? exitCodeOfSignal(interrupted.reason) : CODE.unavailable
 }
 
-/** Aborted by a second signal, or `--timeout` after the first. */
+/**
+ * Returns an abort signal that gives up on the final cut. It fires at a second SIGINT or SIGTERM,
+ * or when `--timeout` has passed since the first.
+ */
 function deadlineOfFinalCut({ session, interrupted, interruptedAgain }: BackupJob): AbortSignal {
   const overdue = new AbortController()
   const start = (): void => void setTimeout(() => overdue.abort(), session.timeoutMs).unref()

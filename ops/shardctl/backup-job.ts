@@ -23,10 +23,11 @@ export type BackupJob = {
     | 'onScan'
     | 'onWarning'
   >
-  /** Aborted by the first SIGINT or SIGTERM, with its name as reason; the next by a second one. */
+  /** Aborted by the first SIGINT or SIGTERM, with the signal's name as the reason. */
   readonly interrupted: AbortSignal
+  /** Aborted by a second SIGINT or SIGTERM. */
   readonly interruptedAgain: AbortSignal
-  /** To be called for each file that is durable. */
+  /** Must be called whenever a backup file has become durable. */
   readonly onFinished: () => void
 }
 
@@ -45,7 +46,7 @@ export function textOf(finished: FinishedFile): string {
 the cut took ${cutMs} ms: shardctl trace request ${trace}`
 }
 
-/** `skewMs`: see ClusterClock. */
+/** The warning about clock skew. `skewMs` is how far this machine's clock is ahead. */
 export function skewText(skewMs: number): string {
   const skew = `${durationText(1000 * Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`
   return `this machine's clock is ${skew} the cluster's, whose time is used`

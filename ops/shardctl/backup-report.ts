@@ -17,15 +17,15 @@ export type JobFlags = {
 }
 
 /**
- * `unnamedAfterMs`: for a cluster that keeps only one deadline, which a manual backup must not
- * switch off.
+ * A backup job and its deadline (0 for none). `unnamedAfterMs` is sent instead to an older cluster
+ * that keeps one deadline for all backups, which a manual backup must not switch off.
  */
 type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
 
 const SCHEDULED_DEADLINE_MS = 26 * 3_600_000
 const FOLLOW_DEADLINE_MS = 15 * 60_000
 
-/** Returned by a node of an older release, and by a cluster below version 4. */
+/** The statuses that mean "no backup jobs": from an older release, or below cluster version 4. */
 const NO_JOBS_STATUSES = [404, 409]
 
 export class BackupReporter {
@@ -72,8 +72,8 @@ export class BackupReporter {
 }
 
 /**
- * Nobody expects a backup that was typed at a terminal to be repeated, so it gets no deadline of
- * its own.
+ * Derives the job's name and deadline from the flags. A backup typed at a terminal is not expected
+ * to be repeated, so by default it gets no deadline.
  */
 export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === true): Job {
   const isFollowing = flags.follow !== undefined
@@ -84,7 +84,7 @@ export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === tr
   return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
 }
 
-/** A follower may miss two cuts, however far apart they are. */
+/** The default deadline. With `--follow`, it allows two missed cuts, however far apart they are. */
 function defaultDeadlineMs({ follow, every = '0s' }: JobFlags): number {
   if (follow === undefined) return SCHEDULED_DEADLINE_MS
   return Math.max(FOLLOW_DEADLINE_MS, 3 * Math.round((durationOf(every) ?? 0) / 1000))
@@ -95,7 +95,7 @@ export function jobName(text: string): string {
   throw new UsageError(`the name of a job must be ${JOB_NAME_RULE}, not "${text}"`)
 }
 
-/** Resolves to whether the cluster keeps jobs apart. */
+/** Reports a backup to the shardmasters. Resolves to whether they recorded it under its job. */
 export async function recordBackup(
   session: Pick<Session, 'shardmasters'>,
   calls: AdminCalls,

@@ -30,7 +30,10 @@ export function pipeAt(path: string): BackupFile | null {
   return stats.isFile() || stats.isDirectory() ? null : fileAt(path)
 }
 
-/** `identityFiles`: as given to `--identity`. A restore reads each file twice, but warns once. */
+/**
+ * Builds the options for reading backups from the files given to `--identity`. Each warning is
+ * shown once, although a restore reads each file twice.
+ */
 export async function readingOf(
   { isJson }: Output,
   identityFiles: readonly string[] = [],

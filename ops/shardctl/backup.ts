@@ -32,13 +32,16 @@ export type BackupFlags = JobFlags & {
 }
 
 const SUBCOMMANDS = ['check', 'record', 'jobs', 'retire']
-/** Commands of other backup tools. */
+/** Subcommands of other backup tools, which must not be taken for file names. */
 const GUESSED_COMMANDS = ['list', 'ls', 'status', 'info', 'verify', 'restore', 'prune', 'help']
 const DURATION_MS_MIN = 100
 /** A replica gets this share of `--timeout` before the next one is tried. */
 const SILENCE_SHARE = 0.2
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
-/** Wrappers such as npx forward a signal that the whole process group has already got. */
+/**
+ * A second signal within this time is ignored, because wrappers such as npx forward a signal that
+ * the whole process group has already received.
+ */
 const ECHO_MS = 1_000
 
 export async function backup(
@@ -94,7 +97,7 @@ export async function backup(
         const path = typeof target === 'string' ? target : target.folder
         error.message = `cannot write ${path} on this machine: ${error.message}`
       }
-      // The client's own error has the code and the exit code.
+      // Throw the client's underlying error, which determines the error code and the exit code.
       throw error instanceof CaptureError ? (error.cause ?? error) : error
     }
     sayFailure({ code: 'aborted', detail: 'interrupted: no backup was made' }, session.isJson)
@@ -105,7 +108,8 @@ export async function backup(
 }
 
 /**
- * The listeners stay, so that a second signal also works for PID 1, which has no default action.
+ * Turns the first and second SIGINT or SIGTERM into abort signals. The listeners are never removed,
+ * so that a second signal also works for PID 1, which has no default action.
  */
 function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
   const [first, second] = [new AbortController(), new AbortController()]
@@ -137,7 +141,10 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
   return file
 }
 
-/** `backup chek` would write all keys to a file of that name, and reset a job's deadline. */
+/**
+ * Rejects a file name that looks like a mistyped subcommand. `backup chek` would write all keys to
+ * a file of that name, and reset a job's deadline.
+ */
 function refuseMistypedCommand(word: string): void {
   if (existsSync(word)) return
   const lower = word.toLowerCase()
@@ -172,12 +179,12 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
   }
 }
 
-/** Undefined if the path does not exist. */
+/** Whether the path is a directory; undefined if it does not exist. */
 function isDirectory(path: string): boolean | undefined {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory()
 }
 
-/** The unit is required: `--keep 30` read as seconds would delete backups. */
+/** Parses a duration. The unit is required: `--keep 30` read as seconds would delete backups. */
 function msOf(text: string, flag: string): number {
   const ms = (durationOf(text) ?? 0) / 1000
   if (ms >= DURATION_MS_MIN) return ms

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clerk, Operation } from '../../server/client/clerk.ts'
 
 const BATCH_OPS = 1_000
-/** A batch is also full at this size of values, since a thousand values could be a gigabyte. */
+/** A batch is also full once its values have this size, since 1,000 values could be a gigabyte. */
 const BATCH_BYTES = 1024 * 1024
 /** The batch size when throttled: other clients queue behind each batch. */
 const THROTTLED_BATCH_OPS = 100
@@ -21,17 +21,19 @@ type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, 
 export class Batches {
   /** Operations completed so far. */
   done = 0
-  /** Batches that were sent and not entirely rejected. */
+  /** The number of batches that were sent and not entirely rejected. */
   private effective = 0
   private readonly clerk: Pick<Clerk, 'batch'>
   private readonly isThrottled: boolean
   private pausedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private waitingBytes = 0
-  /** Not a Map: a long-lived Map keeps the memory of removed entries for a while. */
+  /** The batches in flight. An array, because a long-lived Map is slow to free removed entries. */
   private inFlight: readonly Sent[] = []
 
-  /** `isThrottled` leaves most of the cluster's time to other clients. */
+  /**
+   * With `isThrottled`, pauses between batches leave most of the cluster's time to other clients.
+   */
   constructor(
     clerk: Pick<Clerk, 'batch'>,
     { isThrottled = false }: { readonly isThrottled?: boolean } = {},
@@ -44,7 +46,7 @@ export class Batches {
     return this.effective > 0
   }
 
-  /** Rejects if an earlier batch has failed, and then sends no more. */
+  /** Queues operations, and sends full batches. Rejects, and sends no more, once a batch failed. */
   async add(operations: Iterable<Operation>): Promise<void> {
     for (const operation of operations) {
       if (this.waiting.has(operation.key)) this.send()
@@ -81,7 +83,7 @@ export class Batches {
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
-  /** Rejects if any operation failed. */
+  /** Executes one batch. Rejects if any of its operations failed. */
   private async run(operations: readonly Operation[]): Promise<void> {
     this.effective += 1
     const results = await this.clerk.batch(operations)

@@ -1,4 +1,4 @@
-// `shardctl cancel`: asks the sources to keep the shards that they have not handed over yet.
+// `shardctl cancel`: asks the source groups of moves to keep the shards not yet handed over.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SHARDS_MAX } from '../../server/base/limits.ts'

@@ -50,7 +50,10 @@ Exit codes:
 
 const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
 
-/** `run` turns a command's work into its action. `onUsageError` gets commander's message. */
+/**
+ * Builds the command tree. `run` wraps a command's implementation as a commander action, and
+ * `onUsageError` receives commander's error messages.
+ */
 export function declareCommands(run: Run, onUsageError: (text: string) => void): Command {
   const program = new Command('shardctl')
     .description('command-line client for a Shardglass cluster')
@@ -269,7 +272,10 @@ function leave(gid: string) {
   return { op: 'leave', gid: wholeNumber(gid, 'GID', 1) } as const
 }
 
-/** A single shard without pinning uses the `move` operation, which the first release also knows. */
+/**
+ * Builds the change for `move`. A single shard without pinning uses the `move` operation, which the
+ * first release also knows.
+ */
 function move(text: string, gidText: string, { pin, unpin }: PinFlags): Change {
   const gid = wholeNumber(gidText, 'GID', 1)
   const shards = shardsIn([text], SHARDS_MAX)

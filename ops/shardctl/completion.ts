@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
 
-/** `path`: the subcommands typed so far, each with a space before it. */
+/** The completions after one command. `path` is the subcommands typed, each after a space. */
 type Level = { readonly path: string; readonly commands: string[]; readonly flags: string[] }
 
 export function completionScript(program: Command, shell: Shell): string {

@@ -203,8 +203,8 @@ async function waitUntilSettled(
 }
 
 /**
- * Skips a departed group without a leader, since it may never have run. If it does hold shards,
- * their destinations still show them as moving.
+ * The groups to wait for. Skips a departed group without a leader, since it may never have run. If
+ * it does hold shards, their destinations still show them as moving.
  */
 function awaitedGroups(
   gids: readonly number[],

@@ -11,8 +11,9 @@ const PATHS = ['tokenFile', 'tlsCa']
 const FIELDS = ['shardmasters', 'endpoints', 'archive', ...PATHS]
 
 /**
- * Flags override the context. Environment variables may be meant for another cluster, so they
- * override it only if the context comes from a variable too.
+ * Merges the global options with the context's. Flags override the context. Environment variables
+ * may be meant for another cluster, so they override it only if the context comes from a variable
+ * too.
  */
 export function optionsInContext(program: Command): GlobalOptions {
   const options = program.opts<GlobalOptions>()

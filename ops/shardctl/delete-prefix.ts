@@ -47,7 +47,8 @@ export async function deleteKeys(
 }
 
 /**
- * Switches to per-shard lists for many keys: a page over all shards blocks a leader much longer.
+ * Lists the selected keys in any order. After many keys it switches to one list per shard, because
+ * a page over all shards blocks a leader much longer.
  */
 async function* listUnordered(clerk: Clerk, selection: Selection): AsyncGenerator<ListedKey> {
   const shards = (await clerk.config())?.shards.length ?? Number.POSITIVE_INFINITY

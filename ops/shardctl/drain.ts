@@ -1,5 +1,6 @@
-// `shardctl drain`: moves leadership off some replicas and decides whether they may stop. They are
-// marked before the final check, so of two concurrent drains at least one sees the other.
+// `shardctl drain`: moves leadership off some replicas and decides whether they may stop. The
+// replicas are marked as drained before the final quorum check, so of two concurrent drains at
+// least one sees the other.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { spareOf } from '../../server/shardmaster/survival.ts'
@@ -51,7 +52,7 @@ async function mark(session: Session, replicas: readonly Replica[], path: string
     const error = await postTo(session, replica, path)
     if (error === null) continue
     if (error.status !== 404) throw error
-    // Earlier releases have no mark, but can step down.
+    // Earlier releases cannot be marked as drained, but can step down.
     if (path === '/v1/drain') await postTo(session, replica, '/v1/leader/step-down')
   }
 }

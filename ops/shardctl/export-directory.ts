@@ -9,7 +9,7 @@ import { CODE, say, UsageError } from './session.ts'
 type Selection = RangeFlags & { readonly prefix: string }
 
 export async function exportDirectory(dir: string, selection: Selection): Promise<number> {
-  // Loaded on demand: no other command needs LMDB or the state machine.
+  // Imported on demand, because no other command needs LMDB or the state machine.
   const { OfflineState } = await import('../../server/runtime/disk/offline-state.ts')
   const state = await OfflineState.open(dir).catch(error => {
     throw new UsageError(`${dir} cannot be exported: ${describe(error)}`)

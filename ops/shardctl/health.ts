@@ -1,4 +1,4 @@
-// `shardctl health`: the overview's verdict, from the nodes themselves.
+// `shardctl health`: runs the dashboard's health check directly against the nodes.
 
 import { unknown, type Verdict } from '../health/verdict.ts'
 import { verdictText } from '../health/verdict-text.ts'
@@ -18,7 +18,7 @@ export async function health(session: Session): Promise<number> {
   return EXIT_CODES[verdict.status]
 }
 
-/** Contains no keys, values or tokens. */
+/** Checks the cluster. The result contains no keys, values or tokens, so it can be shared. */
 export async function healthOf(session: Session): Promise<Verdict> {
   // Loaded on demand: other commands should not wait for the PromQL parser.
   const { checkHealth } = await import('../health/check.ts')

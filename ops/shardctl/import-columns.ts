@@ -6,23 +6,23 @@ import type { Notes } from './import-notes.ts'
 import { UsageError } from './session.ts'
 
 export type TableOptions = {
-  /** Null: detected. `tsv` has no quoting. */
+  /** The table's format; null to detect it. `tsv` has no quoting. */
   readonly format: 'csv' | 'tsv' | null
   readonly delimiter: string | null
-  /** False: treat every row as data, even one that looks like a header. */
+  /** Whether to look for a header. If false, even a row that looks like a header is data. */
   readonly header: boolean
   readonly notes: Notes
 }
 
 export type Columns = {
   readonly delimiter: string
-  /** Normalized by `columnName`. */
+  /** The column names, normalized by `columnName`. */
   readonly names: readonly string[]
   /** The header's position among the rows, from 1; 0 without one. */
   readonly headerRow: number
 }
 
-/** A title or a date may precede the header. */
+/** The last row that may be the header; a title or a date may precede it. */
 const HEADER_ROW_MAX = 10
 const DELIMITERS = [',', ';', '\t', '|']
 export const KNOWN_COLUMNS = ['key', 'value', 'base64', 'ttl', 'ttlms']
@@ -50,7 +50,10 @@ export function parserOptions(delimiter: string, { format }: TableOptions): Opti
   }
 }
 
-/** Without a header a table must have two columns. `isWhole`: `head` is the whole file. */
+/**
+ * Detects the delimiter and the columns from `head`, the start of the file, or all of it if
+ * `isWhole`. Without a header, a table must have two columns.
+ */
 export function findColumns(head: string, isWhole: boolean, options: TableOptions): Columns {
   const given = options.delimiter ?? (options.format === 'tsv' ? '\t' : null)
   const readings = (given === null ? DELIMITERS : [given]).map(delimiter => {
@@ -83,10 +86,13 @@ function namesOf(header: readonly string[]): readonly string[] {
   return names
 }
 
-/** `isBroken`: the text after these rows cannot be parsed. */
+/** The first rows of a table. `isBroken` means that the text after them cannot be parsed. */
 type FirstRows = { readonly rows: readonly string[][]; readonly isBroken: boolean }
 
-/** A head that is not the whole file may end within a row, which is left out. */
+/**
+ * Parses the first rows. A `head` that is not the whole file may end within a row, which is left
+ * out.
+ */
 function firstRows(head: string, isWhole: boolean, options: Options): FirstRows {
   const rows: string[][] = []
   const take = (row: string[]): null => {

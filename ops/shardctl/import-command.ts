@@ -52,7 +52,7 @@ export function addImportCommand(program: Command, run: Run): void {
     )
 }
 
-/** Stops at the first invalid entry, and says how far it got. */
+/** Imports the file. Stops at the first invalid entry, and reports how many keys were imported. */
 async function importKeys(session: Session, file: string, flags: ImportFlags): Promise<number> {
   const batches = new Batches(session.clerk)
   let last = ''
@@ -121,8 +121,8 @@ function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
 }
 
 /**
- * Validates as a node would, so that the error names its place in the file and nothing after it is
- * sent.
+ * Builds the put for one entry, and validates it as a node would. An error thus names its place in
+ * the file, and nothing after it is sent.
  */
 function putOf({ key, value, ttlMs, where }: Pair, { prefix = '' }: ImportFlags): Put {
   try {

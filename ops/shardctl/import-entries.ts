@@ -1,6 +1,6 @@
-// Turns one JSON object into a key and a value. The object's own members show whether it comes from
-// etcd or Consul, and is therefore in base64, so the document around it may have been reshaped by
-// jq.
+// Turns one JSON object into a key and a value. Dumps of etcd and Consul use base64. They are
+// recognized by the object's own members, so this also works if jq has reshaped the document around
+// the object.
 
 import { isUtf8 } from 'node:buffer'
 import { isRecord } from '../../server/base/json.ts'
@@ -21,8 +21,11 @@ type Fields = Readonly<Record<string, unknown>>
 export type JsonEntry = { readonly fields: Fields; readonly source: string; readonly where: string }
 
 const COMMON = ['key', 'value', 'ttl', 'ttlMs']
-/** Members that are read, or are bookkeeping of the source that nobody expects to be kept. */
-const KNOWN: Readonly<Record<Dialect, readonly string[]>> = {
+/**
+ * The members that cause no note about being ignored: those that are imported, and the source's
+ * bookkeeping, which nobody expects to be kept.
+ */
+const KNOWN_MEMBERS: Readonly<Record<Dialect, readonly string[]>> = {
   json: [...COMMON, 'base64', 'version'],
   etcd: [...COMMON, 'lease', 'version', 'create_revision', 'mod_revision'],
   consul: [...COMMON, 'flags', 'Key', 'Value', 'Flags', 'CreateIndex', 'ModifyIndex', 'LockIndex'],
@@ -33,7 +36,7 @@ export function dialectOf(fields: Fields): Dialect {
   return 'flags' in fields || ('Key' in fields && 'Flags' in fields) ? 'consul' : 'json'
 }
 
-/** `isDetected`: the user did not name the dialect. */
+/** Converts one entry. `isDetected` means that the dialect was detected, not named by the user. */
 export function pairOf(
   entry: JsonEntry,
   dialect: Dialect,
@@ -46,7 +49,8 @@ export function pairOf(
   const key = dialect === 'consul' ? (fields.key ?? fields.Key) : fields.key
   if (typeof key !== 'string') throw new UsageError(`${where} has no "key" that is a string`)
   for (const name of isCanonical ? Object.keys(fields) : membersOf(source, where).keys()) {
-    if (!KNOWN[dialect].includes(name)) notes.add(`the member ${excerpt(name)} is ignored`, where)
+    if (!KNOWN_MEMBERS[dialect].includes(name))
+      notes.add(`the member ${excerpt(name)} is ignored`, where)
   }
   const ttlMs = entryTtlMs(entry, notes)
   if (dialect === 'json') return { key, value: plainValue(entry), where, ttlMs }
@@ -65,7 +69,7 @@ export function pairOf(
   }
 }
 
-/** `export` writes a TTL of 0 for a key that has expired and is not deleted yet. */
+/** The entry's TTL. A TTL of 0 becomes 1 ms: `export` writes 0 for an expired, undeleted key. */
 function entryTtlMs({ fields, where }: JsonEntry, notes: Notes): number | undefined {
   if (fields.ttl !== 0 || !isBlank(fields.ttlMs)) return readTtlMs(fields, where)
   notes.add('a key with "ttl": 0 expires at once; use null for no expiry', where)
@@ -89,7 +93,9 @@ function plainValue({ fields: { value, base64 }, source, where }: JsonEntry): st
   )
 }
 
-/** Consul's HTTP API capitalizes the members, and has null for an empty value. */
+/**
+ * Decodes a Consul value. Its HTTP API capitalizes the members, and has null for an empty value.
+ */
 function consulValue({ fields, where }: JsonEntry, isDetected: boolean, notes: Notes): Buffer {
   const value = 'value' in fields ? fields.value : fields.Value
   const bytes = decodeDumpField(value === null ? '' : value, 'a Consul value', where)

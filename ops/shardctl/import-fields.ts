@@ -6,12 +6,12 @@ import { UsageError } from './session.ts'
 export type Pair = {
   readonly key: string
   readonly value: string | Uint8Array
-  /** `line 7`, or `entry 7` of a dump. */
+  /** The entry's place for messages: `line 7`, or `entry 7` of a dump. */
   readonly where: string
   readonly ttlMs?: number | undefined
 }
 
-/** More than the longest value needs, even with every byte escaped. */
+/** The size limit of one entry: more than the longest value needs, even with every byte escaped. */
 export const ENTRY_CHARS_MAX = 8 * 1024 * 1024
 
 /** Returns null unless the text is canonical base64. Node's decoder skips invalid characters. */
@@ -20,7 +20,7 @@ export function strictBase64(text: string): Buffer | null {
   return bytes.toString('base64') === text ? bytes : null
 }
 
-/** Also accepts wrapped lines, the URL alphabet and missing padding. */
+/** Decodes base64 leniently: accepts wrapped lines, the URL alphabet and missing padding. */
 export function decodeBase64(text: unknown, where: string): Buffer {
   if (typeof text === 'string') {
     const digits = text.replace(/\s/g, '').replaceAll('-', '+').replaceAll('_', '/')
@@ -34,7 +34,10 @@ export function isBlank(field: unknown): boolean {
   return field === undefined || field === null || (typeof field === 'string' && field.trim() === '')
 }
 
-/** Without a unit, `ttl` is in seconds and `ttlMs` in ms. Undefined: the key does not expire. */
+/**
+ * An entry's TTL in ms; undefined if it does not expire. Without a unit, `ttl` is in seconds and
+ * `ttlMs` in ms.
+ */
 export function readTtlMs(
   { ttl, ttlMs }: { readonly ttl?: unknown; readonly ttlMs?: unknown },
   where: string,

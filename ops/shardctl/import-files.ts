@@ -13,12 +13,12 @@ import { UsageError } from './session.ts'
 export const FORMATS = ['json', 'jsonl', 'etcd', 'consul', 'csv', 'tsv'] as const
 
 export type FileOptions = {
-  /** Default: detected from the content. */
+  /** The file's format; by default it is detected from the content. */
   readonly format?: (typeof FORMATS)[number]
-  /** As TextDecoder names it; default: UTF-8 or UTF-16. */
+  /** The encoding, by its TextDecoder name; by default UTF-8 or UTF-16. */
   readonly encoding?: string
   readonly delimiter?: string
-  /** False: every row of a table is data. */
+  /** If false, every row of a table is data. */
   readonly header?: boolean
   /** Accept an etcd dump in which no key has a value. */
   readonly allowEmptyValues?: boolean
@@ -26,7 +26,7 @@ export type FileOptions = {
   readonly onNote?: (text: string) => void
 }
 
-/** More than a row with the longest key and value in base64. */
+/** How much text is read to detect the format: more than the longest row in base64. */
 const PEEK_CHARS = 2 * 1024 * 1024
 
 /**

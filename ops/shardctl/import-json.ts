@@ -9,13 +9,13 @@ import { elementsOf, membersOf, parseJson, valuesIn } from './json-source.ts'
 import { UsageError } from './session.ts'
 
 export type JsonOptions = {
-  /** Null: detected for each entry. */
+  /** The kind of dump (plain JSON, etcd or Consul); null to detect it for each entry. */
   readonly dialect: Dialect | null
   readonly allowEmptyValues: boolean
   readonly notes: Notes
 }
 
-/** Anything but JSON lines is read into memory. */
+/** The size limit of a dump, because every format but JSON lines is read into memory whole. */
 const DUMP_CHARS_MAX = 256 * 1024 * 1024
 /** An etcd dump that starts with this many keys without a value is taken to have none. */
 const VALUELESS_MAX = 1_000_000
@@ -23,7 +23,7 @@ const LINE_END = /\r\n|\n|\r/
 /** Matches the start of an array, an etcd response, or an object that spans several lines. */
 const DUMP = /^\s*(\[|\{\s*([\r\n]|"(header|kvs|more|count)")|\{.*,[ \t]*[\r\n])/
 
-/** `head`: the beginning of `text`. */
+/** Yields the pairs of a JSON file in batches. `head` is the beginning of `text`. */
 export async function* jsonPairs(
   head: string,
   text: AsyncIterable<string>,
@@ -74,7 +74,10 @@ class JsonReader {
   private previous: Dialect | null = null
   /** The last entry came from `GET /v1/keys`, whose end marker has yet to follow. */
   private isInList = false
-  /** etcd omits empty values, so entries are held back until one shows that the dump has values. */
+  /**
+   * The entries held back until one shows that an etcd dump has values; null after that. etcd omits
+   * empty values, so one entry cannot tell whether the dump was made with --keys-only.
+   */
   private valueless: Pair[] | null
 
   constructor(options: JsonOptions) {
@@ -158,7 +161,10 @@ class JsonReader {
     return valueless
   }
 
-  /** An entry added to a dump by hand may lack the members that mark it as encoded. */
+  /**
+   * Converts an entry, and notes a change of dialect: an entry added to a dump by hand may lack the
+   * members that mark it as encoded.
+   */
   private read(entry: JsonEntry, dialect: Dialect): Pair {
     const { notes } = this.options
     if (this.previous !== null && this.previous !== dialect) {

@@ -4,7 +4,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type Pair, strictBase64 } from './import-fields.ts'
 
-/** A file can have any number of unknown member names. */
+/** The most kinds of notes, since a file can have any number of unknown member names. */
 const KINDS_MAX = 50
 /** This many keys are remembered to find duplicates. */
 const KEYS_MAX = 100_000
@@ -13,7 +13,10 @@ export class Notes {
   private readonly kinds = new Map<string, { readonly where: string; count: number }>()
   private readonly keys = new Set<string>()
   private areAllBase64 = true
-  /** Some value has padding or decodes to text. Four digits or letters are base64 by accident. */
+  /**
+   * Whether some value has base64 padding or decodes to text. Being valid base64 is not enough,
+   * because any four digits or letters are.
+   */
   private looksEncoded = false
 
   add(text: string, where = ''): void {

@@ -4,7 +4,7 @@
 import { type Options, Parser } from 'csv-parse'
 import { UsageError } from './session.ts'
 
-/** `line`: the line on which the row ends. */
+/** A parsed row, and the number of the line on which it ends. */
 export type Row = { readonly fields: readonly string[]; readonly line: number }
 
 class RowParser extends Parser {

@@ -42,7 +42,7 @@ function decode(decoder: TextDecoder, bytes?: Buffer): string {
   }
 }
 
-/** `start`: the first bytes of the file. */
+/** Chooses the decoder from `start`, the first bytes of the file. Throws if it is not text. */
 export function decoderFor(start: Buffer, encoding?: string): TextDecoder {
   const hex = start.toString('hex', 0, START_BYTES)
   for (const [pattern, what] of NOT_TEXT)
@@ -61,7 +61,7 @@ function namedDecoder(encoding: string): TextDecoder {
   }
 }
 
-/** In UTF-16 every other byte of ASCII is 0. */
+/** Guesses the encoding of a file without a byte order mark. ASCII in UTF-16 has zero bytes. */
 function unmarkedEncoding([first, second]: Buffer): string {
   if (second === 0) return 'utf-16le'
   return first === 0 ? 'utf-16be' : 'utf-8'

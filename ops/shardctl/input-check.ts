@@ -1,5 +1,5 @@
 // Checks the flags and arguments of every shardctl command before it runs. A value's kind follows
-// from its placeholder, so a new command is covered without being listed here.
+// from its placeholder in the help, such as `<path>`, so new commands are covered automatically.
 
 import type { Command } from 'commander'
 import { ambiguityOf } from '../../server/base/duration.ts'
@@ -23,7 +23,10 @@ const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
 const SELECTORS =
   '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow'.split(' ')
 
-/** Call it once all commands are declared. `argv` returns the arguments that are being parsed. */
+/**
+ * Installs the checks. Call it once all commands are declared. `argv` returns the arguments that
+ * are being parsed.
+ */
 export function checkInput(
   program: Command,
   { argv, warn }: { readonly argv: () => readonly string[]; readonly warn: (text: string) => void },
@@ -50,7 +53,7 @@ export function checkInput(
 function* ignoredInput(program: Command): Iterable<string> {
   const { token, archive = '' } = program.opts<GlobalOptions>()
   const isFlag = (name: string): boolean => program.getOptionValueSource(name) === 'cli'
-  // The flag --context discards the variable.
+  // With the flag --context, SHARDGLASS_TOKEN is ignored.
   const hasToken = isFlag('token') || (token !== undefined && !isFlag('context'))
   if (hasToken && isFlag('tokenFile')) {
     yield `--token-file is ignored: ${isFlag('token') ? '--token' : 'SHARDGLASS_TOKEN'} is set`
@@ -58,7 +61,7 @@ function* ignoredInput(program: Command): Iterable<string> {
   if (splitList(archive).length > 1) yield '--archive takes one URL: only the first applies'
 }
 
-/** `backup` is both a command and a group, so its own flags also parse after a subcommand. */
+/** Warns of flags of `backup` that are given to one of its subcommands, which ignores them. */
 function* ignoredBackupFlags(command: Command): Iterable<string> {
   const { parent } = command
   if (parent?.name() !== 'backup') return
@@ -77,7 +80,8 @@ function valueMistake(name: string, kind: string, text: string): string | null {
   const ambiguity = DURATIONS.includes(kind) ? ambiguityOf(text) : null
   if (ambiguity !== null) return `${name} ${ambiguity}`
   if (!PATHS.includes(kind)) return null
-  // For a remote backup or output file, the command itself names a way that works.
+  // Allow remote paths here for backup and output files: the command rejects them with better
+  // advice.
   const hasAdvice = name === '--follow' || !name.startsWith('--')
   const expected = hasAdvice ? expectedSpelling(text) : expectedPath(text)
   return expected === null ? null : `${name} must be ${expected}, not "${text}"`

@@ -13,7 +13,10 @@ import { say } from './session.ts'
 /** The exit code of shells for a command that did not start. */
 const NOT_STARTED = 127
 const POLL_MS = 50
-/** Kills the job if standard input closes without a second line: shardctl itself was killed. */
+/**
+ * A shell script that reads the job's pid, and kills the job if its input then closes without a
+ * second line, which means that shardctl itself was killed.
+ */
 const WATCHDOG = 'read job && { read line || kill -s KILL -- "$job"; }'
 
 export class Job {
@@ -24,7 +27,7 @@ export class Job {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   })
-  /** Pids in the form of kill(2), where a process group is negative. */
+  /** The processes to signal, as pids for kill(2), where a process group is negative. */
   private targets: readonly number[] = []
 
   constructor(command: string, args: readonly string[], env: NodeJS.ProcessEnv) {
@@ -41,7 +44,7 @@ export class Job {
     this.watchdog.stdin?.write(`${this.targets.join()}\n`)
   }
 
-  /** Returns whether any process was left to receive it. */
+  /** Signals the job's processes. Returns whether any was left to receive the signal. */
   signal(signal: NodeJS.Signals | 0): boolean {
     const targets = this.isGroup ? this.targets : withDescendants(this.targets)
     this.targets = targets.filter(target => kill(target, signal))
@@ -100,7 +103,7 @@ function withDescendants(pids: readonly number[]): readonly number[] {
   return [...found]
 }
 
-/** False: there is no such process, or it belongs to another user. */
+/** Sends a signal. Returns false if there is no such process, or it belongs to another user. */
 function kill(target: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(target, signal)

@@ -11,7 +11,8 @@ import type { Session } from './session.ts'
 const PROBE_MS = 2_000
 
 /**
- * Call this only after the shardmasters have accepted the change or its plan, and thus its hosts.
+ * Probes the joining servers and prints warnings. Call this only after the shardmasters have
+ * accepted the change or its plan, so that only hosts they allow are contacted.
  */
 export async function checkJoin(
   session: Session,

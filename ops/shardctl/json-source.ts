@@ -43,7 +43,7 @@ export function membersOf(object: string, where: string): ReadonlyMap<string, st
   return members
 }
 
-/** Checks a valid JSON value down to `depth` levels. */
+/** Throws if an object in a valid JSON value repeats a member, down to `depth` levels. */
 export function refuseRepeatedMembers(source: string, where: string, depth: number): void {
   if (depth === 0 || !/^[[{]/.test(source)) return
   const children = source.startsWith('{')

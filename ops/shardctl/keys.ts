@@ -16,7 +16,7 @@ export type ConditionFlags = {
 export type GetFlags = { readonly stale?: boolean; readonly ttl?: boolean }
 export type WriteFlags = ConditionFlags & { readonly ttl?: string; readonly keepTtl?: boolean }
 
-/** Raw bytes to standard output; a terminal gets a newline after them. */
+/** Prints a key's value as raw bytes; on a terminal, a newline follows. */
 export async function get(session: Session, key: string, flags: GetFlags): Promise<number> {
   const consistency = flags.stale === true ? 'stale' : 'linearizable'
   const entry = await session.clerk.get(key, { consistency })
@@ -104,7 +104,7 @@ function absent(session: Session, key: string): number {
 async function readValue(argument: string): Promise<Buffer> {
   const value = argument === '-' ? await readInput(VALUE_BYTES_MAX) : Buffer.from(argument, 'utf8')
   if (value.length <= VALUE_BYTES_MAX) return value
-  // The error that the cluster would return, without sending the value first.
+  // Throw the error that the cluster would return, without sending the value first.
   const detail = `the value exceeds the limit of ${VALUE_BYTES_MAX} bytes`
   throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
 }

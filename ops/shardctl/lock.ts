@@ -8,9 +8,12 @@ import { ttlMsOf } from './keys.ts'
 import { CODE, type Session, say, UsageError } from './session.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
-/** From SIGTERM to SIGKILL once the lock is lost: the next holder may be running already. */
+/**
+ * The time from SIGTERM to SIGKILL once the lock is lost. It is short, because the next holder may
+ * already be running.
+ */
 const LOST_GRACE_MS = 1_000
-/** For children that outlive an interrupted command. The lock is still held meanwhile. */
+/** How long the children of an interrupted command get to exit. The lock is held meanwhile. */
 const STOP_GRACE_MS = 5_000
 
 export async function lock(
@@ -38,7 +41,7 @@ export async function lock(
     if (signal.aborted) return exitCodeOfSignal(signal.reason)
     throw error
   } finally {
-    // The command has run, so its exit code stands.
+    // A failed release only prints a warning: the command has run, so its exit code stands.
     await held
       ?.release()
       .catch(() => say('shardctl: the lock could not be released and will expire'))

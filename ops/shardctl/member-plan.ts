@@ -16,10 +16,13 @@ import { voterStateOf } from './voters.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 
-/** Configurations searched for a replacement that a removal would undo. */
-const HISTORY = 50
+/** How many configurations are searched for a replacement that a removal would undo. */
+const HISTORY_LIMIT = 50
 
-/** `before`: base URLs by replica id. */
+/**
+ * The group's fault tolerance before, during and after the change. `before` holds the current base
+ * URLs by replica id.
+ */
 export async function survivalIn(
   { token }: Session,
   before: readonly string[],
@@ -40,7 +43,7 @@ export async function keepingReplaced(
   const { shardmasters, token, givenMasters } = session
   const views = await nodeViews(after.filter(Boolean), token)
   const voters = views.filter(({ status }) => status?.gid === gid).flatMap(membersOf)
-  const history = await shardmasters.history(HISTORY)
+  const history = await shardmasters.history(HISTORY_LIMIT)
   let servers = after
   for (const { id, url } of replacedBy({ gid, before, after, voters, history })) {
     const candidates = await nodeViews(url === null ? givenMasters : [url], token)

@@ -48,7 +48,8 @@ function stateOf(view: NodeView | undefined, leader: NodeView | undefined): stri
 }
 
 /**
- * A store copy has a known total. Otherwise it is estimated from the shards' sizes, a little low.
+ * Describes the progress of a learner's copy. A store copy has a known total size; otherwise the
+ * total is estimated, a little low, from the shards' sizes.
  */
 function copyProgress({ bytes, total }: Snapshot, leader: NodeView | undefined): string {
   const shards = leader?.status?.machine.shards ?? []

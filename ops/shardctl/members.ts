@@ -55,7 +55,7 @@ export async function add(
   return (await waitIfRequested(session, flags, { nextStep, isOver })) ? code : CODE.unavailable
 }
 
-/** `name`: GROUP/REPLICA. */
+/** Removes the replica `name`, which has the form GROUP/REPLICA. */
 export async function remove(session: Session, name: string, flags: MemberFlags): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
   const { code } = await changeMembers(session, gid, flags, servers => {
@@ -76,8 +76,8 @@ export async function remove(session: Session, name: string, flags: MemberFlags)
 }
 
 /**
- * Takes one configuration; a healthy old replica votes until the new one does. `name`:
- * GROUP/REPLICA.
+ * Replaces the replica `name` (GROUP/REPLICA) in one configuration. If the old replica is healthy,
+ * it keeps voting until the new one is a voter.
  */
 export async function replace(
   session: Session,
@@ -107,7 +107,10 @@ export async function replace(
     : CODE.unavailable
 }
 
-/** Done once the voters are as wanted and have stored everything that was decided until then. */
+/**
+ * Returns a check that passes once the voters are as wanted, and a majority has stored all slots
+ * decided until then.
+ */
 function whenDurable(
   gid: string,
   areAsWanted: (voters: readonly number[]) => boolean,
@@ -122,8 +125,8 @@ function whenDurable(
 }
 
 /**
- * Skips the id of a voter pending removal. Its peers would look for it at the new address and lose
- * its vote, and the new replica would appear to vote at once.
+ * The lowest unused replica id. Skips the id of a voter pending removal: its peers would look for
+ * it at the new address and lose its vote, and the new replica would appear to vote at once.
  */
 async function freeIdIn(servers: readonly string[], token: string): Promise<number> {
   const views = await nodeViews(servers.filter(Boolean), token)

@@ -12,7 +12,8 @@ import { UsageError } from './session.ts'
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /**
- * `build` writes `draft`, and may put other files beside it. Adds the file's size to its result.
+ * Calls `build` to write the file `draft`, then renames it to `path`. `build` may put temporary
+ * files beside the draft. Returns the result of `build`, plus the file's size.
  */
 export async function buildFile<T extends object>(
   path: string,

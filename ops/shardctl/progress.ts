@@ -21,7 +21,7 @@ export class Progress {
     process.stderr.write(ERASE_LINE + text.slice(0, (process.stderr.columns || 80) - 1))
   }
 
-  /** Call it before anything else is printed. */
+  /** Erases the progress line. Call it before anything else is printed. */
   clear(): void {
     if (this.drawnAt !== null) process.stderr.write(ERASE_LINE)
     this.drawnAt = null

@@ -118,7 +118,10 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
   return CODE.ok
 }
 
-/** Departed groups without a leader. The search for a shard assumes that they hold nothing. */
+/**
+ * The departed groups without a leader. When a group is abandoned, the search for its shards
+ * assumes that these groups hold nothing.
+ */
 async function leaderlessFormerGroups(
   session: Session,
   except: number,

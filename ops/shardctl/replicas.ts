@@ -48,7 +48,7 @@ export async function withStatus(
   return replicas.map((replica, index) => ({ ...replica, status: views[index]?.status ?? null }))
 }
 
-/** `text`: GROUP/REPLICA, a base URL, HOST:PORT, or a host for all its replicas. */
+/** The replicas that `text` names: GROUP/REPLICA, a base URL, HOST:PORT, or a whole host. */
 export function select(replicas: readonly Replica[], text: string): readonly Replica[] {
   const wanted = text.trim().toLowerCase().replace(/\/+$/, '')
   const found = replicas.filter(replica => {
@@ -62,7 +62,7 @@ export function select(replicas: readonly Replica[], text: string): readonly Rep
   )
 }
 
-/** Resolves to the error, if there is one. */
+/** Posts to a replica. Resolves to the error, or to null on success. */
 export async function postTo(
   { token, timeoutMs }: Session,
   { url }: Replica,

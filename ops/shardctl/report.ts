@@ -17,11 +17,11 @@ import { type IntervalFlags, intervalOf } from './trace.ts'
 
 export type ReportFlags = IntervalFlags & { readonly spans: string; readonly force?: boolean }
 
-const CONFIGURATIONS = 20
+const CONFIGURATIONS_MAX = 20
 
 const CONTENTS = `health.txt, health.json  findings: causes, symptoms and what to do
 status.txt               one line per node
-configurations.json      the latest ${CONFIGURATIONS} configurations
+configurations.json      the latest ${CONFIGURATIONS_MAX} configurations
 nodes/                   each node's status and Prometheus metrics
 archive/                 the trace archive's status, metrics and audit
 traces.db                SQLite; docs/on-call/trace-archive.md has its tables and example queries
@@ -57,7 +57,7 @@ export async function report(
   return hasResponse ? CODE.ok : CODE.unavailable
 }
 
-/** In parallel, so that the timeouts of dead processes do not add up. */
+/** Collects all parts of the report, in parallel so that dead processes' timeouts do not add up. */
 async function collect(bundle: Bundle, session: Session, selection: TraceSelection): Promise<void> {
   const { token, timeoutMs, isKnown, archiveUrl } = session
   const access = { token, timeoutMs }
@@ -69,7 +69,7 @@ async function collect(bundle: Bundle, session: Session, selection: TraceSelecti
       await bundle.addText('health.txt', verdictText(verdict))
     }),
     bundle.attempt('configurations', async () => {
-      const history = await session.shardmasters.history(CONFIGURATIONS)
+      const history = await session.shardmasters.history(CONFIGURATIONS_MAX)
       await bundle.addJson('configurations.json', redactConfigurations(history))
     }),
     bundle.attempt('nodes', () => addNodes(bundle, seeds, access)),

@@ -1,5 +1,5 @@
-// `shardctl restore --prefix` and `--shard`: previews what would change in a live cluster, asks,
-// and changes it.
+// `shardctl restore --prefix` and `--shard`: previews what would change in a live cluster, asks for
+// confirmation, and applies the changes.
 
 import { createInterface } from 'node:readline/promises'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
@@ -43,7 +43,7 @@ type Preview = Record<
 
 const EXAMPLES = 3
 
-/** Null: the whole cluster. */
+/** The keys that the flags select; null for a restore of the whole cluster. */
 export async function selectionOf(target: Target, flags: PartFlags): Promise<Selection | null> {
   const { prefix: prefixes = [''], shard } = flags
   if (flags.prefix?.includes('')) throw new UsageError('--prefix must not be empty')
@@ -59,7 +59,7 @@ export async function selectionOf(target: Target, flags: PartFlags): Promise<Sel
   if (isRestoring(config)) throw new RestoreError('conflict', RESTORE_IN_PROGRESS)
   if (gid === 0) throw new RestoreError('conflict', 'no group has joined yet')
   if (selected === null) {
-    // Refuses a token that is not an admin's, as every other kind of restore does.
+    // This status request fails without an admin token, which every kind of restore requires.
     await target.send(gid, () => probe(0))
     return { prefixes, shards: null }
   }

@@ -1,4 +1,4 @@
-// The tokens of a whole restore, as `shardctl restore` applies and shows them.
+// Applies and prints the tokens that `shardctl restore` restores along with a whole cluster.
 
 import { mergeTokens, type TokenEntry } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
@@ -9,7 +9,10 @@ import { batchesOf, planTokens, type TokenPlan } from '../restore/tokens.ts'
 import { plural } from '../views/format.ts'
 import type { Session } from './session.ts'
 
-/** Calls `warn`, before anything is changed, if the restore will end this command's own token. */
+/**
+ * Plans which tokens to restore, and changes nothing. Calls `warn` if the restore will invalidate
+ * this command's own token.
+ */
 export async function tokenPlanOf(
   snapshot: Snapshot,
   session: Session,

@@ -42,12 +42,15 @@ export type RestoreFlags = PartFlags & {
   readonly rate?: string
   readonly identity?: readonly string[]
   readonly fromCluster?: string
-  /** False: `--no-tokens`. */
+  /** False with `--no-tokens`. */
   readonly tokens?: boolean
   readonly abandon?: boolean
 }
 
-/** A continuous backup cuts every minute even if nothing changes. */
+/**
+ * A note is printed if the last cut is this long before `--at`. A continuous backup cuts every
+ * minute even if nothing changes, so such a gap means that it was not running.
+ */
 const GAP_MS = 120_000
 const JOBS_NOTE =
   'backup jobs are not restored, and no alert fires for one until it has run here: check shardctl backup jobs'
@@ -87,7 +90,7 @@ async function restoreFrom(
   const pipe = pipeAt(path)
   const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
-  // A mistake in --at is named even if the cluster is down.
+  // If the cluster is down, still report a mistake in --at first.
   await target.measureClock().catch(error => {
     momentAt(Date.now())
     throw error
@@ -121,7 +124,10 @@ async function restoreFrom(
   }
 }
 
-/** For a single file or a pipe, `--from-cluster` is a check. */
+/**
+ * Throws if the backup is not of the cluster named by `--from-cluster`. In a folder that flag
+ * selects the cluster; for a single file or a pipe it is only checked here.
+ */
 function refuseOtherCluster({ origin }: Snapshot, fromCluster: string | undefined): void {
   if (fromCluster === undefined || origin.identity === undefined || isNamedBy(origin, fromCluster))
     return
@@ -135,7 +141,10 @@ async function warnIfUnrelated({ session, target, snapshot }: RestoreJob): Promi
   sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
 }
 
-/** After a disaster, the nightly file may already be a backup of the new, empty cluster. */
+/**
+ * Warns that the backup is empty, and names earlier files that were kept. After a disaster, the
+ * nightly file may already be a backup of the new, empty cluster.
+ */
 function warnOfEmpty(session: Session, kept: readonly string[]): void {
   const hint = kept.length === 0 ? '' : `; an earlier one was kept as ${kept.join(', ')}`
   sayWarning(session, `the backup has no keys${hint}`)
@@ -186,8 +195,8 @@ async function restoreAll(
     throw hasBegun ? await explained(error, target, snapshot) : error
   })
   session.hasChanged = true
-  // The revocation goes last, but also if a group is slow to open: running the restore again would
-  // be refused.
+  // Revoke this command's own token last, even if a group is slow to open: a second run of the
+  // restore would be refused, and could not do it.
   const { size: groups } = await statusesIn(target, config).finally(() =>
     importTokens(target, tokens.own ? [tokens.own] : []),
   )

@@ -5,7 +5,7 @@ import { ANY_PLAIN, setPlainRule } from '../../server/client/connect.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
-/** Takes one configuration per group. Safe to repeat after a failure. */
+/** Changes the addresses with one configuration per group. Safe to repeat after a failure. */
 export async function changeScheme(session: Session, scheme: string): Promise<number> {
   if (scheme !== 'http' && scheme !== 'https') {
     throw new UsageError(`the scheme must be https or http, not "${scheme}"`)
@@ -36,7 +36,7 @@ export async function changeScheme(session: Session, scheme: string): Promise<nu
   return CODE.ok
 }
 
-/** The port stays, even if it was the old scheme's default. */
+/** Replaces a URL's scheme. The port stays the same, even if it was the old scheme's default. */
 function withScheme(url: string, scheme: string): string {
   const { protocol, hostname, port, pathname } = new URL(url)
   const kept = port || (protocol === 'https:' ? '443' : '80')

@@ -59,19 +59,26 @@ export type Session = {
   readonly isJson: boolean
   /** Base URL of the trace archive, which may not be running. */
   readonly archiveUrl: string
+  /** The shardmasters' base URLs, from the flags or the local cluster's defaults. */
   readonly givenMasters: readonly string[]
-  /** False where the address is only the local default, and the flags name another cluster. */
+  /**
+   * Whether `givenMasters` and `archiveUrl` belong to this cluster. False where the address is only
+   * the local default, but the flags name another cluster.
+   */
   readonly isKnown: { readonly shardmasters: boolean; readonly archive: boolean }
   /** Other nodes, from --endpoints or the local cluster's defaults. */
   readonly knownNodes: readonly string[]
-  /** Set once a step has changed the cluster: no later failure of the command is `not_applied`. */
+  /**
+   * Set once a step has changed the cluster, so that a later failure is not reported as
+   * `not_applied`.
+   */
   hasChanged?: true
   close(): Promise<void>
 }
 
 export type Output = Pick<Session, 'isJson'>
 
-/** Runs a command without a token or a cluster; null if its arguments need them. */
+/** Runs a command without a token or a cluster. Returns null if its arguments require them. */
 export type Offline<Parts extends readonly unknown[]> = (
   output: Output,
   ...parts: Parts
@@ -83,7 +90,7 @@ export type Run = <Parts extends readonly unknown[]>(
   offline?: Offline<Parts>,
 ) => (...parts: Parts) => Promise<void>
 
-/** Opens nothing yet: connections are made when a command needs them. */
+/** Creates the clients. Connections are made only when a command needs them. */
 export function openSession(options: GlobalOptions): Session {
   if (options.tlsCa !== undefined) trustCa(options.tlsCa, options.json === true)
   const local = localCluster()
@@ -93,7 +100,7 @@ export function openSession(options: GlobalOptions): Session {
   const archives = listOf(options.archive, '--archive') ?? []
   const named = [...(given ?? []), ...(endpoints ?? [])]
   setPlainRule(options.allowHttp === true ? ANY_PLAIN : plainRuleFor(named, archives))
-  // Commands such as watch, lock and backup --follow outlive a token.
+  // The token file is reloaded, because watch, lock and backup --follow may outlive a token.
   const currentToken = tokenOf(options, local)
   setProcessToken(currentToken)
   const token = currentToken()
@@ -134,7 +141,7 @@ export function openSession(options: GlobalOptions): Session {
   }
 }
 
-/** One line of text, or the value as JSON under `--json`. */
+/** Prints the result: `text`, or `value` as JSON under `--json`. */
 export function show(session: Output, value: unknown, text: string): void {
   process.stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
 }
@@ -185,7 +192,7 @@ export function codeOf({ code, outcome, status }: ShardglassError): number {
 type Failure = {
   readonly code: string
   readonly detail: string
-  /** Absent: nothing has reached a node. */
+  /** Whether the request took effect. Absent if nothing has reached a node. */
   readonly outcome?: ShardglassError['outcome']
 }
 
@@ -205,7 +212,7 @@ export function wholeNumber(text: string, what: string, least = 0): number {
   throw new UsageError(`${what} must be a whole number of at least ${least}, not "${text}"`)
 }
 
-/** Returns µs. A bare number is multiplied by `unit`; a duration such as `1.5 s` has its own. */
+/** Parses a duration to µs. A bare number is multiplied by `unit`; `1.5 s` has its own unit. */
 export function microsOf(text: string, unit: number, what: string): number {
   const found = microsIn(text, unit)
   if (found !== null) return found

@@ -71,7 +71,10 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
   return CODE.ok
 }
 
-/** Groups keep serving without the shardmasters, so the known nodes are still worth querying. */
+/**
+ * The latest configuration, or null if the shardmasters are down. Groups keep serving without them,
+ * so the known nodes are still worth querying.
+ */
 async function configOrNull(session: Session): Promise<ConfigView | null> {
   try {
     return await session.shardmasters.query()
@@ -83,7 +86,10 @@ async function configOrNull(session: Session): Promise<ConfigView | null> {
   }
 }
 
-/** Includes departed groups that still serve shards, if the token and the release can list them. */
+/**
+ * The URLs of all groups' replicas. Includes departed groups that still serve shards, if the token
+ * and the release allow listing them.
+ */
 async function nodesToQuery(session: Session, config: ConfigView): Promise<readonly string[]> {
   const pending = await session.shardmasters.handoffs().catch(error => {
     if (!(error instanceof ShardglassError)) throw error

@@ -6,7 +6,7 @@ import type { Run } from './session.ts'
 import type * as trace from './trace.ts'
 import type { ExportFlags } from './trace-export.ts'
 
-/** Loaded on demand: other commands start faster without the archive's schemas. */
+/** Imports the implementation on demand, so that other commands start without its schemas. */
 const loaded = () => import('./trace.ts')
 
 const SINCE = 'start time: 1h, 30min, 2 days ago, or a time (UTC), such as 10:42'

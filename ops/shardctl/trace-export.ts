@@ -46,7 +46,8 @@ async function copy(
       file.note('until', timeText(page.toMicros))
     }
     for (const gap of gaps) file.note('gap', gap)
-    // Record how far each class reaches, or an hour with only slow spans left would look slow.
+    // Record how far back each retention class reaches. Otherwise an hour of which only the slow
+    // spans remain would look slow.
     const status = await archive.status()
     const retention = status.type === 'found' ? status.value.retention : undefined
     for (const { class: name, oldestMicros } of retention ?? []) {

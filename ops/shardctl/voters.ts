@@ -1,5 +1,5 @@
-// A group's voters, including those pending removal. These vote, and may lead, until their
-// replacements have caught up, but no longer have an address: only their peers can report on them.
+// Finds a group's voters, including those pending removal. Those vote, and may lead, until their
+// replacements have caught up, but have no configured address: only their peers report on them.
 
 import { ELECTION_TIMEOUT_MAX_MS } from '../../server/base/limits.ts'
 import { leaderOf, membersOf, type NodeView } from '../views/cluster-view.ts'
@@ -11,7 +11,10 @@ export type VoterState = {
   readonly leavers: readonly number[]
 }
 
-/** `servers`: base URLs by replica id, '' where there is none. */
+/**
+ * Derives the voters from the nodes' statuses. `servers` holds the base URLs by replica id, with ''
+ * for an unused id.
+ */
 export function voterStateOf(
   gid: string,
   servers: readonly string[],

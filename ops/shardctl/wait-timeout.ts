@@ -6,7 +6,7 @@ import { microsOf } from './session.ts'
 const STALL_MS = 300_000
 
 export class WaitTimeout {
-  /** Null without `--wait-seconds`. */
+  /** The value of `--wait-seconds` in ms; null if it was not given. */
   private readonly givenMs: number | null
   private readonly nowMs: () => number
   /** The time of the first check or the last progress, in ms. */
@@ -19,7 +19,7 @@ export class WaitTimeout {
     this.nowMs = nowMs
   }
 
-  /** A change of `state` counts as progress. */
+  /** Records the current state of the wait. Any change of `state` counts as progress. */
   note(state: string): void {
     if (state !== this.state && this.givenMs === null) this.since = this.nowMs()
     this.state = state

@@ -2,7 +2,9 @@
 // instant common to all groups), and reads the journals up to the cut. Further cuts need only the
 // journals. A capture keeps a few numbers for each shard, and no keys.
 //
-// An obstacle is a temporary reason why the capture cannot proceed, passed around as text.
+// A survey (survey.ts) asks every group which shards it holds. A fence (cut.ts) briefly pauses a
+// group's writes for a cut. An obstacle is a temporary reason why the capture cannot proceed,
+// passed around as text.
 
 import { FENCE_MS_MAX } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -15,7 +17,7 @@ import { CaptureError, type Port } from './port.ts'
 import { ShardCopies } from './shard-copies.ts'
 import { type Survey, Surveyor } from './survey.ts'
 
-/** A survey also starts the journal on replicas that have restarted. */
+/** The interval between surveys. A survey also starts the journal on restarted replicas. */
 const SURVEY_EVERY_MS = 5_000
 const POLL_MS = 100
 /**
@@ -23,8 +25,12 @@ const POLL_MS = 100
  * distant groups.
  */
 const FENCE_MS = 200
-/** Attempts per cut. Each may be followed by a scan, which resets `stallMsMax`. */
+/**
+ * The most attempts at one cut. `stallMsMax` alone is no bound, because each attempt may be
+ * followed by a scan, which counts as progress.
+ */
 const FENCES_MAX = 20
+/** The most journal gaps per group, on average, before a cut fails. Each gap costs a rescan. */
 const GAPS_MAX = 5
 const SCAN_PAGE_BYTES = 512 * 1024
 const SCAN_ROUND_BYTES = 8 * 1024 * 1024
@@ -33,13 +39,13 @@ export type CaptureOptions = {
   readonly port: Port
   readonly config: Pick<Config, 'groups' | 'shards'>
   readonly write: (records: readonly BackupRecord[]) => Promise<void>
-  /** A replica that sends nothing for this long is passed over. */
+  /** If a replica sends nothing for this long, the next replica is tried. */
   readonly silenceMs: number
   /** How long obstacles may block all progress before a cut fails. */
   readonly stallMsMax: number
-  /** Limits only the scan. Throttling the changes would overflow the journals. */
+  /** The rate limit of the scan. Changes are not throttled, because the journals would overflow. */
   readonly scanBytesPerSecond: number
-  /** Shards that a recovery has lost count as empty. */
+  /** Whether shards that a recovery has lost are backed up as empty, instead of failing the cut. */
   readonly allowsLost?: boolean
 }
 
@@ -53,7 +59,8 @@ export class Capture {
   /** The number of keys to scan, as the groups estimate it. */
   expectedKeys = 0
   /**
-   * How often the capture has restarted reading a group's journal, as it must on an unknown log.
+   * How often the capture has started reading a group's journal afresh, which it does whenever the
+   * group's log is not the one that it was reading.
    */
   restarts = 0
   private readonly options: CaptureOptions
@@ -63,8 +70,11 @@ export class Capture {
   /** The groups that responded to the last survey. */
   private groups: readonly Group[] = []
   private surveyAt = 0
+  /** The earliest time at which the rate limit allows the next scan. */
   private scanAt = Number.NEGATIVE_INFINITY
+  /** The number of attempts at the current cut. */
   private fences = 0
+  /** The journal records read up to the last cut; -1 if changes since then cannot be ruled out. */
   private recordsAtCut = -1
 
   constructor(options: CaptureOptions) {
@@ -83,7 +93,8 @@ export class Capture {
   }
 
   /**
-   * On return, the records written so far are the cluster's state at an instant during this call.
+   * Makes a cut. On return, the records written so far are the cluster's state at one instant
+   * during this call.
    */
   async cut(): Promise<TakenCut> {
     const { port, stallMsMax } = this.options
@@ -101,15 +112,16 @@ export class Capture {
       if (typeof outcome !== 'string') return outcome
       const isFutile = this.fences >= FENCES_MAX || this.reader.gaps > GAPS_MAX * this.groups.length
       if (isFutile || port.now() >= giveUpAt) throw new CaptureError(outcome)
-      // After a failed cut, clients run undisturbed for at least as long as the next may pause
-      // them.
+      // After a failed attempt, let clients run undisturbed for at least as long as the next
+      // attempt may pause them.
       if (this.fences > fences) await this.follow(this.pauseMs)
       else await port.sleep(POLL_MS)
     }
   }
 
   /**
-   * Writes the changes of the next `ms` without pausing clients. Leaves obstacles to the next cut.
+   * Writes the changes of the next `ms` milliseconds without pausing clients. Obstacles are ignored
+   * here; the next cut deals with them.
    */
   async follow(ms: number, stop?: { readonly aborted: boolean }): Promise<void> {
     const { port } = this.options
@@ -135,7 +147,7 @@ export class Capture {
     if (port.now() < time) await port.sleep(Math.min(POLL_MS, Math.ceil(time - port.now())))
   }
 
-  /** Returns the cut, an obstacle, or null after a stretch of scanning. */
+  /** Takes one step towards a cut. Returns the cut, an obstacle, or null after some scanning. */
   private async advance(): Promise<TakenCut | string | null> {
     const { holders, obstacle } = await this.survey()
     const unread = await this.reader.catchUp({ groups: this.groups })
@@ -180,7 +192,9 @@ export class Capture {
   }
 
   /**
-   * The journals have been read past the survey, so a copy may have moved on since, but cannot lag.
+   * Decides which shards each group still has to scan, and drops the copies that do not match the
+   * survey. The journals have been read past the survey, so a valid copy may be ahead of the survey
+   * (its shard has moved on), but never behind.
    */
   private planScan({ byShard }: Holders): void {
     const groups = new Map(this.groups.map(group => [group.gid, group]))

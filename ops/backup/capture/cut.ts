@@ -1,5 +1,6 @@
-// The two rounds of a cut (server/shardkv/backup/backups.ts), and the transactions that it finds
-// half applied.
+// Makes a cut in two rounds: a fence pauses the writes of every group, and a release resumes them
+// (server/shardkv/backup/backups.ts). Also completes the transactions that are half applied at the
+// cut.
 
 import type { BackupResult } from '../../../server/shardkv/backup/protocol.ts'
 import type { BackupRecord } from '../records.ts'
@@ -13,13 +14,19 @@ export type Instant = {
   readonly id: string
   /** The cluster's wall time at which all groups were fenced. */
   readonly at: number
+  /** The same instant by this machine's clock. */
   readonly localAt: number
-  /** From the first fence sent to the last release confirmed: no group paused for longer. */
+  /**
+   * The time from sending the first fence to the last release's response. No group paused longer.
+   */
   readonly tookMs: number
   readonly byGid: ReadonlyMap<number, Released>
 }
 
-/** Returns the obstacle if it fails. Nothing is retried in here, because writes are waiting. */
+/**
+ * Fences all groups, then releases them. On failure, returns the reason as text. Nothing is retried
+ * here, because clients' writes are waiting.
+ */
 export async function fenceAndRelease(
   groups: readonly Group[],
   port: Port,
@@ -39,22 +46,23 @@ export async function fenceAndRelease(
   const at = port.wallMs()
   const localAt = port.localWallMs?.() ?? at
   const releases = await Promise.all(fences.map(release))
-  // A slow group lets the fences of the others expire, and is the one to name.
+  // Blame a group that did not confirm its fence: the others' fences may have expired meanwhile.
   const slow = releases.find(({ slot }) => slot === 0)
   if (slow !== undefined) return slow.group.explain(slow.response)
   const byGid = new Map<number, Released>()
   for (const { group, response, slot } of releases) {
     if (response.type !== 'released') return group.explain(response)
     if (response.report.epoch !== group.epoch) return `group ${group.gid} is part of a recovery`
-    // The writes that waited may share the slot of the release.
+    // Use the fence's slot, because the writes that waited may share the slot of the release.
     byGid.set(group.gid, { ...response, report: { ...response.report, slot } })
   }
   return { id: cut, at, localAt, tookMs: port.now() - startedAt, byGid }
 }
 
 /**
- * The writes of committed transactions that are still locked at the cut. They also hold for later
- * cuts: nothing else can change these keys before the participants apply the same writes.
+ * The writes of committed transactions whose keys are still locked at the cut. These records stay
+ * valid for later cuts: nothing else can change the keys before the participants apply the same
+ * writes.
  */
 export function committedWrites({ byGid }: Instant, holders: Holders): readonly BackupRecord[] {
   const committed = new Set([...byGid.values()].flatMap(released => released.committed))

@@ -1,4 +1,5 @@
-// One group as a capture knows it: its replicas, and how far its journal has been read.
+// One group as a running backup sees it: its replicas, and how far its journal of changes has been
+// read.
 
 import type {
   BackupResult,
@@ -12,14 +13,15 @@ export type Response = BackupResult | NoResponse
 
 export class Group {
   readonly gid: number
-  /** Identifies the journal being read; null if none is. */
+  /** Identifies the journal being read; null if none is being read. */
   epoch: string | null = null
+  /** The position of the next journal record to read. */
   position: Position = { slot: 0, index: 0 }
   /** The slot of the group's last report. */
   reportedSlot = 0
   /** The last round of reads that reached the end of the journal, or the cut. */
   currentInRound = 0
-  /** The round since which reading waits for the journal of a shard's source. */
+  /** The round in which reading began to wait for the journal of a shard's source; else null. */
   blockedInRound: number | null = null
   /** Shards that are still to be scanned here. */
   readonly unscanned = new Set<number>()
@@ -33,7 +35,10 @@ export class Group {
     this.port = port
   }
 
-  /** Only the shardmasters replace known addresses: another group may lag. */
+  /**
+   * Sets the replicas' URLs. Only the shardmasters' list (`isAuthoritative`) replaces known URLs,
+   * because another group's list may be outdated.
+   */
   learn(urls: readonly string[], isAuthoritative: boolean): void {
     if (isAuthoritative || this.urls.length === 0) this.urls = urls
   }
@@ -45,12 +50,15 @@ export class Group {
     this.blockedInRound = null
   }
 
-  /** One attempt, at the replica that last acted as leader. */
+  /** Sends the step once, to the replica that last acted as leader. */
   callLeader(step: BackupStep, silenceMs: number): Promise<Response> {
     return this.call(this.replica, step, silenceMs)
   }
 
-  /** Tries each replica at most once. A group that was down last time costs one timeout only. */
+  /**
+   * Sends the step to each replica at most once, until one serves it. If the group was down at the
+   * last call, gives up after one timeout.
+   */
   async callAny(step: BackupStep, silenceMs: number): Promise<Response> {
     const { length } = this.urls
     const untried = new Set(this.urls.map((_, offset) => (this.replica + offset) % length))
@@ -79,6 +87,7 @@ export class Group {
     return this.port.call(target, { type: 'backup', gid: this.gid, step }, silenceMs)
   }
 
+  /** Describes a failed response for an error message. */
   explain(response: Response): string {
     const group = `group ${this.gid}`
     if (response.type === 'silent') return `${group} does not respond (${response.cause})`

@@ -1,5 +1,5 @@
-// Which group has the current data of each shard, by the reports of the groups alone. Groups adopt
-// configurations at different times, so the latest configuration cannot tell.
+// Finds the group that has the current data of each shard (its holder), from the groups' reports
+// alone. The latest configuration cannot tell, because groups adopt it at different times.
 
 import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
 import { type ShardRow, shardRows } from '../../../server/shardkv/backup/shard-table.ts'
@@ -7,7 +7,7 @@ import { type ShardRow, shardRows } from '../../../server/shardkv/backup/shard-t
 export type Holder = ShardRow & { readonly gid: number }
 
 export type Holders = {
-  /** Lacks the shards that may be served by a group that has not reported. */
+  /** Each shard's holder. Omits shards that a group which has not reported may be serving. */
   readonly byShard: ReadonlyMap<number, Holder>
   /** The groups that hold a shard or are about to. */
   readonly involved: ReadonlySet<number>
@@ -24,7 +24,8 @@ export function holdersOf(reports: ReadonlyMap<number, GroupReport>): Holders {
     }
   }
   for (const [shard, row] of byShard) {
-    // The destination of a frozen shard would have reported a later installation.
+    // A frozen shard is still current if its destination has reported too: had the destination
+    // installed the shard, its row would have won above.
     const isInTransit = row.status === 'frozen' && (row.peer === 0 || reports.has(row.peer))
     if (!isServing(row) && !isInTransit) byShard.delete(shard)
   }

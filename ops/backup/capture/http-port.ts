@@ -1,4 +1,4 @@
-// A capture's access to a real cluster.
+// Implements Port (port.ts), the I/O and clocks of a backup, with HTTP and real time.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Answer, Connections } from '../../../server/client/connections.ts'
@@ -10,7 +10,7 @@ import type { ClusterClock } from '../cluster-clock.ts'
 import type { Response } from './group.ts'
 import type { Port } from './port.ts'
 
-/** For a response that keeps arriving, however slowly. */
+/** The overall limit for a response that keeps arriving, however slowly. */
 const RESPONSE_MS_MAX = 60_000
 const CONFIG_MS = 2_000
 
@@ -19,7 +19,7 @@ type Options = {
   readonly shardmasters: Pick<ShardmasterClient, 'query'>
   readonly token: string
   readonly clock: ClusterClock
-  /** Ends the capture, though not between a fence and its release. */
+  /** Aborts the backup. Fence and release requests ignore it, so that no group stays paused. */
   readonly signal: AbortSignal
 }
 

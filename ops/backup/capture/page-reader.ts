@@ -1,6 +1,6 @@
-// Reads journals and scans shards, in rounds of one page from each group. A group sends scanned
-// keys only together with all of its changes, so the scan yields to the writes and cannot make the
-// journal overflow.
+// Reads the groups' journals of changes and scans their shards, in rounds of one page from each
+// group. A group sends scanned keys only once it has sent all its changes, so the scan yields to
+// writes and cannot make the journal overflow.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import { type JournalRecord, journalRecords } from '../../../server/shardkv/backup/journal.ts'
@@ -17,8 +17,8 @@ import type { ShardCopies } from './shard-copies.ts'
 /** The budget of one round for the changes of all groups together. */
 const ROUND_BYTES = 16 * 1024 * 1024
 /**
- * Journals wait for each other in causal order; this bound only matters if a recovery has broken
- * that.
+ * The most rounds for which one journal waits for another. The waits follow the order of shard
+ * moves and cannot form a cycle, unless a forced recovery has broken that order.
  */
 const BLOCKED_ROUNDS_MAX = 200
 
@@ -26,9 +26,9 @@ type Page = Extract<BackupResult, { type: 'page' }>
 
 type Round = {
   readonly groups: readonly Group[]
-  /** For each group; 0 or absent: changes only. */
+  /** How many bytes of keys to scan in each group; with 0 or absent, only changes are read. */
   readonly scanBytes?: number
-  /** Changes after a group's reported slot are left for later. */
+  /** Whether to stop at each group's reported slot, and leave later changes for later. */
   readonly isToCut?: boolean
 }
 
@@ -39,9 +39,9 @@ type Options = {
 
 export class PageReader {
   scannedBytes = 0
-  /** Journal records of any kind. */
+  /** The number of journal records read, of any kind. */
   recordsRead = 0
-  /** How often a journal had a gap that cost a scan. */
+  /** How often a journal had a gap that forced a rescan. */
   gaps = 0
   private readonly copies: ShardCopies
   private readonly options: Options
@@ -52,6 +52,7 @@ export class PageReader {
     this.options = options
   }
 
+  /** Whether the last round reached the end of the group's journal, or the cut. */
   isCurrent(group: Group): boolean {
     return group.currentInRound === this.round
   }
@@ -65,7 +66,7 @@ export class PageReader {
     return null
   }
 
-  /** Returns why some group could not be read, or null. */
+  /** Reads one page from each group. Returns why some group could not be read, or null. */
   async read(round: Round): Promise<string | null> {
     this.round += 1
     const obstacles = await Promise.all(round.groups.map(group => this.readGroup(group, round)))
@@ -115,7 +116,7 @@ export class PageReader {
     return scan
   }
 
-  /** Returns whether the end of the journal, or the cut, was reached. */
+  /** Applies the page's changes. Returns whether the journal's end, or the cut, was reached. */
   private applyChanges(group: Group, page: Page, round: Round): boolean {
     const last = round.isToCut ? group.reportedSlot : Number.POSITIVE_INFINITY
     let reached = page.slot
@@ -135,7 +136,10 @@ export class PageReader {
     return reached !== null
   }
 
-  /** A shard's changes at its destination must follow those at its source. */
+  /**
+   * Whether this record installs a shard whose last changes at its source are still unread. The
+   * record then has to wait, so that the shard's changes are written in order.
+   */
   private waitsForSource(group: Group, record: JournalRecord, { groups }: Round): boolean {
     if (record.type !== 'installed' || !this.copies.isAhead(record)) return false
     const source = groups.find(({ gid }) => gid === record.source)

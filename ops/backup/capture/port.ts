@@ -1,5 +1,5 @@
-// The I/O and clocks that a capture needs. shardctl supplies HTTP and real time; the simulation
-// supplies its own.
+// The I/O and clocks that a Capture (capture.ts) needs to take a backup. shardctl supplies HTTP and
+// real time; the simulation supplies its own.
 
 import type { BackupRequest, BackupResult } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
@@ -7,7 +7,10 @@ import type { Config } from '../../../server/shardmaster/config.ts'
 export type NoResponse = { readonly type: 'silent'; readonly cause: string }
 
 export type Port = {
-  /** Rejects only if the backup must end, for example because its token is not accepted. */
+  /**
+   * Sends a request to one replica. Rejects only if the backup must end, for example because its
+   * token is not accepted.
+   */
   call(
     target: { readonly url: string; readonly replica: number },
     request: BackupRequest,
@@ -16,17 +19,17 @@ export type Port = {
   /** The latest configuration; null if the shardmasters do not respond. */
   config(): Promise<Pick<Config, 'groups'> | null>
   sleep(ms: number): Promise<void>
-  /** Monotonic, ms. */
+  /** The monotonic time in ms. */
   now(): number
   /** The cluster's wall time. */
   wallMs(): number
   /** This machine's wall time, if it can differ from the cluster's. */
   localWallMs?(): number
-  /** Unique; also the id of the cut's trace. */
+  /** Returns a unique id for a cut, which is also the id of the cut's trace. */
   newCutId(): string
 }
 
-/** The cluster does not allow a backup now. A capture that has thrown it can be continued later. */
+/** The cluster does not allow a backup now. The capture that threw this can be continued later. */
 export class CaptureError extends Error {
   override readonly name = 'CaptureError'
 }

@@ -1,6 +1,6 @@
-// What a backup has of each shard. Invariant: replaying the records so far gives, for the keys that
-// were scanned, the shard as it was at the position reached in its group's journal. A copy for
-// which that is in doubt is dropped, and the shard is scanned again.
+// Tracks how much of each shard the backup has copied. Invariant: for the keys scanned so far,
+// replaying the records gives the shard as it was at the position reached in its group's journal.
+// If that is in doubt, the copy is dropped and the shard is scanned again.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import type { JournalRecord } from '../../../server/shardkv/backup/journal.ts'
@@ -10,9 +10,13 @@ import type { BackupRecord } from '../records.ts'
 import type { Holder } from './holders.ts'
 
 type Copy = {
+  /** The group whose journal the copy follows. */
   gid: number
+  /** The configuration in which that group took the shard over. */
   installed: number
+  /** The shard's version as of the last change read. */
   version: number
+  /** The configuration for whose move the shard was last frozen. */
   frozenFor: number
   /** The first key that was not scanned; null once the scan is complete. */
   next: ByteString | null
@@ -57,7 +61,7 @@ export class ShardCopies {
     return this.copies.get(shard)?.next === null
   }
 
-  /** Whether the last changes at the shard's source have not been read yet. */
+  /** Whether this installation comes before the last changes at the shard's source were read. */
   isAhead({ shard, config, version, source }: Installed): boolean {
     const copy = this.copies.get(shard)
     if (copy === undefined || copy.installed >= config) return false
@@ -95,8 +99,8 @@ export class ShardCopies {
   }
 
   /**
-   * `from`: where the part begins. The group's journal must have been read up to the slot of the
-   * scan.
+   * Adds the scanned keys of one shard, which begin at the key `from`. The group's journal must
+   * have been read up to the slot of the scan.
    */
   onPart(gid: number, from: ByteString, part: ScannedPart): void {
     const { shard, installed, version, frozenFor, next } = part

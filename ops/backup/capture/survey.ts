@@ -1,5 +1,6 @@
-// Finds the groups of a cluster and where each shard is. A group responds through its log, so a
-// survey that places every shard also shows that a cut will not have to wait for anybody.
+// A survey finds the groups of a cluster and the holder of each shard. A group responds through its
+// log, so a survey that locates every shard also shows that all groups needed for a cut have a
+// quorum.
 
 import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'

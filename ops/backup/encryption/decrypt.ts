@@ -1,12 +1,15 @@
-// Reads what follows the header of an encrypted backup, as a stream: verified against the summary,
-// and decrypted.
+// Streams the payload of an encrypted backup (everything after the age header): verifies it against
+// the clear-text summary in that header (envelope.ts), and decrypts it.
 
 import { createHash } from 'node:crypto'
 import { BackupError } from '../frames.ts'
 import type { Input } from '../input.ts'
 import type { Summary } from './envelope.ts'
 
-/** Needs no key. Without a summary, the payload is the rest of the input. */
+/**
+ * Yields the encrypted payload and verifies its checksum, which needs no key. Without a summary,
+ * yields the rest of the input unverified.
+ */
 export async function* payloadOf(
   input: Input,
   summary: Summary | null,

@@ -1,6 +1,6 @@
-// Encrypts a backup on its way to a sink. The summary is known last but stands first (envelope.ts),
-// so a file gets its header rewritten at the end. A pipe cannot go back: its ciphertext waits in a
-// temporary file until then.
+// Encrypts a backup on its way to a sink. The clear-text summary (envelope.ts) is in the file's
+// header but is known only at the end, so the header is rewritten then. A pipe cannot be rewritten,
+// so its ciphertext waits in a temporary file until the header is complete.
 
 import { createHash } from 'node:crypto'
 import { ScratchFile } from '../../restore/scratch-file.ts'
@@ -9,7 +9,7 @@ import { Input } from '../input.ts'
 import type { Sink } from '../sink.ts'
 import { type Contents, disclosed, readAgeHeader, STANZA_TYPE, withSummary } from './envelope.ts'
 
-/** Space reserved for the summary, besides the backup's header. About half is used. */
+/** The space reserved for the summary in addition to the backup's header. About half is used. */
 const SUMMARY_BYTES = 1024
 
 type Ciphertext = {
@@ -57,7 +57,7 @@ export class Encryption {
     return header.length + payload.payloadBytes
   }
 
-  /** Nothing reaches the sink afterwards. Harmless after `finish`. */
+  /** Stops encrypting, so that nothing more reaches the sink. Harmless after `finish`. */
   async abort(): Promise<void> {
     await Promise.allSettled([this.plaintext.abort(new Error('aborted')), this.ciphertext])
     await this.spool.close()

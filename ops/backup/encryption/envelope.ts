@@ -1,8 +1,10 @@
-// The header of an encrypted backup, which is an age file (https://age-encryption.org/v1) around an ordinary one.
+// Reads and writes the header of an encrypted backup. Such a backup is an age file
+// (https://age-encryption.org/v1) whose plaintext is an ordinary backup.
 //
-// After the stanzas of the recipients comes one of our own, which age skips. It holds the summary: what pruning and
-// the guards need to know, in clear text. Being part of the file, the summary survives every copy and rename. Its
-// checksums tie it to the ciphertext for readers without a key, and age's MAC authenticates it for those with one.
+// An age header has one section (stanza) per recipient. We append a stanza of our own, which age
+// skips. It holds the summary: what pruning and the overwrite checks need to know, in clear text.
+// Being part of the file, the summary survives every copy and rename. Its checksums tie it to the
+// ciphertext for readers without a key, and age's MAC authenticates it for those with one.
 
 import { createHash, createHmac, hkdfSync } from 'node:crypto'
 import { CHECKSUM_BYTES, type Header } from '../frames.ts'
@@ -14,7 +16,7 @@ export const STANZA_TYPE = 'shardglass-backup'
 
 export type Summary = {
   readonly header: Header
-  /** Without `times`, whose size depends on the number of shards. */
+  /** The backup's cut, with `times` left empty because its size grows with the number of shards. */
   readonly cut: Cut
   readonly records: number
   /** The last checksum of the backup inside. */
@@ -26,22 +28,23 @@ export type Summary = {
 
 export type Contents = Pick<Summary, 'header' | 'cut' | 'records' | 'checksum'>
 
-/** Enough for the most recipients, all with post-quantum keys. */
+/** The size limit of an age header: enough for the most recipients, all with post-quantum keys. */
 const HEADER_BYTES_MAX = 256 * 1024
 const STANZA_LINE = `\n-> ${STANZA_TYPE}\n`
 const MAC_LINE = /\n--- [A-Za-z\d+/]{43}\n$/
 const BODY_COLUMNS = 64
 
 /**
- * What may be shown in clear text. The random id stays secret: every checksum depends on it, so that the published
- * ones cannot confirm a guess of the records.
+ * The part of the contents that may be shown in clear text. The header's random id is replaced by
+ * its hash: every checksum depends on that id, so nobody can use the published checksums to confirm
+ * a guess of the records.
  */
 export function disclosed({ header, cut, records, checksum }: Contents): Contents {
   const id = createHash('sha256').update(header.id).digest('hex')
   return { header: { ...header, id }, cut: { ...cut, times: [] }, records, checksum }
 }
 
-/** As Latin-1 text, up to and including the line of the MAC. */
+/** Reads the age header as Latin-1 text, up to and including the line of the MAC. */
 export async function readAgeHeader(input: Input): Promise<string> {
   let header = ''
   while (header.length < HEADER_BYTES_MAX) {
@@ -57,7 +60,10 @@ export async function readAgeHeader(input: Input): Promise<string> {
   throw input.damaged(0, 'its age header is invalid')
 }
 
-/** Fills our stanza, which is the last, and renews the MAC. The length of the header does not change. */
+/**
+ * Writes the summary into our stanza, which is the last, and recomputes the MAC. The length of the
+ * header does not change.
+ */
 export function withSummary(ageHeader: string, summary: Summary, fileKey: Uint8Array): Buffer {
   const stanza = stanzaIn(ageHeader)
   const json = Buffer.from(JSON.stringify(summary))
@@ -93,12 +99,15 @@ function stanzaIn(ageHeader: string) {
   return { before, text, body: Buffer.from(text, 'base64') }
 }
 
-/** Also covers the stanzas of the recipients: if they are damaged, no key opens the file. */
+/**
+ * The summary's checksum. It also covers the recipients' stanzas (`before`), because no key opens
+ * the file if they are damaged.
+ */
 function checksumOf(before: string, json: Uint8Array): Buffer {
   return createHash('sha256').update(before, 'latin1').update(json).digest()
 }
 
-/** The last line is shorter than the others, even if that makes it empty. */
+/** Encodes a stanza's body in base64 lines. age requires a short last line, even an empty one. */
 function bodyText(body: Buffer): string {
   return base64Of(body).replace(new RegExp(`.{${BODY_COLUMNS}}`, 'g'), '$&\n')
 }

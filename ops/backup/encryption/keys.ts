@@ -12,12 +12,12 @@ export const RECIPIENTS_MAX = 100
 const PRIVATE_KEY = /AGE-SECRET-KEY-|AGE-PLUGIN-|PRIVATE KEY-----/i
 const KEY_OR_KEYS = /^(?:age1[a-z\d]*(?:[\s,]|$)|ssh-\w+ )/i
 
-/** `where`: names the key in a message. */
+/** A key as given. `where` names its origin in error messages. */
 type Key = { readonly text: string; readonly where: string }
 
 /**
- * Each value is a key, a comma-separated list of keys, or a file with one per line. Throws a
- * RangeError.
+ * Parses the values of `--encrypt-to`. Each is a key, a comma-separated list of keys, or a file
+ * with one key per line. Throws a RangeError.
  */
 export async function recipientsOf(values: readonly string[]): Promise<readonly string[]> {
   const recipients = new Set<string>()
@@ -26,7 +26,7 @@ export async function recipientsOf(values: readonly string[]): Promise<readonly 
   throw new RangeError(`--encrypt-to takes at most ${RECIPIENTS_MAX} keys`)
 }
 
-/** Each path is a file as `age-keygen` writes it. Throws a RangeError. */
+/** Reads the private keys from files as `age-keygen` writes them. Throws a RangeError. */
 export async function identitiesOf(paths: readonly string[]): Promise<readonly string[]> {
   if (paths.some(path => PRIVATE_KEY.test(path))) {
     throw new RangeError('--identity takes a file: other users can see a key on the command line')
