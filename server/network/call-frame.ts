@@ -1,8 +1,9 @@
-// Calls and their replies as binary frames, for peers that have wire version 5:
+// Encodes calls (requests that one replica forwards to another) and their replies as binary frames,
+// for peers that have wire version 5:
 //
-//   u32 length of what follows | u32 0 | u8 kind | number of the call | the request or reply (CallForm)
+//   u32 length of the rest | u32 0 | u8 kind | call id | the request or reply (CallForm)
 //
-// The kinds follow those of frame.ts.
+// The kind numbers continue those of the Paxos messages in frame.ts.
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { CallForm, Form } from '../base/schema.ts'
@@ -15,12 +16,12 @@ const CALL_REPLY = 6
 const PREFIX = 4
 
 export type CallFrame<Request, Reply> =
-  /** A forwarded request. It is null if only a later release knows its type. */
+  /** A forwarded request. `request` is null if only a later release knows its type. */
   | { readonly type: 'call'; readonly id: number; readonly request: Request | null }
   /** A null reply means that the peer does not know the request, which had no effect. */
   | { readonly type: 'callReply'; readonly id: number; readonly reply: Reply | null }
 
-/** A whole frame; null if its request or reply has no binary form. */
+/** Encodes a frame with its length prefix. Returns null if its content has no binary encoding. */
 export function encodeCallFrame<Request, Reply>(
   form: CallForm<Request, Reply>,
   frame: CallFrame<Request, Reply>,

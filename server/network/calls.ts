@@ -1,6 +1,6 @@
-// Forwarded requests that wait for their reply. Each ends exactly once: with the reply, at its
-// deadline, or when its connection closes. A call that fails before it is written to a socket had
-// no effect; after that its outcome is unknown.
+// Tracks calls: forwarded requests that wait for their reply. Each call ends exactly once: with the
+// reply, at its deadline, or when its connection closes. A call that fails before it is written to
+// a socket had no effect; after that its outcome is unknown.
 
 import type { Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
@@ -21,7 +21,7 @@ type Carrier = PeerLink | 'self'
 
 type PendingCall<Reply> = Timed & {
   readonly resolve: (reply: Reply | Unreachable) => void
-  /** Null while the call waits in a queue. */
+  /** The connection that carries the call, or null while the call waits in a queue. */
   carrier: Carrier | null
 }
 
@@ -73,7 +73,7 @@ export class PeerCalls<Reply> {
     return this.open(timeoutMs, start, () => {})
   }
 
-  /** Whether the call is still pending. One that has expired in a queue is not sent. */
+  /** Whether the call is still pending. A call that has expired in a queue is not sent. */
   isOpen(id: number): boolean {
     return this.pending.has(id)
   }
@@ -83,7 +83,7 @@ export class PeerCalls<Reply> {
     if (call !== undefined) call.carrier = carrier
   }
 
-  /** Delivers a reply. One that is late, duplicated or from another connection is dropped. */
+  /** Delivers a reply, unless it is late, duplicated or from another connection. */
   settle(id: number, carrier: Carrier, reply: Reply | Unreachable): void {
     if (this.pending.get(id)?.carrier === carrier) this.take(id)?.resolve(reply)
   }

@@ -32,7 +32,7 @@ export type PeerState = Address & {
   readonly incarnation: string | null
 }
 
-/** A channel that broke sooner than this after it opened counts as one more failed dial. */
+/** A connection that breaks within this time of opening counts as one more failed dial. */
 const SETTLED_MS = 1_000
 const IDLE_SWEEPS = Math.ceil(PEER_IDLE_MS / PEER_PING_MS)
 
@@ -44,17 +44,20 @@ export class PeerChannel {
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
   private isClosed = false
+  /** Consecutive failed dials, which determine the backoff. */
   private failures = 0
   private dialledAt = 0
   private openedAt = 0
   /** When the first frame was written since the last contact from the peer; null if none was. */
   private unansweredSince: number | null = null
+  /** The bytes sent since the last contact from the peer. */
   private unansweredBytes = 0
-  /** Runs while the connection is suspect, and dials a replacement when it fires. */
+  /** A timer that runs while the connection is suspect, and dials a replacement when it fires. */
   private suspicion: NodeJS.Timeout | null = null
   private suspectedAt = 0
+  /** The calls of `sweep` since the channel was last used. */
   private idleSweeps = 0
-  /** The backoff after a failed dial. */
+  /** The timer that delays the next dial after a failed one. */
   private backoff: NodeJS.Timeout | null = null
   /** Cancels the dial in progress. */
   private cancelDial: (() => void) | null = null
@@ -65,7 +68,7 @@ export class PeerChannel {
     this.handlers = handlers
   }
 
-  /** Null if the peer is known only by its URL. */
+  /** The channel's state for status and metrics, or null if the peer is known only by its URL. */
   get state(): PeerState | null {
     const { to, link, queue } = this
     if (to.address === null) return null
@@ -148,14 +151,14 @@ export class PeerChannel {
     return !isBusy && !this.isClosed
   }
 
-  /** While true, frames stay queued until the pong or the new connection arrives. */
+  /** Whether frames must stay queued until a pong or a new connection arrives. */
   private get isSuspect(): boolean {
     return this.suspicion !== null || this.cancelDial !== null
   }
 
   /**
-   * Pings the peer on this connection. Frames on other connections prove nothing about this one,
-   * because after a partition each TCP connection resumes at its own time.
+   * Marks the connection as suspect and pings the peer on it. Frames on other connections prove
+   * nothing about this one, because after a partition each TCP connection resumes at its own time.
    */
   private beginSuspicion(now: number): void {
     const { link } = this
@@ -220,7 +223,10 @@ export class PeerChannel {
     } else if (failure !== 'twin') onNote({ type: 'refusedByPeer', ...refused, peer: address, url })
   }
 
-  /** Returns false if the peer is a duplicate process or has a rolled-back directory. */
+  /**
+   * Adopts a newly dialled connection. Returns false, and closes it, if the peer is a duplicate
+   * process or has a rolled-back directory.
+   */
   private onOpen({ peer, socket, head }: Extract<Dialled, { type: 'open' }>): boolean {
     const { context, handlers, link: old } = this
     if (peer.from.gid === context.identity.self.gid && !admits(context.startCounts, peer)) {

@@ -1,5 +1,6 @@
-// All channels of this process, dialled and accepted. A peer that has no known URL, or cannot be
-// dialled, is reached over the connection that it opened.
+// Manages all channels (long-lived connections to other replicas) of this process, both dialled and
+// accepted. A peer that has no known URL, or cannot be dialled, is reached over the connection that
+// the peer opened.
 
 import type { Duplex } from 'node:stream'
 import type { Address } from '../base/contract.ts'
@@ -20,6 +21,7 @@ import type { TransportContext } from './transport.ts'
 /** The receiver of a frame: an address, a URL, or both. */
 export type Destination = { readonly address: Address | null; readonly url: string | null }
 
+/** A way to reach a peer: the channel that this process dials, or a connection that it accepted. */
 type Route = PeerChannel | PeerLink
 
 const END_GRACE_MS = 250
@@ -73,7 +75,7 @@ export class PeerChannels<Request, Reply> {
     return this.outgoing(encodeFrame(this.schema, frame), frame.type, wire, call)
   }
 
-  /** Returns false if there is no route to the peer. */
+  /** Queues a frame for the peer. Returns false if there is no route to it. */
   send(destination: Destination, item: Outgoing): boolean {
     const route = this.routeTo(destination)
     if (route === null) this.context.counters.failures.noRoute += 1
@@ -82,8 +84,8 @@ export class PeerChannels<Request, Reply> {
   }
 
   /**
-   * Returns false if the call was not sent: there is no route, the channel is backing off, or the
-   * request is too large.
+   * Queues a forwarded request. Returns false if there is no route, the channel is backing off, or
+   * the request is too large.
    */
   call(destination: Destination, id: number, request: Request): boolean {
     const route = this.routeTo(destination)
@@ -109,7 +111,7 @@ export class PeerChannels<Request, Reply> {
     for (const route of routes) route.flush()
   }
 
-  /** A peer has opened a channel to us. */
+  /** Takes over a connection that a peer has opened. `head` holds the bytes already received. */
   accept(presence: Presence, socket: Duplex, head: Buffer): void {
     const { handlers, accepted } = this
     const key = addressKey(presence.sender)
@@ -117,9 +119,9 @@ export class PeerChannels<Request, Reply> {
     const link = new PeerLink(presence, socket, new PeerQueue(), {
       ...handlers,
       onClosed(closed, failure) {
-        const left = (accepted.get(key) ?? []).filter(other => other !== closed)
-        if (left.length === 0) accepted.delete(key)
-        else accepted.set(key, left)
+        const remaining = (accepted.get(key) ?? []).filter(other => other !== closed)
+        if (remaining.length === 0) accepted.delete(key)
+        else accepted.set(key, remaining)
         handlers.onClosed(closed, failure)
         handlers.onDropped(closed.queue.clear(), 'unreachable')
       },
@@ -142,12 +144,12 @@ export class PeerChannels<Request, Reply> {
     for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
   }
 
-  /** Uses the binary form if the peer on this connection supports it. */
+  /** Encodes a call or a reply, in binary if the peer on this connection supports that. */
   private encodeCall(frame: CallFrame<Request, Reply>, link: PeerLink | null): Outgoing | null {
     const { form } = this.context.calls
     const call = frame.type === 'call' ? frame.id : null
-    const isRead = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
-    const binary = isRead && form !== undefined ? encodeCallFrame(form, frame) : null
+    const isBinarySupported = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
+    const binary = isBinarySupported && form !== undefined ? encodeCallFrame(form, frame) : null
     if (binary === null) return this.encode(frame, call)
     return this.outgoing(binary, frame.type, CALL_FRAMES_WIRE, call)
   }
@@ -170,6 +172,7 @@ export class PeerChannels<Request, Reply> {
     return call ?? decodeFrame(this.schema, bytes, onSkipped)
   }
 
+  /** Whether the request needs wire version 4 or later. */
   private isLater(request: Request | null): boolean {
     const { since4 = [], forWire3 } = this.context.calls
     if (request !== null && forWire3?.(request)) return true
@@ -182,7 +185,8 @@ export class PeerChannels<Request, Reply> {
     if (address === null) return channel
     const suspectSince = channel === null || channel.link === null ? 0 : channel.suspectSince
     if (suspectSince === null) return channel
-    // The peer's own connection has delivered frames since, so it is the safer route.
+    // The dialled connection is down or suspect. Prefer a connection that the peer opened, unless
+    // that has been silent since the suspicion began.
     const own = this.accepted.get(addressKey(address))?.findLast(link => link.isOpen)
     if (own === undefined || own.heardAt < suspectSince) return channel
     channel?.open()

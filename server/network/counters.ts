@@ -19,11 +19,11 @@ const NO_FAILURES = {
   invalid: 0,
   /** The oldest frames were dropped, because the peer reads too slowly. */
   queueFull: 0,
-  /** Dropped with the queue of a peer that could not be reached. */
+  /** A message was dropped with the queue of a peer that could not be reached. */
   unreachable: 0,
   /** The peer has neither a known URL nor a connection to this process. */
   noRoute: 0,
-  /** Above MESSAGE_BYTES_MAX. */
+  /** The message exceeded MESSAGE_BYTES_MAX. */
   tooLarge: 0,
   /** A connection or POST was rejected for a wrong token, cluster, address or incarnation. */
   stranger: 0,
@@ -43,7 +43,7 @@ const TYPE = /^[A-Za-z]{1,40}$/
 export type PeerFailure = keyof typeof NO_FAILURES
 
 export type PeerCounters = {
-  /** Type of message → how many; also `call`, `callReply`, `ping`, `pong`. */
+  /** Messages sent, by type. The types include `call`, `callReply`, `ping` and `pong`. */
   readonly sent: Record<string, number>
   readonly received: Record<string, number>
   readonly failures: Record<PeerFailure, number>
@@ -87,8 +87,8 @@ const SKIPPING_WIRE = 4
 
 /**
  * Returns a callback that counts skipped parts of a peer's messages, or null if decoding must be
- * strict. Without `type`, the label comes from the peer, so the number and length of labels are
- * bounded.
+ * strict. Unless `type` is given, the metric label is the type that the peer sent, so the number
+ * and length of labels are bounded.
  */
 export function skippingOf(
   { skipped }: PeerCounters,

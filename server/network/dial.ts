@@ -1,7 +1,8 @@
-// Opens a channel: an HTTP request with `Upgrade: shardglass-peer`, after which the connection
-// carries frames. One deadline covers connecting and the response. Further attempts start in
-// parallel, since a partition can begin between any two packets, and the first response wins. The
-// DNS lookup and the TLS handshake have deadlines of their own.
+// Opens a channel to a peer: an HTTP request with `Upgrade: shardglass-peer`, after which the
+// connection carries frames. One deadline covers connecting and the response. While there is no
+// response, further attempts start in parallel, since a network partition may have swallowed the
+// earlier ones; the first response wins. The DNS lookup and the TLS handshake have deadlines of
+// their own.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -28,7 +29,7 @@ const REFUSAL_LENGTH_MAX = 16 * 1024
 export const CHANNEL_PROTOCOL = 'shardglass-peer'
 export const CHANNEL_PATH = '/peer/channel'
 
-/** For `https:` URLs: the trusted CAs, and this replica's own certificate. */
+/** The TLS settings for `https:` URLs: the trusted CAs, and this replica's certificate and key. */
 export type PeerTls = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>
 
 export type Dialled =
@@ -36,6 +37,7 @@ export type Dialled =
       readonly type: 'open'
       readonly peer: PeerHello
       readonly socket: Duplex
+      /** The bytes that arrived after the HTTP response: the start of the first frames. */
       readonly head: Buffer
     }
   /** `refused` is the peer's rejection, if it responded. */
@@ -44,7 +46,7 @@ export type Dialled =
 export type DialTarget = {
   /** The replica that must respond, or null for any replica of the cluster. */
   readonly address: Address | null
-  /** Base URL. */
+  /** The peer's base URL. */
   readonly url: string
 }
 
@@ -52,7 +54,8 @@ export type DialTarget = {
 type Dialler = { readonly identity: PeerIdentity; readonly tls: PeerTls | null }
 
 /**
- * Calls `done` once. Returns a function that cancels the dial, after which `done` is not called.
+ * Dials a peer and calls `done` once with the result. Returns a function that cancels the dial,
+ * after which `done` is not called.
  */
 export function dial(
   { address, url }: DialTarget,
@@ -107,7 +110,10 @@ class Dialling {
     this.retryTimer ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
   }
 
-  /** The peer's machine has responded, and further attempts would only add to its load. */
+  /**
+   * Stops further attempts and starts the TLS handshake's deadline. The TCP connection is open, so
+   * more attempts would only add to the peer's load.
+   */
   private awaitHandshake(): void {
     if (this.isOver) return
     clearInterval(this.retryTimer)
@@ -146,7 +152,7 @@ class Dialling {
     request.end()
   }
 
-  /** The peer accepted the channel, but this side cannot use it. */
+  /** Fails the dial because the peer that accepted it is too old or is not the expected one. */
   private reject(response: IncomingMessage): void {
     const supported = versionsOf(response.headers)?.rules.to
     const needed = this.dialler.identity.leastRules()

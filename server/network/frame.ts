@@ -1,10 +1,12 @@
-// The encodings of a message. On a channel it is a frame, with little-endian numbers:
+// Encodes and decodes the messages between replicas. On a channel (a long-lived connection), a
+// message is a frame with little-endian numbers:
 //
-//   u32 length of the rest | u32 header length (0: see FORMS) | JSON header | byte strings
+//   u32 length of the rest | u32 header length | JSON header | byte strings
 //
 // In the header, each byte string is replaced by its length. The byte strings of fields from a
-// later release come last. In a POST, a message is JSON with {"base64": …} for bytes. Every
-// incoming message is checked against its schema.
+// later release come last. A header length of 0 marks the compact encoding (see FORMS). In a POST,
+// a message is JSON with {"base64": …} for bytes. Every incoming message is checked against its
+// schema.
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Message } from '../base/contract.ts'
@@ -17,7 +19,7 @@ export type OnSkipped = (type: string) => void
 
 const PREFIX = 4
 
-/** One message as a frame, the same bytes for all its receivers. */
+/** Encodes a message as a frame. The same bytes can be sent to all its receivers. */
 export function encodeFrame<T extends { readonly type: string }>(
   schema: Schema<T>,
   message: T,
@@ -26,8 +28,9 @@ export function encodeFrame<T extends { readonly type: string }>(
 }
 
 /**
- * Decodes a frame without its length prefix, as `FrameReader` yields it. Unknown parts throw,
- * unless `onSkipped` is given: then they are skipped, and an unknown message decodes to null.
+ * Decodes a frame without its length prefix, as `FrameReader` yields it. An unknown field or
+ * message type throws, unless `onSkipped` is given: then an unknown field is skipped, and an
+ * unknown message decodes to null.
  */
 export function decodeFrame<T>(
   schema: Schema<T>,
@@ -116,12 +119,12 @@ function ownBytes(part: Buffer): Buffer {
   return copy
 }
 
-/** The readable encoding, with bytes as `{"base64": …}`. */
+/** Encodes a value as JSON for a POST, with bytes as `{"base64": …}`. */
 export function encodeJson<T>(schema: Schema<T>, value: T): string {
   return JSON.stringify(schema.encode(value, toBase64))
 }
 
-/** Decodes the readable encoding. Bytes may also be given as a string, which is taken as UTF-8. */
+/** Decodes the JSON of a POST. Bytes may also be given as a string, which is taken as UTF-8. */
 export function decodeJson<T>(
   schema: Schema<T>,
   json: string,
@@ -157,11 +160,10 @@ function parse(json: string): unknown {
 }
 
 /**
- * The four messages of every Paxos instance have a binary encoding, since JSON and the schema were
- * most of their cost. The numbers follow each other as ByteWriter writes them:
+ * The four most frequent Paxos messages, with their numeric fields. They have a compact binary
+ * encoding, because JSON and schema checks would be most of their cost. ByteWriter writes:
  *
- *   u32 length of the rest | u32 0 | u8 kind | ballot | the numbers listed here | value of an
- * accept
+ *   u32 length of the rest | u32 0 | u8 kind | ballot | the listed fields | an accept's value
  *
  * Decoding is as strict as the schema. The kinds are numbered from 1, in the order of this list.
  */
@@ -178,7 +180,7 @@ type Compact = Extract<Message, { readonly type: (typeof FORMS)[number][0] }>
 const FIELDS_BYTES_MAX = 160
 const INCARNATION = /^[0-9a-f]{0,64}$/
 
-/** A whole frame, or null for a message without a binary encoding. */
+/** Encodes a frame in the compact form. Returns null for a message type that has none. */
 export function encodeCompact(message: { readonly type: string }): Buffer | null {
   const index = FORMS.findIndex(([type]) => type === message.type)
   const form = FORMS[index]
@@ -201,8 +203,8 @@ export function encodeCompact(message: { readonly type: string }): Buffer | null
 }
 
 /**
- * Throws DecodeError on anything that `encodeCompact` cannot write, except additions of a later
- * release.
+ * Decodes a compact frame. Throws DecodeError on anything that `encodeCompact` cannot write, except
+ * additions of a later release.
  */
 function decodeCompact(frame: Buffer, onSkipped: OnSkipped | null): Message | null {
   const reader = new ByteReader(frame)

@@ -9,15 +9,15 @@ import { integer, object, type Schema, text } from '../base/schema.ts'
 
 export type PeerIdentity = {
   readonly self: Sender
-  /** The start id of this process (starts.ts). */
+  /** The random id of this process, which exposes a duplicate process (starts.ts). */
   readonly start: string
   readonly cluster: string
   readonly peerTokens: PeerTokens
-  /** The start count of its data directory (rollback-detection.ts). */
+  /** How often the local data directory has been started (rollback-detection.ts). */
   readonly count: number
-  /** The vote histories, sent only within the group (vote-history.ts). */
+  /** Returns the group's vote histories as JSON (vote-history.ts), for peers in the group. */
   readonly votes?: () => string | undefined
-  /** The cluster version that is in force or about to be. Peers that lack it are rejected. */
+  /** Returns the cluster version that is or will soon be in force. Peers must support it. */
   readonly leastRules: () => number
 }
 
@@ -37,16 +37,17 @@ export type Range = { readonly from: number; readonly to: number }
 export type Versions = {
   /** The highest wire version that both sides support. */
   readonly wire: number
+  /** The wire versions (versions of the message set) that the peer supports. */
   readonly wires: Range
-  /** Its cluster versions (base/rules.ts). */
+  /** The cluster versions that the peer supports (base/rules.ts). */
   readonly rules: Range
 }
 
-/** What a peer says about itself in the handshake. */
+/** What a peer says about itself in the handshake; see PeerIdentity for the fields. */
 export type PeerHello = {
   readonly from: Sender
   readonly start: string
-  /** The start count of its data directory, or 0 if it keeps none. */
+  /** How often the peer's data directory has been started, or 0 if the peer does not count. */
   readonly count: number
   readonly votes?: string
   readonly versions: Versions
@@ -62,7 +63,7 @@ const GID_MAX = 2 ** 31 - 1
 const COUNT_MAX = 2 ** 31 - 1
 const INCARNATION = /^[0-9a-f]{1,64}$/
 
-/** A sender in JSON. */
+/** The JSON schema of a sender's address and incarnation. */
 export const senderSchema: Schema<Sender> = object<Sender>({
   gid: integer(0, GID_MAX),
   replica: integer(0, REPLICA_MAX),
@@ -74,7 +75,10 @@ export function addressKey(address: Address): number {
   return address.gid * (REPLICA_MAX + 1) + address.replica
 }
 
-/** With `to`, the receiver can detect that a URL leads to the wrong replica. */
+/**
+ * The headers of a request to a peer. With `to`, the receiver can detect that the URL leads to the
+ * wrong replica.
+ */
 export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   return {
     authorization: `Bearer ${identity.peerTokens()[0]}`,
@@ -94,7 +98,7 @@ export function speaksFrames(headers: PeerHeaders): boolean {
 const WIRES: Range = { from: 3, to: 5 }
 const NUMBERS = RULES.map(({ number }) => number)
 const OWN_RULES: Range = { from: Math.min(...NUMBERS), to: Math.max(...NUMBERS) }
-/** The first release sends no version headers. */
+/** The versions assumed for the first release, which sends no version headers. */
 const FIRST = { wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
 const RANGE = /^(\d{1,4})-(\d{1,4})$/
 
@@ -103,7 +107,7 @@ export const VERSION_HEADERS = {
   'shardglass-rules': `${OWN_RULES.from}-${OWN_RULES.to}`,
 }
 
-/** Null if the two sides have no wire version in common. */
+/** Parses a peer's version headers. Returns null if the two sides share no wire version. */
 export function versionsOf(headers: PeerHeaders): Versions | null {
   const header = headers['shardglass-wire']
   const wires = header === undefined ? FIRST.wires : rangeIn(header)

@@ -1,5 +1,5 @@
 // One open connection to a peer, dialled by either side. At most PEER_WINDOW_BYTES are buffered in
-// the socket. The rest stays in a queue, from which the oldest frames are dropped while the peer
+// the socket. Further frames wait in a bounded queue, which drops its oldest frames if the peer
 // does not read. Pings measure the round trip and detect a dead connection.
 
 import { Socket } from 'node:net'
@@ -30,7 +30,7 @@ export type Outgoing = {
   readonly wire: number
   /** The id of the call in this frame, if a local caller waits for its reply. */
   readonly call: number | null
-  /** For a ping: called when its own pong arrives. */
+  /** Set only on a ping, and called when the pong for that ping arrives. */
   readonly onPong?: () => void
 }
 
@@ -38,22 +38,23 @@ export type LinkHandlers = {
   /** Returns false for a frame that is no longer worth sending. */
   isWanted(item: Outgoing, link: PeerLink): boolean
   onWritten(item: Outgoing, link: PeerLink): void
-  /** May throw a DecodeError: the connection is then closed. */
+  /** Handles a received frame. If it throws a DecodeError, the connection is closed. */
   onFrame(frame: Buffer, link: PeerLink): void
   onDropped(items: readonly Outgoing[], failure: PeerFailure): void
   /** A ping was answered. */
   onRoundTrip(peer: Sender, micros: number): void
-  /** Called once. `failure` is null if either side closed on purpose. */
+  /** Called once when the link closes. `failure` is null if either side closed on purpose. */
   onClosed(link: PeerLink, failure: PeerFailure | null): void
 }
 
 const TCP_PROBE_MS = 10_000
-/** Up to here, copying frames into one buffer costs less than passing each through the stream. */
+/** Up to this total size, joining frames in one buffer costs less than writing each separately. */
 const JOINED_BYTES_MAX = 32 * 1024
 
 export class PeerLink {
   /** The peer, as identified by the handshake. */
   readonly peer: Sender
+  /** The peer's process, which all connections to it share (starts.ts). */
   readonly presence: Presence
   readonly queue: PeerQueue<Outgoing>
   isOpen = true
@@ -68,7 +69,7 @@ export class PeerLink {
   heardAt = 0
   /** Pings that were written and not answered yet, oldest first. */
   private readonly pendingPings: { readonly at: number | null; readonly ping: Outgoing }[] = []
-  /** Probes since the last incoming frame. */
+  /** The pings that `probe` has queued since the last incoming frame. */
   private unanswered = 0
   /** A ping is queued, to be written together with the next frame. */
   private isPingWaiting = false
@@ -80,7 +81,7 @@ export class PeerLink {
   private readonly handlers: LinkHandlers
   private readonly reader = new FrameReader()
 
-  /** The queue may hold something already, and outlive the connection. */
+  /** `queue` may already hold frames, and may outlive this connection. */
   constructor(
     presence: Presence,
     socket: Duplex,
@@ -106,7 +107,7 @@ export class PeerLink {
     socket.on('data', (chunk: Buffer) => this.read(chunk))
   }
 
-  /** Processes received bytes. Public for those that arrive with the handshake. */
+  /** Processes received bytes. Callers use it for bytes that arrived with the handshake. */
   read(chunk: Buffer): void {
     try {
       this.reader.push(chunk, frame => {
@@ -148,7 +149,7 @@ export class PeerLink {
     this.flush()
   }
 
-  /** A pong answers the oldest pending ping. */
+  /** Handles a pong, which answers the oldest pending ping, and records the round trip. */
   onPong(): void {
     const answered = this.pendingPings.shift()
     answered?.ping.onPong?.()
@@ -160,13 +161,13 @@ export class PeerLink {
   }
 
   /**
-   * Called every PEER_PING_MS. Counts probes instead of time, so that a stall of this process is
-   * not blamed on the peer. `mayWrite` is false while the queue is held for a replacement
-   * connection.
+   * Pings the peer, and closes the connection after too many unanswered pings. Called every
+   * PEER_PING_MS. Counting pings instead of time keeps a stall of this process from being blamed on
+   * the peer. `mayWrite` is false while the queue is held for a replacement connection.
    */
   probe(mayWrite: boolean): void {
     if (this.isPingWaiting) {
-      // No frame has taken the ping along, so send it alone.
+      // No frame was written since the ping was queued, so write the ping alone.
       this.isPingWaiting = false
       if (mayWrite) this.flush()
       return
@@ -256,7 +257,7 @@ export class PeerQueue<T extends { readonly size: number }> {
     this.bounds = bounds
   }
 
-  /** Returns the items that were dropped to make space. The newest always stays. */
+  /** Appends an item, which is always kept. Returns the older items dropped to make space. */
   push(item: T): readonly T[] {
     const { bytesMax, countMax } = this.bounds
     this.items.push(item)

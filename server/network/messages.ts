@@ -41,7 +41,10 @@ const MESSAGES = { ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES, ...SINCE_4 }
 
 export const messageSchema: Schema<Message> = messagesOf(MESSAGES)
 
-/** The first wire version that has this message type or, for a call, its request. */
+/**
+ * The first wire version that has this message type. `isLaterCall` is true for a forwarded request
+ * that the first release does not know.
+ */
 export function wireOf(type: string, isLaterCall = false): number {
   return isLaterCall || Object.hasOwn(SINCE_4, type) ? 4 : 3
 }
@@ -59,7 +62,7 @@ export type PeerFrame<Request, Reply> =
   | { readonly type: 'ping' }
   | { readonly type: 'pong' }
 
-/** The liveness check of a connection. */
+/** The messages that check whether a connection is alive. */
 const PING_MESSAGES = { ping: message({}), pong: message({}) }
 
 export function peerFrameSchema<Request, Reply>(

@@ -1,6 +1,6 @@
-// Tracks which peers are reachable, and reports lost, recovered and rejected peers to the operator.
-// Counters say how often something fails; these notes say which peer and why. The logger limits
-// their rate.
+// Tracks which peers are reachable, and reports lost, recovered and rejected peers to the operator
+// as *notes*, which become log lines. Counters say how often something fails; a note says which
+// peer and why. The logger limits the rate of notes.
 
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
@@ -10,15 +10,14 @@ import type { PeerFailure } from './counters.ts'
 import { addressKey, type PeerHeaders, type Range, type Versions } from './identity.ts'
 
 export type PeerNote =
-  /**
-   * This process rejected a peer. `says` is the address that the peer claimed, which may be
-   * unauthenticated.
-   */
+  /** This process rejected a peer. */
   | {
       readonly type: 'peerRefused'
       readonly status: number
       readonly detail: string
+      /** The address that the peer claimed, as `gid/replica`. It may be unauthenticated. */
       readonly says: string
+      /** The address that the peer meant to reach, or `?`. */
       readonly wanted: string
       /** The peer's IP address, if known. */
       readonly from: string | null
@@ -37,7 +36,7 @@ export type PeerNote =
 /** The HTTP status and reason with which a peer was rejected. */
 export type Refused = { readonly status: number; readonly detail: string }
 
-/** A failed handshake has a cause to report, but no HTTP status. Null for any other error. */
+/** Describes a failed TLS handshake as a rejection with status 0. Null for any other error. */
 export function tlsRefusal(error: Error): Refused | null {
   return error instanceof TlsError ? { status: 0, detail: error.message } : null
 }
@@ -72,11 +71,13 @@ export function detailOf(body: string): string {
   }
 }
 
+/** A peer that has been unreachable since `since`, in ms of `performance.now`. */
 type Missing = { readonly since: number; isReported: boolean }
 
 /**
- * A known peer is reported as lost at its first failure. A peer that was never reached gets
- * PEER_START_MS, since it may simply start later.
+ * Decides when to report a peer as lost or back. A peer that was reached before is lost at its
+ * first failure. A peer that was never reached has PEER_START_MS of grace, since it may simply
+ * start later.
  */
 export class Reachability {
   private readonly report: (note: PeerNote) => void

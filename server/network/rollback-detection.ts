@@ -11,15 +11,17 @@ export type KnownStart = Pick<PeerHello, 'start' | 'count'> & Pick<Sender, 'inca
 
 /** The start counts of the local directory and of the other replicas in its group. */
 export type StartCounts = {
-  /** The starts of the local directory, including this one; 0 without a disk. */
+  /** How often the local directory has been started, including this time; 0 without a disk. */
   readonly count: number
   /** The latest known start of a replica. */
   recall(replica: number): KnownStart | null
-  /** Durable when it returns. */
+  /** Stores a replica's latest start. The record is durable when the call returns. */
   remember(replica: number, start: KnownStart): void
-  /** Detects rollbacks by the number of log records (vote-history.ts). */
+  /** A second check, which detects rollbacks by the number of log records (vote-history.ts). */
   readonly witness?: {
+    /** The known vote histories as JSON, for the handshake. */
     histories(): string
+    /** Returns false if the histories that a peer sent show that it was rolled back. */
     admits(from: Sender, histories: string | undefined): boolean
   }
 }
@@ -42,7 +44,8 @@ export function admits(
   startCounts: StartCounts,
   { from, start, count, votes }: PeerHello,
 ): boolean {
-  if (count === 0) return true // the first release, or a replica without a disk
+  // The peer counts no starts: it runs the first release, or has no disk.
+  if (count === 0) return true // the peer runs the first release, or has no disk
   if (startCounts.witness?.admits(from, votes) === false) return false
   const known = startCounts.recall(from.replica)
   const isSameIncarnation = known?.incarnation === from.incarnation

@@ -1,8 +1,9 @@
 // Detects duplicates: two processes that run copies of one data directory. They would be two voters
 // with one name, unaware of each other's promises, and the directory lock cannot prevent that. Each
-// process sends a random start id in its handshake, and a peer that is connected to one rejects the
-// other. A duplicate is reported only if the first process answers a ping sent after the second
-// appeared. Earlier frames may have waited in a socket while the first one was restarted.
+// process sends a random start id in its handshake, and a peer that is connected to one process
+// rejects the other. A duplicate is reported only if the first process answers a ping sent after
+// the second appeared. Other frames prove nothing: after a normal restart, frames of the ended
+// process may still wait in a socket.
 
 import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
@@ -16,9 +17,10 @@ export const OWN_START = randomBytes(8).toString('hex')
 /** The part of a link that duplicate detection uses. */
 type Connection = { ping(onPong: () => void): void; destroy(failure: PeerFailure): void }
 
-/** A process at the other end of one connection or more. */
+/** A peer's process, to which this process has one or more connections. */
 export type Presence = {
   readonly sender: Sender
+  /** The random start id of the process. */
   readonly start: string
   readonly versions: Versions
   readonly links: Set<Connection>
@@ -30,6 +32,7 @@ export type Presence = {
   readonly pendingChecks: Set<(answer: PresenceAnswer) => void>
 }
 
+/** The result of pinging a process: it answered, its connections closed, or the ping timed out. */
 export type PresenceAnswer = 'there' | 'gone' | 'silent'
 
 export class PeerStarts {
@@ -44,7 +47,8 @@ export class PeerStarts {
 
   /**
    * Registers a new connection. Returns null if another process with the same incarnation was heard
-   * within PEER_TWIN_MS. One that has been silent for longer is presumed dead and replaced.
+   * within PEER_DUPLICATE_MS. A process that has been silent for longer is presumed dead and
+   * replaced.
    */
   enter({ from: sender, start, versions }: PeerHello): Presence | null {
     const key = addressKey(sender)

@@ -1,6 +1,6 @@
-// Carries messages and forwarded requests between replicas, over channels (channels.ts) or as one
-// POST each (post/). Every node accepts both; `mode` selects how it sends. Delivery is best effort:
-// the core resends what is lost, and sending never throws.
+// Carries messages and forwarded requests between replicas, over long-lived connections called
+// channels (channels.ts) or as one POST each (post/). Every node accepts both; `mode` selects how
+// it sends. Delivery is best effort: the core resends what is lost, and sending never throws.
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -39,9 +39,9 @@ export type TransportMode = 'channel' | 'post'
 
 export type TransportOptions<Request, Reply> = {
   readonly self: Sender
-  /** Overrides the start id, for tests with several transports in one process. */
+  /** Overrides the random id of this process, for tests with several transports in one process. */
   readonly start?: string
-  /** Peers of another cluster are rejected. */
+  /** The cluster's name. Peers that send another name are rejected. */
   readonly cluster: string
   readonly peerTokens: PeerTokens
   /** The cluster version that peers must support (see PeerIdentity); default 0. */
@@ -55,15 +55,15 @@ export type TransportOptions<Request, Reply> = {
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender): void
-  /** An answered ping or post, for histograms. */
+  /** Reports the round-trip time of an answered ping or POST, for histograms. */
   onRoundTrip?(peer: Address, micros: number): void
   /** Reports the cluster versions that a peer supports, at first contact and when they change. */
   onRules?(peer: Address, rules: Range): void
   /** Reports a lost, recovered or rejected peer. The same note may repeat often. */
   onNote?(note: PeerNote): void
   /**
-   * Reports that two processes use one data directory: this peer's, which was rejected here, or
-   * with null the local one, which a peer rejected.
+   * Reports that two processes use one data directory. `peer` is the duplicate that this process
+   * rejected, or null if a peer rejected this process as the duplicate.
    */
   onDuplicate?(peer: Sender | null): void
   /** The start counts that detect a rollback (rollback-detection.ts). */
@@ -145,7 +145,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.receiver = new PostReceiver(this.context, this.calls)
   }
 
-  /** Never throws. The messages of one event-loop turn leave together, at its end or at `flush`. */
+  /**
+   * Sends a message to each address, and never throws. The messages of one event-loop turn leave
+   * together, at its end or at `flush`.
+   */
   send(to: readonly Address[], message: Message): void {
     if (this.isClosed) return
     const { self, mode, onMessage, resolve } = this.context
@@ -173,8 +176,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   /**
-   * Connects to the peers even without messages to send, so that both sides check each other's
-   * start counts.
+   * Connects to the peers even without messages to send, so that the handshake lets each side
+   * detect a rolled-back directory on the other.
    */
   meet(peers: readonly Address[]): void {
     for (const peer of peers) {
@@ -189,14 +192,17 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     timeoutMs: number,
   ): Promise<Reply | Unreachable> {
     const { leastRules, calls, mode } = this.context
-    // A stopping node forwards requests that its own replica has not checked.
+    // Reject a request that the cluster version does not allow yet. A stopping node forwards
+    // requests that its own replica has not checked.
     const refusal = calls.refusalAt?.(leastRules(), request) ?? null
     if (refusal !== null) return Promise.resolve(refusal)
-    // Only at cluster version 0 can a peer run the first release.
+    // At cluster version 0 a peer may run the first release, so prepare an equivalent request that
+    // it understands.
     const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
     if (plain === null) return this.callOnce(target, request, timeoutMs)
     if (mode === 'post') return this.callOnce(target, plain, timeoutMs)
-    // A channel knows its peer's version, and fails a call that is too new without sending it.
+    // Try the original first: a channel knows its peer's version, and fails a call that is too new
+    // without sending it.
     const endsAt = performance.now() + timeoutMs
     return this.callOnce(target, request, timeoutMs).then(reply => {
       const leftMs = endsAt - performance.now()
@@ -224,7 +230,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     })
   }
 
-  /** `Upgrade: shardglass-peer` on `/peer/channel`. Takes the socket over, or refuses and ends it. */
+  /**
+   * Handles `Upgrade: shardglass-peer` on `/peer/channel`. Takes over the socket, or sends a
+   * rejection and closes it.
+   */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { headers, url } = request
     const { identity, starts, onNote } = this.context
@@ -263,7 +272,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     })
   }
 
-  /** `POST /peer/{type}`. Never rejects. */
+  /** Handles `POST /peer/{type}`. The promise never rejects. */
   handlePost(type: string, headers: PeerHeaders, body: Uint8Array): Promise<PostAnswer> {
     return this.receiver.handle(type, headers, body)
   }
@@ -289,8 +298,9 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   /**
-   * A peer's version is certain only for one connection: it may have been upgraded since, even behind
-   * a connection that still looks open. So the message waits for a new handshake, which decides.
+   * Disconnects a peer that was too old, and returns the destination to redial. The peer may have
+   * been upgraded since, even behind a connection that still looks open, and only a new handshake
+   * can tell.
    */
   private recheck(address: Address): Destination {
     this.context.starts.disconnect(address, 'tooOld')
@@ -303,7 +313,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     return rules !== null && rules.to < this.context.leastRules()
   }
 
-  /** Only peers of the local group are checked, since no other group counts their votes. */
+  /**
+   * Whether the peer's directory was rolled back. Only peers of the local group are checked, since
+   * this replica counts no other votes.
+   */
   private isRolledBack(hello: PeerHello): boolean {
     const { self, startCounts } = this.context
     return hello.from.gid === self.gid && !admits(startCounts, hello)

@@ -1,24 +1,31 @@
-// How far the replicas of a group have voted. Every promise and acceptance is a log record, and the
-// number of durable records never falls, not even in a power cut. A replica that starts with fewer than
-// it once reported was rolled back. Start counts (rollback-detection.ts) miss that if the snapshot was
-// taken from the running replica.
+// Records how far the replicas of a group have voted, to detect a data directory that was rolled
+// back. Every promise and acceptance is a log record, and the number of durable records never
+// falls, not even in a power cut. So a replica that starts with fewer records than it once reported
+// was rolled back. Counting starts (rollback-detection.ts) misses that if the disk snapshot was
+// taken while the replica was running.
 
 import { DecodeError } from '../base/bytes.ts'
 import { GROUP_SERVERS_MAX } from '../base/limits.ts'
 import { list, type MessageOf, message, object, text, uint } from '../base/schema.ts'
 
-/** A rollback is detected until this many further starts have pushed it out of the history. */
+/** The starts that a history keeps. A rollback goes unnoticed after this many further starts. */
 export const STARTS_KEPT = 16
 
-/** `id` is random; `records` were in the log at that start, including truncated ones. */
+/**
+ * One start of a replica: its ordinal (`count`), a random id, and the number of records that had
+ * been written to the log by then, including truncated ones.
+ */
 type Start = { readonly count: number; readonly id: number; readonly records: number }
 
 export type VoteHistory = {
   readonly replica: number
   readonly incarnation: string
-  /** Oldest first. */
+  /** The replica's most recent starts, oldest first. */
   readonly starts: readonly Start[]
-  /** A lower bound on the durable log records since the latest start. */
+  /**
+   * A lower bound on the replica's total of durable log records, as reported since its latest
+   * start.
+   */
   readonly records: number
   /** The count of the latest start after which the replica accepted a value or won an election. */
   readonly votedIn: number
@@ -34,7 +41,10 @@ const history = object<VoteHistory>({
 const histories = list(history, GROUP_SERVERS_MAX + 1)
 
 export const VOTE_MESSAGES = {
-  /** Progress since the handshake, of the process with this start id. Handled outside the core. */
+  /**
+   * Reports the sender's progress since the handshake; `start` is the id of its current start. The
+   * message is handled outside the core.
+   */
   voted: message({ start: uint, records: uint, votedIn: uint }),
 }
 
@@ -46,7 +56,10 @@ declare module '../base/contract.ts' {
   }
 }
 
-/** Empty if the text is missing or invalid: lack of evidence never raises an alarm. */
+/**
+ * Parses the histories in a handshake. Missing or invalid text yields none, because lack of
+ * evidence must not raise an alarm.
+ */
 export function parseHistories(json: string | undefined): readonly VoteHistory[] {
   try {
     const reading = { bytes: () => new Uint8Array(), isStrict: false, further: 0 }

@@ -5,7 +5,10 @@ import path from 'node:path'
 import { isOutOfRoom } from './log/files.ts'
 import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 
-/** Taken from the reserve file per attempt, so that a node can start on a full disk. */
+/**
+ * The space that each retry frees from the reserve file (reserve-file.ts), so that a node can start
+ * on a full disk.
+ */
 const RELEASED_BYTES = 64 * 1024
 
 export function writeFileAtomically(dir: string, name: string, text: string): void {

@@ -1,12 +1,15 @@
-// Tracks whether the state machine may have deferred writes, and collects them on demand. See
-// `Store.completeBy`.
+// A state machine may keep frequently changed entries in memory and defer writing them to the
+// store. This file tracks whether such writes can be outstanding, and has the state machine write
+// them before the store is scanned, snapshotted or flushed. See `Store.completeBy`.
 
 import type { StoreTransaction } from '../base/store.ts'
 
 type Work = (transaction: StoreTransaction) => void
 
 export class DeferredWrites {
+  /** The state machine's callback that writes its deferred changes. */
   private complete: Work = () => {}
+  /** True if no transaction has run since the deferred changes were last written. */
   private isComplete = true
 
   /** Registers a new state machine. The deferred writes of the previous one are dropped. */
@@ -15,7 +18,7 @@ export class DeferredWrites {
     this.isComplete = true
   }
 
-  /** After any transaction, the state machine may have deferred writes. */
+  /** Records a transaction, after which the state machine may have deferred writes. */
   onTransaction(): void {
     this.isComplete = false
   }

@@ -1,5 +1,6 @@
 // The logic that the disk store and the memory store share: atomic transactions, snapshots, and
-// replacing the state with a second one. Subclasses decide how a state is kept.
+// replacing the whole state, as when a peer's snapshot arrives. Subclasses decide how a state is
+// kept.
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
@@ -18,12 +19,13 @@ import { assertKey, compactValue } from './tree.ts'
 
 /** All keys and values at one moment. */
 export interface StoreState extends StoreReader {
+  /** Like `get`, but returns the value as it was put, without converting it to bytes. */
   find(key: ByteString): StoreValue | undefined
   /** A null value deletes the key. Returns what `restore` needs to undo the change. */
   set(key: ByteString, value: StoreValue | null): StoreValue | null | undefined
   /** Undoes a `set`. Several must be undone in reverse order. */
   restore(key: ByteString, before: StoreValue | null | undefined): void
-  /** A view that later changes do not affect, valid until `release`. */
+  /** Returns a view that later changes do not affect, valid until `release`. */
   hold(): { readonly state: StoreReader; readonly release: () => void }
 }
 
@@ -43,7 +45,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
   abstract flush(): Promise<void>
   /** Flushes and frees all resources. Snapshots must be closed first. */
   abstract close(): Promise<void>
-  /** Bytes on disk, or in memory. */
+  /** The store's size on disk or, for the memory store, in memory. */
   abstract get sizeBytes(): number
 
   protected abstract emptyState(): State

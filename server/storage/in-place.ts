@@ -9,10 +9,13 @@ import path from 'node:path'
 
 /** BTRFS_SUPER_MAGIC */
 const BTRFS = 0x9123683e
-/** LMDB's reader table. It can be deleted while no process has the store open. */
+/** The file of LMDB's reader table. It can be deleted while no process has the store open. */
 const LOCK = 'lock.mdb'
 
-/** Call before opening any file in the folder, which no other process may be using. */
+/**
+ * Turns off copy-on-write if the folder is on btrfs. Call it before opening any file there, and
+ * while no other process uses the folder.
+ */
 export function writeInPlace(folder: string): void {
   if (fs.statfsSync(folder).type !== BTRFS) return
   const { status } = spawnSync('chattr', ['+C', folder], { stdio: 'ignore' })

@@ -24,7 +24,7 @@ class TreeState implements StoreState {
     return this.tree.get(key)
   }
 
-  /** An iteration does not see changes made after it began. */
+  /** The entries of a range in key order. An iteration does not see changes made after it began. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return { [Symbol.iterator]: () => treeRange(this.tree.clone(), range) }
   }
@@ -64,7 +64,7 @@ export class MemoryStore extends DurableStore<TreeState> {
     this.durable = state.clone()
   }
 
-  /** Completes synchronously. The promise only satisfies the interface. */
+  /** Remembers the current state as the durable one. The work is done before the call returns. */
   flush(): Promise<void> {
     this.assertNoTransaction('no flush within a transaction')
     this.complete()

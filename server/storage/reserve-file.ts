@@ -1,5 +1,5 @@
-// The file `reserve` in a data directory holds no data. It occupies space that the node frees for itself
-// when another program has filled the disk.
+// Manages the file `reserve` in a data directory. It holds no data, but occupies space that the
+// node can free for itself when another program has filled the disk.
 
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
@@ -11,7 +11,7 @@ export function reservedBytes(dir: string): number {
   return fs.statSync(join(dir, FILE), { throwIfNoEntry: false })?.size ?? 0
 }
 
-/** Returns false if the file was already no larger than `toBytes`. */
+/** Truncates the file to `toBytes`. Returns false if it was already no larger. */
 export function shrinkReserve(dir: string, toBytes: number): boolean {
   const bytes = Math.max(0, toBytes)
   if (reservedBytes(dir) <= bytes) return false

@@ -1,4 +1,5 @@
-// Sorted maps of byte strings for both stores: copy-on-write B+ trees, which are cheap to clone.
+// In-memory sorted maps of byte strings (copy-on-write B+ trees, which are cheap to clone), and the
+// handling of keys and values that the disk store and the memory store share.
 
 import btree from 'sorted-btree'
 import { assert } from '../base/assert.ts'
@@ -11,7 +12,10 @@ const BTree = btree.default
 /** A sorted map. Iterate over a clone: a change would confuse an iterator. */
 export type Tree<Value> = InstanceType<typeof BTree<ByteString, Value>>
 
-/** LMDB allows 1,978 bytes. The margin leaves space for the suffix that forms a key's successor. */
+/**
+ * The longest key. LMDB allows 1,978 bytes; the margin is for the suffix that a range scan appends
+ * to continue after a key.
+ */
 const KEY_LENGTH_MAX = 1900
 
 export function newTree<Value>(): Tree<Value> {
@@ -30,9 +34,9 @@ export function* treeRange<Value>(
 }
 
 /**
- * Node cuts small buffers from shared slabs, so one retained value keeps a whole slab alive. Node
- * 24 made slabs eight times as large. The code below restores the old size and uses up the current
- * slab. Some Node versions add a few bytes to each slab.
+ * The size of the shared slabs from which Node cuts small buffers. One retained value keeps a whole
+ * slab alive, and Node 24 made slabs eight times as large. The code below restores the old size and
+ * uses up the current slab. Some Node versions add a few bytes to each slab.
  */
 const SLAB_BYTES = 8 * 1024
 const SLAB_BYTES_MAX = SLAB_BYTES + 64
@@ -40,15 +44,17 @@ Buffer.poolSize = Math.min(Buffer.poolSize, SLAB_BYTES)
 while (Buffer.allocUnsafe(SLAB_BYTES / 8).buffer.byteLength > SLAB_BYTES_MAX);
 
 /**
- * Copies a value that is a view on a much larger buffer, so that the buffer can be freed. Views on
- * a slab are kept.
+ * Copies a value that is a view on a much larger buffer, so that the buffer can be freed. A view on
+ * one of Node's small slabs is returned as it is.
  */
 export function compactValue(value: Uint8Array): Uint8Array {
   const { byteLength } = value.buffer
   return byteLength <= Math.max(SLAB_BYTES_MAX, 2 * value.length) ? value : Buffer.from(value)
 }
 
-/** Checks early what LMDB would reject only at the flush, long after the transaction. */
+/**
+ * Checks a key's length now; LMDB would reject it only at the flush, long after the transaction.
+ */
 export function assertKey(key: ByteString): void {
   assert(key.length > 0 && key.length <= KEY_LENGTH_MAX, 'a store key has 1 to 1,900 bytes')
 }

@@ -1,5 +1,5 @@
-// The counters of one node, which exist from before its assembly until it stops, and their
-// registry.
+// Holds the counters of one node. They are created first, so that the node's parts can count from
+// the start; the metric registry is built once those parts exist.
 
 import { Histogram, ROUND_TRIP_SECONDS } from '../base/histogram.ts'
 import { Traffic } from '../http/traffic.ts'
@@ -12,7 +12,7 @@ import { type NodeNumbers, nodeRegistry, type OwnSources } from './metrics/node-
 import { watchProcess } from './metrics/process-metrics.ts'
 import { StorageMetrics } from './metrics/storage-metrics.ts'
 
-/** One reading of the replica's state serves a whole scrape. */
+/** How long the replica's status is cached, so that all metrics of one scrape share it. */
 export const READING_MS = 5
 
 /** The counters from which each kind of node builds its own sources. */
@@ -40,7 +40,7 @@ export class NodeTelemetry implements Counted {
     this.roundTrips.add(micros / 1e6)
   }
 
-  /** Call once the node is assembled. */
+  /** Builds the node's metric registry. Call it once the node is assembled. */
   registry(
     parts: Omit<NodeNumbers, keyof Counted | 'storage' | 'roundTrips' | 'process'>,
     own: OwnSources,

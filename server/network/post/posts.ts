@@ -53,7 +53,7 @@ export class PeerPosts<Request, Reply> {
 
   constructor(context: TransportContext<Request, Reply>) {
     this.context = context
-    // Calls do not count against PEER_POSTS_MAX, so they need connections of their own.
+    // Forwarded requests do not count against PEER_POSTS_MAX, so they need extra connections.
     this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: context.tls })
   }
 
@@ -160,7 +160,8 @@ export class PeerPosts<Request, Reply> {
       return
     }
     countReceived(counters, answer.message.type, answered.body.length)
-    // A configuration poll is held until there is news, so its time is not a round trip.
+    // A peer holds a configuration poll until it has a new configuration, so the time of that
+    // response is not a round trip.
     if (answer.message.type !== 'configs') onRoundTrip(to, micros)
     onMessage(answer.from, answer.message)
   }
@@ -178,7 +179,7 @@ export class PeerPosts<Request, Reply> {
   }
 }
 
-/** A 4xx response means that the request was not run. */
+/** Whether the status is 4xx, which means that the request was not run. */
 function isRefusal(status: number): boolean {
   return status >= 400 && status < 500
 }

@@ -25,13 +25,13 @@ import { POST_BODY_BYTES_MAX, postedAnswerSchema } from './posts.ts'
 export type PostAnswer = {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
-  /** Empty with 204. */
+  /** The response's JSON text; empty if the status is 204. */
   readonly body: string
 }
 
 const NO_CONTENT: PostAnswer = { status: 204, headers: VERSION_HEADERS, body: '' }
 
-/** An RFC 9457 problem. */
+/** Builds an error response with an RFC 9457 problem body. */
 export function refusal(status: number, detail: string): PostAnswer {
   const title = STATUS_CODES[status]
   const outcome = status === 504 ? 'unknown' : 'not_applied'
@@ -72,7 +72,8 @@ export class PostReceiver<Request, Reply> {
       counters.failures.tooLarge += 1
       return refusal(413, `at most ${POST_BODY_BYTES_MAX} bytes`)
     }
-    // A POST made by hand has no start id, and does not prove that the peer is alive.
+    // A POST sent by hand (with curl, say) lacks the id of a peer's process, and does not prove
+    // that the peer is alive.
     if (checked.start !== '') reachability.onHeard(checked.from, checked.versions)
     const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('utf8')
     try {
@@ -140,6 +141,7 @@ function timeoutOf(header: PeerHeaders[string]): number {
 }
 
 type Exchange = {
+  /** The sender's address, as an `addressKey`. */
   readonly from: number
   readonly replyTypes: readonly string[]
   readonly settle: (answer: Message | null) => void
@@ -147,10 +149,13 @@ type Exchange = {
 
 /** The open POSTs that wait for the core's reply to their sender. */
 export class PeerExchanges {
-  /** Oldest first. */
+  /** The waiting POSTs, oldest first. */
   private readonly open = new Set<Exchange>()
 
-  /** Resolves to the reply, or to null if the type has none or it did not come in time. */
+  /**
+   * Waits for the core's reply to a posted message. Resolves to null if the message type has no
+   * reply, or if the reply did not come in time.
+   */
   async wait(from: Address, type: Message['type']): Promise<Message | null> {
     const replyTypes = answersTo(type)
     if (replyTypes.length === 0) return null
@@ -173,7 +178,7 @@ export class PeerExchanges {
     const key = addressKey(to)
     let newest: Exchange | null = null
     for (const exchange of this.open) {
-      // Prefer the newest, since the sender may have given up on older polls.
+      // Prefer the newest POST, since the sender may have given up on older ones.
       if (exchange.from === key && exchange.replyTypes.includes(message.type)) newest = exchange
     }
     newest?.settle(message)

@@ -1,4 +1,5 @@
-// The main thread's view of a state on disk: its tree, overlaid with the sorted runs (runs.ts).
+// Reads the flushed part of the store's state, in the main thread. That part is an LMDB tree,
+// overlaid with sorted runs: batches of newer changes that are not yet merged into it (runs.ts).
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -18,7 +19,10 @@ import { NO_RUNS } from './runs.ts'
 import { type Held, PAGE_BYTES, TreeScan } from './tree-scan.ts'
 
 const NO_VALUE = new Uint8Array()
-/** Ranges whose scan positions are cached, in at most 5 MB. A list scans one range per shard. */
+/**
+ * The most ranges whose scan positions are cached, which takes up to 5 MB. Listing keys scans one
+ * range per shard.
+ */
 const MARKED_RANGES = 256
 
 /** The first entries of a range. `rest` is the key to continue from, or null at the end. */
@@ -34,7 +38,7 @@ export class LmdbBase {
   /** Cached scan positions, keyed by the end of the range, which all its pages share. */
   private marks = new Map<ByteString, Marks>()
 
-  /** `index` may already cover some of the state's runs. */
+  /** `index` may already cover some of the state's runs; the others are indexed here. */
   constructor(
     file: LmdbFile,
     state: StateNumber,
@@ -48,7 +52,10 @@ export class LmdbBase {
     if (held === null) this.refresh()
   }
 
-  /** Call after a flush or a compaction, once the read transaction has been reset. */
+  /**
+   * Rereads the list of runs and indexes the new ones. Call it after a flush or a compaction, once
+   * the read transaction has been reset.
+   */
   refresh(): void {
     const [oldest] = this.list.runs
     this.list = readRuns(this.file, this.state)
@@ -102,7 +109,8 @@ export class LmdbBase {
     const tree = new TreeScan(this.file.states[this.state], this.held, range)
     const isForKeys = range.isForKeys === true
     for (;;) {
-      // Skip the values if a deletion is next: it may be the first of thousands.
+      // Read only keys if the runs' next change is a deletion: thousands may follow, and the
+      // deleted values would be read in vain.
       const page = tree.nextPage(!isForKeys && (change.done === true || change.value[1] !== null))
       if (page.length === 0) break
       for (const [key, found] of page) {
@@ -136,7 +144,7 @@ export class LmdbBase {
     return value
   }
 
-  /** A snapshot that later flushes do not affect, valid until `release`. */
+  /** Returns a snapshot that later flushes do not affect, valid until `release`. */
   hold(): { readonly base: LmdbBase; readonly release: () => void } {
     if (this.held !== null) return { base: this, release: () => {} }
     const { transaction, release } = holdFile(this.file)

@@ -1,4 +1,5 @@
-// The blocks of a sorted run (runs.ts). Each fills one LMDB page with changes in key order.
+// Encodes and searches the blocks of a sorted run, a batch of changes that is not yet merged into
+// the tree (runs.ts). Each block fills one LMDB page with changes in key order. Sizes are in bytes:
 //
 //   count 4 | per change: key hash 4, offset 4 | the changes (change.ts)
 
@@ -6,13 +7,14 @@ import { type ByteString, fnv1a, fnv1aBytes, writeSlice } from '../../base/bytes
 import { endOf, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
 import type { PackedChanges } from './piece.ts'
 
-/** A page minus LMDB's header of 24 bytes. */
+/** The most bytes in a block: a 4 KiB page minus LMDB's header of 24 bytes. */
 const BLOCK_BYTES = 4_072
 const HEAD_BYTES = 4
 const DIRECTORY_ENTRY_BYTES = 8
 
 /**
- * A 32-bit hash. Its low bits select a slot of the run index, so they must depend on the whole key.
+ * A key's 32-bit hash. The low bits select a slot in a hash table (run-index.ts), so they must
+ * depend on the whole key.
  */
 export function hashOf(key: ByteString): number {
   return mixed(fnv1a(key))
@@ -22,7 +24,7 @@ function mixed(hash: number): number {
   return (hash ^ (hash >>> 15)) >>> 0
 }
 
-/** A change that is larger than a page has a block of its own. */
+/** Packs sorted changes into blocks. A change that is larger than a page gets its own block. */
 export function* packBlocks({ bytes, offsets }: PackedChanges): Generator<Buffer> {
   let from = 0
   let length = HEAD_BYTES

@@ -1,14 +1,15 @@
-// The encoding of one change, used for messages to the writer thread and in blocks on disk.
+// The encoding of one change (a put or a delete), used for messages to the writer thread and in
+// blocks on disk. Sizes are in bytes:
 //
-//   key length 2 | value length 4, all ones for a deletion | key | value
+//   key length 2 | value length 4 (0xffffffff for a deletion) | key | value
 
 import { type ByteString, writeByteString } from '../../base/bytes.ts'
 import type { LayerEntry } from './layer.ts'
 
-/** A null value deletes the key. */
+/** One put or, with a null value, one deletion. */
 export type Change = readonly [key: ByteString, value: Buffer | null]
 
-/** Changes by index. Views on values are created on demand, so that they are short-lived. */
+/** A list of changes, read by index. Views on values are created on demand and die young. */
 export type Changes = {
   readonly keys: readonly ByteString[]
   /** The length of the value, or 0 for a deletion. */
@@ -31,7 +32,7 @@ export function changeLength([key, value]: LayerEntry): number {
   return HEADER_BYTES + key.length + (value?.length ?? 0)
 }
 
-/** Returns the offset after the change. */
+/** Encodes a change at offset `at`, and returns the offset after it. */
 export function writeChange(bytes: Buffer, at: number, [key, value]: LayerEntry): number {
   const length = value?.length ?? DELETED
   bytes.writeUInt16LE(key.length, at)
@@ -57,7 +58,7 @@ export function isDeletedAt(bytes: Buffer, at: number): boolean {
   return bytes.readUInt32LE(at + 2) === DELETED
 }
 
-/** A view on the value. */
+/** A view on the value of the change that begins at `at`, or null for a deletion. */
 export function valueAt(bytes: Buffer, at: number): Buffer | null {
   const start = keyEnd(bytes, at)
   return isDeletedAt(bytes, at) ? null : bytes.subarray(start, endOf(bytes, at))
@@ -68,7 +69,7 @@ export function keyStart(at: number): number {
   return at + HEADER_BYTES
 }
 
-/** The offset after that key. */
+/** The offset after the key of the change that begins at `at`. */
 export function keyEnd(bytes: Buffer, at: number): number {
   return at + HEADER_BYTES + bytes.readUInt16LE(at)
 }

@@ -17,28 +17,33 @@ export type StateNumber = 0 | 1
 
 export type LmdbFile = {
   readonly root: RootDatabase<Buffer, ByteString>
+  /** The file's format, the number of the current state, and each state's list of runs. */
   readonly meta: Tree
   readonly states: readonly [Tree, Tree]
-  /** For each state, the blocks of its sorted runs by block number (runs.ts). */
+  /**
+   * For each state, the blocks of its sorted runs: changes not yet merged into its tree (runs.ts).
+   */
   readonly runs: readonly [Tree, Tree]
-  /** The number of open snapshots and images in this thread. */
+  /** The number of read transactions that this thread holds open with `holdFile`. */
   readers: number
 }
 
 export type Tree = Database<Buffer, ByteString>
 
 export type RunOptions = {
-  /** Writes every flush as a run. By default only those for which a run is cheaper. */
+  /** Whether to write every flush as a run. If false, a run is written only where it is cheaper. */
   readonly isAlways: boolean
   /** The number of runs that forces a compaction, since a range scan searches each of them. */
   readonly countMax: number
 }
 
-/** Given to the writer thread when it starts. */
+/** The options that the writer thread receives when it starts. */
 export type WriterOptions = {
   readonly dir: string
   readonly mapBytes: number
-  /** Shared memory: the number of finished flushes, and 1 if the last one failed. */
+  /**
+   * Two counters in shared memory: the number of finished flushes, and 1 if the last one failed.
+   */
   readonly progress: Int32Array
   readonly runs: RunOptions
 }
@@ -47,7 +52,8 @@ export type WriterMessage =
   /** A piece of the next flush's changes (piece.ts). */
   | { readonly type: 'piece'; readonly state: StateNumber; readonly bytes: Uint8Array }
   /**
-   * All pieces are sent: empty the trees in `clear`, write the changes, and make `state` current.
+   * Ends a flush, after all its pieces: empty the trees in `clear`, write the changes, and make
+   * `state` current unless it is null.
    */
   | {
       readonly type: 'commit'
@@ -55,13 +61,16 @@ export type WriterMessage =
       readonly clear: readonly StateNumber[]
       readonly state: StateNumber | null
     }
-  /** This tree is unused and can be emptied. */
+  /** Empties the tree of a state that is no longer used, in the background. */
   | { readonly type: 'clear'; readonly state: StateNumber }
   /** The main thread has stopped reading the runs reported as `merged`. */
   | { readonly type: 'forget'; readonly state: StateNumber }
-  /** While space is low, runs are compacted at once, and the file keeps space for deletes. */
+  /**
+   * Says whether disk space is low. If so, runs are compacted at once, and the file keeps space for
+   * deletes.
+   */
   | { readonly type: 'space'; readonly isLow: boolean }
-  /** Requests the file's meta pages. The `head` report is taken between two commits. */
+  /** Requests the file's meta pages. The thread reads them between two commits. */
   | { readonly type: 'head' }
   | { readonly type: 'close' }
 
@@ -70,7 +79,7 @@ export type WriterReport =
   | { readonly type: 'ready'; readonly state: StateNumber; readonly index: IndexParts }
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'committed'; readonly flush: number; readonly ms: number }
-  /** `isFull` means that a retry may succeed once the disk has space. */
+  /** A flush has failed. `isFull` means that a retry may succeed once the disk has space. */
   | {
       readonly type: 'failed'
       readonly flush: number
@@ -87,7 +96,10 @@ export type WriterReport =
 /** LMDB's two meta pages, which locate the last commit, and the file's length as of that commit. */
 export type FileHead = { readonly head: Uint8Array; readonly bytes: number }
 
-/** Format 2 adds sorted runs. A file of format 1 is a valid file of format 2 without runs. */
+/**
+ * The format of the file. Format 2 adds sorted runs; a file of format 1 is a valid file of format 2
+ * without runs.
+ */
 export const FORMAT = 2
 /** LMDB's name for the file. */
 export const DATA_FILE = 'data.mdb'
@@ -139,7 +151,7 @@ export function openLmdbFile(
   }
 }
 
-/** A read transaction that keeps the file as it is now, until `release` is called. */
+/** Opens a read transaction that keeps seeing the file as it is now, until `release` is called. */
 export function holdFile(file: LmdbFile): {
   readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']>
   readonly release: () => void
@@ -163,7 +175,7 @@ export function runsEntry(state: StateNumber, list: RunList): readonly [ByteStri
   return [`runs-${state}`, encodeRuns(list)]
 }
 
-/** Big-endian, so that keys sort like block numbers. */
+/** The LMDB key of a block. It is big-endian, so that keys sort like block numbers. */
 export function blockKey(block: number): ByteString {
   const bytes = Buffer.allocUnsafe(BLOCK_KEY_BYTES)
   bytes.writeUIntBE(block, 0, BLOCK_KEY_BYTES)
@@ -172,6 +184,6 @@ export function blockKey(block: number): ByteString {
 
 export function foundBlock(block: Uint8Array | undefined): Buffer {
   assert(block !== undefined, 'blocks stay until nobody looks for them')
-  // A large value comes as a plain array.
+  // LMDB returns a large value as a Uint8Array instead of a Buffer.
   return Buffer.isBuffer(block) ? block : Buffer.from(block.buffer, block.byteOffset, block.length)
 }

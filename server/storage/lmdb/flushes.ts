@@ -1,6 +1,6 @@
-// The main thread's side of the writer thread. Sends one flush at a time, in pieces so that the
-// event loop keeps running, and reports when it is durable. A flush that finds the disk full is
-// retried; any other failure is final.
+// The main thread's handle on the thread that writes the store's file. It sends one flush at a
+// time, in pieces so that the event loop keeps running, and reports when the flush is durable. A
+// flush that finds the disk full is retried; any other failure is final.
 
 import { Worker } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
@@ -18,6 +18,7 @@ import type { IndexParts } from './run-index.ts'
 
 /** The changes that become durable together. The layers must not change until the commit. */
 export type Flush = {
+  /** The unflushed changes (a layer) for each of the file's two state trees that has any. */
   readonly parts: readonly { readonly state: StateNumber; readonly layer: Layer }[]
   /** Trees of the file to be emptied first. */
   readonly clear: readonly StateNumber[]
@@ -32,15 +33,19 @@ export type FlushWriterOptions = {
   readonly runs: RunOptions
   readonly onCommitted: (flush: Flush, ms: number) => void
   readonly onFull: () => void
-  /** Runs of this state were compacted into its tree. The receiver must call `forget`. */
+  /**
+   * Called when sorted runs were compacted into this state's tree. The callback must stop reading
+   * them and call `forget`.
+   */
   readonly onMerged: (state: StateNumber) => void
-  /** Called once. No flush is committed afterwards. */
+  /** Called once if the store fails. No flush is committed afterwards. */
   readonly onFailure: (error: Error) => void
 }
 
-/** What the writer thread found in the file. */
+/** The current state's tree and the index of its runs, as the writer thread found them. */
 type Opened = { readonly state: StateNumber; readonly index: IndexParts }
 
+/** The flush in flight, the number of its latest attempt, and its unsent messages. */
 type Sending = { readonly flush: Flush; number: number; pieces: Iterator<WriterMessage> | null }
 
 export class FlushWriter {
@@ -50,6 +55,7 @@ export class FlushWriter {
   private readonly worker: Worker
   private readonly progress = new Int32Array(new SharedArrayBuffer(8))
   private sending: Sending | null = null
+  /** The flush attempts so far, including retries. */
   private rounds = 0
   private retry: NodeJS.Timeout | null = null
   private isOver = false
@@ -103,7 +109,10 @@ export class FlushWriter {
     this.post({ type: 'space', isLow })
   }
 
-  /** The meta pages of the last commit. Never settles once the store has failed or is closed. */
+  /**
+   * Fetches LMDB's meta pages as of the last commit. The promise never settles once the store has
+   * failed or is closed.
+   */
   head(): Promise<FileHead> {
     this.post({ type: 'head' })
     return new Promise(resolve => this.headRequests.push(resolve))
@@ -111,7 +120,7 @@ export class FlushWriter {
 
   /**
    * Blocks until the flush in flight is committed. Returns false on a timeout or a failure, or if
-   * there is none.
+   * no flush is in flight.
    */
   wait(ms: number): boolean {
     const { sending } = this
@@ -158,7 +167,7 @@ export class FlushWriter {
     }
   }
 
-  /** Returns false once all pieces are sent. */
+  /** Sends the flush's next message. Returns false if none was left. */
   private sendPiece(sending: Sending): boolean {
     const next = sending.pieces?.next()
     if (next === undefined || next.done === true) {
@@ -189,7 +198,9 @@ export class FlushWriter {
     this.options.onFull()
   }
 
-  /** After `wait`, the thread's own report of the same flush still arrives, and is ignored. */
+  /**
+   * Completes the flush in flight. If `wait` has done so already, the thread's report is ignored.
+   */
   private onCommitted(number: number, ms: number): void {
     const { sending } = this
     if (sending === null || sending.number !== number) return
@@ -207,14 +218,14 @@ export class FlushWriter {
 }
 
 /**
- * The thread's garbage is mostly off-heap buffers, which are freed with the young generation. At
- * V8's default size they would add up to 50 MB.
+ * Keeps the thread's young generation small. Its garbage is mostly off-heap buffers, which are
+ * freed only when that generation is collected; at V8's default size they would add up to 50 MB.
  */
 const LIMITS = { maxYoungGenerationSizeMb: 3 }
 
 /**
- * Starts the compiled file or, when running from source, registers the TypeScript loader in the
- * thread first.
+ * Starts the writer thread from the compiled file or, when running from source, with the TypeScript
+ * loader registered first.
  */
 function startThread(workerData: WriterOptions): Worker {
   if (!import.meta.url.endsWith('.ts')) {

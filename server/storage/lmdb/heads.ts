@@ -1,7 +1,7 @@
-// Finds a key's block in a run without reading blocks. A key's *head* is its first six bytes as a
-// number, and the index keeps the head of each block's first key (8 bytes per 4 KiB). Six bytes
-// cover the shard and the kind of entry, which locates most ranges. A new leader starts one range
-// scan per shard while its clients wait.
+// Finds a key's block in a sorted run (runs.ts) without reading blocks. A key's *head* is its first
+// six bytes as a number, and the index keeps the head of each block's first key (8 bytes per 4
+// KiB). Six bytes cover the shard and the kind of entry, which locates the start of most ranges.
+// Speed matters because a new leader starts one range scan per shard while its clients wait.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Run } from './runs.ts'
@@ -9,7 +9,7 @@ import type { Run } from './runs.ts'
 /** The most bytes that a JavaScript number holds exactly. */
 const HEAD_BYTES = 6
 
-/** A lower head means a lower key. Keys with equal heads may be in any order. */
+/** Computes a key's head. A lower head means a lower key; equal heads say nothing about order. */
 export function headOf(key: ByteString): number {
   let head = 0
   for (let at = 0; at < HEAD_BYTES; at++) {
@@ -19,8 +19,8 @@ export function headOf(key: ByteString): number {
 }
 
 /**
- * Narrows a run to the blocks with the key's head, and the block before them. `heads` has one entry
- * per block.
+ * Narrows a run to the blocks whose head equals the key's, plus the block before them. `heads` has
+ * one entry per block.
  */
 export function blocksAround(run: Run, heads: Float64Array, key: ByteString): Run {
   const head = headOf(key)

@@ -8,7 +8,8 @@ import { promisify } from 'node:util'
 import { type FileHead, FORMAT } from './file.ts'
 
 /**
- * Two replicas can share a file only if this is equal, since LMDB stores numbers in native form.
+ * The store's format, CPU architecture and byte order. A replica can use another's file only if
+ * these are equal, since LMDB stores numbers in native form.
  */
 export const FILE_FORM = `${FORMAT}-${process.arch}-${endianness()}`
 
@@ -16,6 +17,7 @@ const read = promisify(fs.read)
 
 export class FileImage {
   readonly bytes: number
+  /** The copy of the two meta pages, which replaces the start of the file. */
   private readonly head: Uint8Array
   private readonly fd: number
   private readonly release: () => void
@@ -40,7 +42,7 @@ export class FileImage {
     return piece
   }
 
-  /** Call once, with no read in flight, before the store is closed. */
+  /** Releases the file. Call it once, with no read in flight, before the store is closed. */
   close(): void {
     fs.closeSync(this.fd)
     this.release()

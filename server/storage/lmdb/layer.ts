@@ -1,5 +1,6 @@
-// The unflushed changes of a state. Nearly all reads are of single keys, so the changes are kept in
-// a hash map. A sorted copy is built only for repeated range scans, such as the pages of a list.
+// A layer holds changes to the store that are not yet flushed. Nearly all reads are of single keys,
+// so the changes are kept in a hash map. A sorted copy is built only for repeated range scans, such
+// as the pages of a key listing.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange, StoreValue } from '../../base/store.ts'
@@ -8,24 +9,28 @@ import type { StoreRange, StoreValue } from '../../base/store.ts'
 export type LayerValue = StoreValue | null
 export type LayerEntry = readonly [ByteString, LayerValue]
 
-/** Consecutive range scans that filter the whole map. For more, sorting is cheaper. */
+/**
+ * Up to this many consecutive range scans filter the whole map. Beyond that, sorting is cheaper.
+ */
 const SCANS_MAX = 8
 /** The approximate memory of an entry, without its key and value. */
 const ENTRY_BYTES = 100
 const SMALL_BYTES = 128
 
 export class Layer {
-  /** The estimated memory. A buffer that values are views on counts in full until the flush. */
+  /**
+   * The layer's estimated memory. If a value is a view on a larger buffer, the whole buffer counts.
+   */
   bytes = 0
-  /** The bytes by which values exceed `SMALL_BYTES`, in total. */
+  /** The total bytes by which values exceed `SMALL_BYTES`. It triggers a flush for large values. */
   bulkBytes = 0
   private lastSource: Uint8Array | null = null
   private readonly changes: Map<ByteString, LayerValue>
   /** All entries in key order, as of the last sort. */
   private sorted: readonly LayerEntry[] | null = null
   /**
-   * The keys changed since that sort. Sorting everything for each page of a list would block for 10
-   * ms.
+   * The keys changed since the last sort. They are merged in, because sorting everything for each
+   * page of a listing would block for 10 ms.
    */
   private changedSince: ByteString[] = []
   /** The range scans since the last change. */
@@ -44,12 +49,12 @@ export class Layer {
     return this.changes.size === 0
   }
 
-  /** Returns undefined if the key is unchanged in this layer. */
+  /** The key's new value, null if it was deleted, or undefined if this layer has not changed it. */
   get(key: ByteString): LayerValue | undefined {
     return this.changes.get(key)
   }
 
-  /** Returns the key's previous entry, for `restore`. */
+  /** Records a change. Returns the key's previous entry, for `restore`. */
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
     const before = this.changes.get(key)
     this.changes.set(key, value)
@@ -66,7 +71,10 @@ export class Layer {
     this.changedSince = []
   }
 
-  /** Counts each source buffer once. Values from the same buffer are put consecutively. */
+  /**
+   * Adds the size of the buffer that a value is a view on. Values from one buffer are put
+   * consecutively, so comparing with the last buffer counts each only once.
+   */
   private countSource(source: Uint8Array): void {
     if (source === this.lastSource) return
     this.lastSource = source

@@ -1,5 +1,6 @@
-// A state as up to three layers: the active one in memory, a frozen one that is being flushed, and
-// the base on disk. Writes go to the active layer, and reads try the layers in that order.
+// The disk store's state, as up to three layers: the active one in memory, a frozen one that is
+// being flushed, and the base on disk. Writes go to the active layer, and reads try the layers in
+// that order.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { asBytes, type StoreEntry, type StoreRange, type StoreValue } from '../../base/store.ts'
@@ -14,7 +15,7 @@ const PAGE_ENTRIES = 16
 export class Layers implements StoreState {
   /** The file's tree that holds, or will hold, this state. */
   readonly number: StateNumber
-  /** Null until the state's first flush. */
+  /** The part of the state that is on disk; null until its first flush. */
   base: LmdbBase | null
   active = new Layer()
   frozen: Layer | null = null
@@ -39,7 +40,7 @@ export class Layers implements StoreState {
     return this.base?.get(key)
   }
 
-  /** Sees the layers as they are when the iteration begins. */
+  /** The entries of a range in key order, as they are when the iteration begins. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return {
       [Symbol.iterator]: () => {
@@ -116,7 +117,10 @@ function* withoutDeletions(entries: Iterable<LayerEntry>): Generator<StoreEntry>
   for (const entry of entries) if (entry[1] !== null) yield [entry[0], asBytes(entry[1])]
 }
 
-/** Takes a read transaction only if the range is longer than its first page, which is rare. */
+/**
+ * Yields a range of the base. Holds a read transaction only if the range is longer than its first
+ * page, which is rare.
+ */
 function* pages(base: LmdbBase, range: StoreRange): Generator<LayerEntry> {
   const { entries, rest } = base.page(range, PAGE_ENTRIES)
   if (rest === null) return yield* entries

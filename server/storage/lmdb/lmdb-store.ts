@@ -47,7 +47,10 @@ export type LmdbStoreOptions = {
   readonly layerBytesMax?: number
   /** The delay before retrying on a full disk; default 1,000 ms. */
   readonly retryMs?: number
-  /** When flushes are written as sorted runs, and when those are compacted (runs.ts). */
+  /**
+   * Decides when flushes are written as sorted runs instead of into the tree, and when those runs
+   * are compacted (runs.ts).
+   */
   readonly runs?: Partial<RunOptions>
 }
 
@@ -55,28 +58,32 @@ type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) =>
 
 const MAP_BYTES = 2 ** 40
 /**
- * A value that is a view on a log entry counts with the entry's whole size, even once overwritten.
+ * The default of `flushBytes`. A value that is a view on a log entry counts with the entry's whole
+ * size, even once overwritten.
  */
 const FLUSH_BYTES = 8 * 1024 * 1024
-/** Bounds LMDB's dirty pages, which stay in memory until the commit: up to 4 KiB per key. */
+/**
+ * The default of `flushKeys`. It bounds LMDB's dirty pages, which stay in memory until the commit:
+ * up to 4 KiB per key.
+ */
 const FLUSH_KEYS = 16_384
 /**
- * The log's syncs queue behind a flush on the disk, so large values trigger a flush at one to two
- * times this size. The factor is random, because replicas apply the same writes and would otherwise
- * all be slow at once.
+ * Large values trigger a flush at one to two times this total size. Such flushes are kept small,
+ * because the log's syncs queue behind them on the disk. The factor is random, because replicas
+ * apply the same writes and would otherwise all be slow at once.
  */
 const BULK_BYTES = 1024 * 1024
 /**
- * The least time between flushes for large values, so that overwritten ones are never written.
- * Without it, the throughput of 4 KiB puts falls by a quarter.
+ * The least time between flushes that large values trigger, so that values overwritten meanwhile
+ * are never written. Without it, the throughput of 4 KiB puts falls by a quarter.
  */
 const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, countMax: 128 }
 /**
- * The longest that a transaction blocks on a flush. A slower disk is left to the caller's
- * watchdogs.
+ * The longest time that a transaction blocks on a flush. Detecting a slower disk is left to the
+ * caller.
  */
 const WAIT_MS = 10_000
 /** The subfolder that holds the new file during a defragmentation. */
@@ -133,6 +140,7 @@ type Parts = {
 /** A store on disk. While the disk is full, changes stay in memory and the flush is retried. */
 export class LmdbStore extends DurableStore<Layers> {
   private parts: Parts
+  /** The running defragmentation, if any. */
   private rewrite: Rewrite | null = null
   private defragmenting: Promise<void> = Promise.resolve()
   /** Prevents new flushes while the file is about to be replaced. */
@@ -140,14 +148,17 @@ export class LmdbStore extends DurableStore<Layers> {
   private isLowOnSpace = false
   /** The state was replaced, but the file does not yet name the new tree as current. */
   private isSwitchPending = false
+  /** The size of large values that triggers the next flush (see BULK_BYTES). */
   private bulkBytes = BULK_BYTES
+  /** The earliest time of that flush, in ms of `performance.now` (see BULK_MS). */
   private bulkAt = 0
   private isClosing = false
   private failure: Error | null = null
   /** The states that the flush in flight covers. */
   private writing: readonly Layers[] = []
-  /** Callers that wait for the flush in flight, and for the next one. */
+  /** Callers of `flush` that wait for the flush in flight. */
   private waiters: Waiter[] = []
+  /** Callers of `flush` that wait for the next flush. */
   private laterWaiters: Waiter[] = []
 
   constructor(state: Layers, parts: Parts) {
@@ -190,7 +201,10 @@ export class LmdbStore extends DurableStore<Layers> {
     }
   }
 
-  /** A byte-for-byte view of the file, with all transactions so far and perhaps later ones. */
+  /**
+   * Flushes, and opens a byte-for-byte view of the file. It contains all transactions so far and
+   * perhaps later ones.
+   */
   async image(): Promise<FileImage> {
     await this.flush()
     const { file, writer, path } = this.parts
@@ -224,8 +238,8 @@ export class LmdbStore extends DurableStore<Layers> {
   }
 
   /**
-   * Rewrites the file without its free pages, while it stays in use. A failure or crash leaves the
-   * old file.
+   * Rewrites the file without its free pages, while the store stays in use. After a failure or
+   * crash the old file remains.
    */
   defragment(): Promise<void> {
     if (this.rewrite === null) this.defragmenting = this.rewriteFile()
@@ -272,7 +286,10 @@ export class LmdbStore extends DurableStore<Layers> {
     }
   }
 
-  /** The rename must be durable before the next flush, after which the log is truncated. */
+  /**
+   * Switches to the defragmented file and syncs the folder. The file's rename must be durable
+   * before the next flush, after which the log is truncated.
+   */
   private async switchTo({ layers, ...opened }: OpenFile, from: string): Promise<void> {
     layers.active = this.current.active
     this.current = layers
@@ -350,7 +367,7 @@ export class LmdbStore extends DurableStore<Layers> {
     return new Layers(this.current.number === 0 ? 1 : 0, null)
   }
 
-  /** No copy is needed: the values that share a buffer are flushed, and freed, together. */
+  /** Keeps the value without a copy: values that share a buffer are flushed and freed together. */
   protected override valueToKeep(value: Uint8Array): Uint8Array {
     return value
   }

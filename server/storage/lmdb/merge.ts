@@ -1,6 +1,7 @@
-// Compaction, in the writer thread. Decides whether a flush goes into a state's tree or becomes a
-// sorted run (runs.ts), and merges runs into the tree in steps between flushes. A step may be lost
-// or repeated, because runs override the tree until their compaction is complete.
+// Compaction, in the writer thread. Decides whether a flush goes into a state's LMDB tree or is
+// appended as a sorted run (runs.ts), and merges runs into the tree in steps between flushes. A
+// step may safely be lost or repeated, because runs override the tree until their compaction is
+// complete.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { packBlocks } from './block.ts'
@@ -36,40 +37,46 @@ const CHANGES_PER_PAGE = 4
  */
 const STEP = { changes: 4_096, bytes: 1024 * 1024 }
 /**
- * Used when compaction is behind. A flush may follow every step, so a step must remove as much as a
- * flush adds.
+ * The bounds of a step when compaction is behind. A flush may follow every step, so a step must
+ * remove as much as a flush adds.
  */
 const LARGE_STEP = { changes: 16_384, bytes: 32 * 1024 * 1024 }
-/** Used when the disk has no space for the worst case of a normal step. */
+/** The bounds of a step when the disk has no space for the worst case of a normal one. */
 const SMALL_STEP = { changes: 256, bytes: 128 * 1024 }
 /**
- * Consecutive deletions that count as a gap. A scan must pass each of them until they are
- * compacted.
+ * This many consecutive deletions in a run count as a *gap*. A range scan must step over each of
+ * them until they are compacted.
  */
 const GAP_KEYS = 64
 /**
- * Deletions in gaps that force a compaction. Passing them takes 100 ms; a million would cause an
- * election.
+ * This many deletions in gaps force a compaction. Scanning past them takes 100 ms; a million would
+ * stall a leader long enough to cause an election.
  */
 const GAPS_KEYS_MAX = 65_536
-/** Greater than every key. */
+/** A key that sorts after every real key. */
 const END = '\xff'.repeat(2_000)
 
 /** One compaction step, to be written in one transaction. */
 export type Step = { readonly parts: readonly TreeChanges[]; readonly onWritten: () => void }
 
+/** A compaction in progress: its runs, its cached positions in them, and the next key to merge. */
 type Merging = { readonly runs: readonly Run[]; readonly marks: Marks; from: ByteString }
 
-/** Places the flushes of one state, and compacts its runs. */
+/** Decides where each flush of one state is written, and compacts that state's runs. */
 export class Merger {
-  /** Compacts every run at once, because a deletion frees no page until then. */
+  /**
+   * Whether to compact every run at once, to free disk space: a deletion in a run frees no page.
+   */
   isEager = false
   private readonly file: LmdbFile
   private readonly state: StateNumber
   private readonly options: RunOptions
   private readonly onMerged: () => void
   private merging: Merging | null = null
-  /** The main thread still reads compacted runs, which would hide newer writes to the tree. */
+  /**
+   * Whether the main thread may still read compacted runs, which would hide newer writes to the
+   * tree.
+   */
   private areMergedRunsRead = false
   /** Deletions in gaps, among the runs written by this process since the last compaction began. */
   private keysInGaps = 0
@@ -87,9 +94,9 @@ export class Merger {
   }
 
   /**
-   * Distributes a flush's changes between the tree and a new run. `isCleared`: the state is emptied
-   * first. `isSpaceShort`: everything goes into the run, where a deletion needs space for its key
-   * instead of two pages. That lets a nearly full disk give shards away.
+   * Distributes a flush's changes between the tree and a new run. If `isCleared`, the state is
+   * emptied first. If `isSpaceShort`, everything goes into the run, where a deletion needs space
+   * for its key instead of two pages. That lets a replica with a nearly full disk delete shards.
    */
   placed(changes: PackedChanges, isCleared: boolean, isSpaceShort = false): readonly TreeChanges[] {
     const { file, state } = this
@@ -107,8 +114,8 @@ export class Merger {
   }
 
   /**
-   * Places a portion of a snapshot. The tree is preferred: a retry overwrites its own keys there,
-   * but would add a second run.
+   * Decides where a portion of an incoming snapshot is written. The tree is preferred: there a
+   * retry overwrites its own keys, whereas it would add a second run.
    */
   filled(portion: PackedChanges): readonly TreeChanges[] {
     const list = readRuns(this.file, this.state)
@@ -220,7 +227,7 @@ export class Merger {
     const limit = Math.max(1, Math.round(perPage / CHANGES_PER_PAGE))
     let near = 0
     for (let sample = 0; sample < SAMPLES; sample++) {
-      // Sample at random: even steps could hit every shard's boundary.
+      // Sample at random: evenly spaced samples could all fall on boundaries between shards.
       const index = Math.floor(Math.random() * (keys.length - 1))
       const [start = '', end = ''] = keys.slice(index, index + 2)
       if ([...tree.getKeys({ start, end, limit })].length < limit) near += 1

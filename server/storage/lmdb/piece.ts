@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import { type Changes, changeLength, endOf, keyAt, keyEnd, valueAt, writeChange } from './change.ts'
 import type { Layer } from './layer.ts'
 
-/** Packing one piece takes about 0.3 ms. */
+/** The size of a piece, which takes about 0.3 ms to pack. */
 const PIECE_BYTES = 128 * 1024
 /** The largest buffer that is kept for reuse; enough for a normal flush. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
@@ -18,7 +18,7 @@ export type PackedChanges = {
   readonly offsets: readonly number[]
 }
 
-/** All changes of a layer, in no order; the layer must not change meanwhile. */
+/** Yields all changes of a layer as pieces, in no order. The layer must not change meanwhile. */
 export function* packPieces(layer: Layer): Generator<Buffer<ArrayBuffer>> {
   let piece = emptyPiece(0)
   let at = 0
@@ -40,8 +40,8 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
 }
 
 /**
- * Concatenates the pieces of a flush in a reused buffer. Kept separately, they would outlive the
- * young generation, and tens of MB would wait for garbage collection.
+ * Concatenates the pieces of a flush in a reused buffer. If kept separately, the pieces would
+ * outlive V8's young generation, and tens of MB would wait for garbage collection.
  */
 export class PieceBuffer {
   private buffer = Buffer.alloc(0)

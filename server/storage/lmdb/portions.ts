@@ -6,7 +6,7 @@ import { type PackedChanges, unpacked } from './piece.ts'
 
 const PORTION = { changes: 4_096, bytes: 2 * 1024 * 1024 }
 
-/** Yields all changes, in order. */
+/** Yields all changes in order, as portions of bounded size. */
 export function* portionsOf(changes: PackedChanges): Generator<PackedChanges, undefined> {
   const { keys, lengthAt } = unpacked(changes)
   for (let end = 0; end < keys.length; ) {

@@ -27,13 +27,14 @@ const STATS = {
   pageBytes: 'pageSize',
 }
 /**
- * An entry above about half a page moves its value to overflow pages. Near that threshold both
- * cases are counted.
+ * An entry above about half a page moves its value to overflow pages. The exact threshold is
+ * LMDB's, so an entry whose share of a page lies between these two bounds is counted both ways.
  */
 const SHARED_PAGE_MAX = 0.54
 const OWN_PAGE_MIN = 0.43
+/** An upper bound on LMDB's overhead per entry. */
 const ENTRY_BYTES = 24
-/** A lower bound on the page numbers in one page of LMDB's free list. */
+/** A lower bound on how many page numbers fit into one page of LMDB's free list. */
 const FREED_PER_PAGE = 400
 const SPARE_PAGES = 16
 const HEAD_PAGES = 2
@@ -42,9 +43,10 @@ const PAGE_HEAD_BYTES = 32
 const DEPTH_MAX = 32
 const ZEROS = Buffer.alloc(1024 * 1024)
 /**
- * Zeros written between syncs. A file's first large flush needs a dozen times its size, and syncing
- * all that with the commit would stall the log. The bound exceeds what a portion of a snapshot
- * needs, so those zeros are overwritten before they reach the disk.
+ * The most zeros written between two syncs. A file's first large flush reserves a dozen times its
+ * own size, and syncing all that with the commit would stall the log. The bound exceeds what one
+ * transaction of an incoming snapshot reserves, so those zeros are overwritten before they reach
+ * the disk.
  */
 const UNSYNCED_BYTES = 3 * 1024 * 1024
 
@@ -76,17 +78,17 @@ function overflowPagesOf(entry: number, value: number, pageBytes: number): numbe
 function appendedPages({ keys, lengthAt }: Changes, pageBytes: number): number {
   let leaves = 0
   let overflowPages = 0
-  let left = 0
+  let freeInLeaf = 0
   let longest = 0
   for (const [index, key] of keys.entries()) {
     const length = lengthAt(index)
     const entry = ENTRY_BYTES + key.length + length
     const shared = sharedBytesOf(entry, length, pageBytes)
-    if (shared > left) {
+    if (shared > freeInLeaf) {
       leaves += 1
-      left = pageBytes - PAGE_HEAD_BYTES
+      freeInLeaf = pageBytes - PAGE_HEAD_BYTES
     }
-    left -= shared
+    freeInLeaf -= shared
     overflowPages += overflowPagesOf(entry, length, pageBytes)
     longest = Math.max(longest, key.length)
   }
@@ -122,8 +124,8 @@ export class FileReserve {
   }
 
   /**
-   * Reserves space for an append, with a tighter estimate: surplus zeros would reach the disk and
-   * be written twice.
+   * Like `reserve`, for changes that are appended after a tree's last key. The estimate is tighter,
+   * because surplus zeros would reach the disk and their pages would be written twice.
    */
   reserveForAppend(changes: Changes): boolean {
     const { lastPage, treePages, overflowPages, pageBytes } = pagesOf(this.file)
@@ -133,8 +135,8 @@ export class FileReserve {
   }
 
   /**
-   * Keeps this many bytes allocated after the last page, or as many as the disk has, out of reach
-   * of other programs.
+   * Keeps this many bytes allocated after the last page, or as many as the disk has, so that other
+   * programs cannot take them.
    */
   setTail(bytes: number): void {
     const { lastPage, pageBytes } = pagesOf(this.file)
@@ -193,15 +195,17 @@ export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   return { lastPage, treePages, overflowPages, pageBytes }
 }
 
-/** Where a store's bytes are. */
+/** A breakdown of the space that a store takes. */
 export type StoreSpace = {
-  /** The bytes up to the highest used page, and those of them that are in use now. */
+  /** The bytes up to the highest used page. */
   readonly fileBytes: number
+  /** The bytes of the pages that are in use now. */
   readonly usedBytes: number
-  /** Allocated behind the last page, and available to flushes. */
+  /** The bytes that are allocated after the last page, and available to flushes. */
   readonly tailBytes: number
-  /** Changes that are not in the tree yet: in runs, and in memory. */
+  /** The bytes of changes in sorted runs, which are not yet merged into the tree (runs.ts). */
   readonly runBytes: number
+  /** The bytes of unflushed changes in memory. */
   readonly layerBytes: number
 }
 
@@ -219,7 +223,7 @@ export function spaceOf(file: LmdbFile, path: string): Omit<StoreSpace, 'layerBy
   }
 }
 
-/** Every commit reserves space to rewrite the whole list of free pages. */
+/** Adds the space that every commit reserves for rewriting the whole list of free pages. */
 function withFreeList(fileBytes: number): number {
   return fileBytes + Math.ceil(fileBytes / FREED_PER_PAGE)
 }

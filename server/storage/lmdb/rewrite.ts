@@ -1,6 +1,6 @@
-// Copies a live store into a new file without free pages. The copy follows a cursor through the keys
-// on disk, and flushed changes behind the cursor are written to both files. No reader is held, so the
-// old file does not grow meanwhile.
+// Defragmentation: copies a live store into a new file without free pages. A cursor walks through
+// the keys on disk, and later flushes of keys that it has passed are written to both files. No read
+// transaction stays open, so the old file can reuse its free pages and does not grow meanwhile.
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
@@ -16,13 +16,17 @@ const CHUNK_BYTES = 1024 * 1024
 const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
 const BUSY_MS_MAX = 30_000
 const POLL_MS = 10
-/** The spare tree of a new file: it is filled by appending, which leaves full pages. */
+/**
+ * The state tree to fill in the new file. Tree 1 is not current there, so it is filled by
+ * appending, which leaves full pages.
+ */
 const TREE = 1
 
 export class Rewrite {
   copiedBytes = 0
   /** The first key that is not yet copied, or null when all are. */
   private cursor: ByteString | null = '\0'
+  /** Changes to already copied keys that are not yet written to the new file. */
   private backlog = new Layer()
   private writer: FlushWriter | null = null
   private failure: Error | null = null
@@ -63,7 +67,7 @@ export class Rewrite {
     }
   }
 
-  /** Waits for the old file's readers or writer. */
+  /** Waits until `isIdle` holds for the old file's readers or writer; aborts after BUSY_MS_MAX. */
   async until(isIdle: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isIdle(); waitedMs += POLL_MS) {
       if (waitedMs >= BUSY_MS_MAX) this.abort('the store stayed busy, perhaps sending a snapshot')

@@ -1,8 +1,10 @@
-// The in-memory index of a state's sorted runs. For point reads, hash tables map a key's hash to
-// the blocks that may hold it, at 8 bytes per change and at most half full. The index grows by
-// adding a table, since rehashing one would take as long as filling it. For range scans it keeps
-// the head of every block (heads.ts) and the whole first key of every eighth (a *fence*). A scan
-// starts in up to 256 runs, and a binary search on disk would read ten blocks in each.
+// The in-memory index of a state's sorted runs (runs.ts). For point reads, hash tables map a key's
+// hash to the blocks that may hold it, at 8 bytes per slot and at most half full. The index grows
+// by adding a table, since rehashing one would take as long as filling it.
+//
+// For range scans, the index keeps the first six bytes of every block's first key (its *head*,
+// heads.ts) and the whole first key of every eighth block (a *fence*). Without them, a scan would
+// start with a binary search on disk, of ten blocks in each of up to 256 runs.
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -12,7 +14,7 @@ import type { ReadBlock, Run, RunList } from './runs.ts'
 
 /** A hash table with open addressing. */
 type Table = {
-  /** Block numbers are stored relative to this one, plus 1, so that 0 marks an empty slot. */
+  /** The table's first block. A block is stored as `number - first + 1`; 0 marks an empty slot. */
   readonly first: number
   /** Pairs of hash and block, adjacent so that a lookup costs one cache miss. */
   readonly pairs: Uint32Array
@@ -37,7 +39,7 @@ const GROWTH = 8
 const FENCE = 8
 
 export class RunIndex {
-  /** Newest first. */
+  /** The hash tables, newest first. */
   private tables: Table[]
   /** Block number / FENCE → the block's first key, in block order. */
   private readonly fences: Map<number, ByteString>
@@ -56,7 +58,7 @@ export class RunIndex {
     this.end = end
   }
 
-  /** Once the parts are transferred to another thread, this index is unusable. */
+  /** The index's data, for another thread. Once that is transferred, this index is unusable. */
   get parts(): IndexParts {
     const { tables, fences, heads, first, end } = this
     return { tables, fences, heads, first, end }
@@ -68,7 +70,7 @@ export class RunIndex {
     for (const run of runs) if (run.first >= this.end) this.add(run, read)
   }
 
-  /** Runs are added in the order of their blocks. */
+  /** Indexes one run. Runs must be added in the order of their block numbers. */
   private add({ first, end }: Run, read: ReadBlock): void {
     const heads = new Float64Array(end - first)
     for (let number = first; number < end; number++) {
@@ -100,7 +102,8 @@ export class RunIndex {
   /** Narrows a run to a span that includes the last block whose first key is at most `key`. */
   near(run: Run, key: ByteString): Run {
     const heads = this.heads.get(run.first)
-    if (heads === undefined) return run // already compacted, but a snapshot still reads it
+    // The run is already compacted, but a snapshot still reads it.
+    if (heads === undefined) return run // the run is compacted, but a snapshot still reads it
     const around = blocksAround(run, heads, key)
     return around.end - around.first === 1 ? around : this.betweenFences(around, key)
   }

@@ -1,6 +1,7 @@
-// Scans a range across all sorted runs: a k-way merge that reads each block once. Cursor positions
-// are cached between pages, because searching every run for every page takes seconds if many keys
-// are deleted, which is longer than an election timeout.
+// Scans a range across all sorted runs (runs.ts): a k-way merge that reads each block once. Callers
+// read a long range in pages, and cursor positions (*marks*) are cached between pages. If many keys
+// are deleted, searching every run for every page would take seconds, longer than an election
+// timeout.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange } from '../../base/store.ts'
@@ -31,8 +32,9 @@ type Mark = {
 }
 
 /**
- * Where the last page began in a run, and how far it read. A list uses only part of a page, so it
- * usually resumes at `begun`. A copy or a sweep uses all of it, and resumes at `reached`.
+ * Where the last page began in a run, and how far it read. A key listing uses only part of a page,
+ * so it usually resumes at `begun`. Copying or deleting a shard uses the whole page, and resumes at
+ * `reached`.
  */
 type PageMarks = { readonly begun: Mark; reached: Mark }
 
@@ -48,7 +50,7 @@ export function* changesOfRuns(
   blocks: Blocks,
   { from, to }: StoreRange,
 ): Generator<Change> {
-  /** Sorted by next key; for equal keys, the newest run first. */
+  // The cursors, sorted by next key; for equal keys, the newest run comes first.
   const cursors: RunCursor[] = []
   const add = (cursor: RunCursor): void => {
     const { key } = cursor
@@ -69,12 +71,15 @@ export function* changesOfRuns(
 
 /** A read position in one run. */
 class RunCursor {
+  /** The run's position in the list: higher is newer. */
   readonly age: number
   /** The key of the next change, or null at the end. */
   key: ByteString | null = null
   private readonly run: Run
   private readonly blocks: Blocks
+  /** The number of the current block. */
   private number = 0
+  /** A copy of the current block, or null until one is needed. */
   private opened: Buffer | null = null
   private index = 0
   private pageMarks: PageMarks | null = null
@@ -85,7 +90,10 @@ class RunCursor {
     this.blocks = blocks
   }
 
-  /** A view on a private copy of the block, so it stays valid. */
+  /**
+   * The current change's value, or null for a deletion. It is a view on a private copy of the
+   * block, so it stays valid.
+   */
   get value(): Buffer | null {
     return valueIn(this.block, this.index)
   }
@@ -104,7 +112,7 @@ class RunCursor {
     return this
   }
 
-  /** Returns false if the mark does not cover `from`. */
+  /** Moves to a cached position. Returns false if the mark does not cover `from`. */
   private resumeAt(mark: Mark, from: ByteString): boolean {
     const isKnown = mark.from <= from && (mark.key === null || from <= mark.key)
     if (!isKnown) return false

@@ -11,13 +11,13 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
-/** A run occupies the blocks `[first, end)`. */
+/** A run occupies the blocks `[first, end)`, and holds `changes` puts and deletions. */
 export type Run = { readonly first: number; readonly end: number; readonly changes: number }
 
 /** A state's runs, oldest first, and the next block number. Numbers are never reused. */
 export type RunList = { readonly runs: readonly Run[]; readonly next: number }
 
-/** The result may be a view that is valid only until the next read. */
+/** Reads a block by its number. The result may be a view that is valid only until the next read. */
 export type ReadBlock = (block: number) => Buffer
 
 export const NO_RUNS: RunList = { runs: [], next: 0 }

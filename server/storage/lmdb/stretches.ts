@@ -1,7 +1,7 @@
 // Finds *stretches* in a flush: long sequences of adjacent keys, as written when a shard arrives or
-// is deleted. A stretch fills the tree's pages as well as a compaction would, so it bypasses the
-// runs. In a run it would be written twice, and its deletions would slow every scan until
-// compacted.
+// is deleted. Scattered changes are first collected in sorted runs (runs.ts), but a stretch fills
+// the tree's pages as well as a compaction would, so it goes directly into the tree. In a run it
+// would be written twice, and its deletions would slow every scan until compacted.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isDeletedAt } from './change.ts'
@@ -10,12 +10,12 @@ import type { PackedChanges } from './piece.ts'
 import { changesOfRuns } from './run-scan.ts'
 import type { ReadBlock, Run } from './runs.ts'
 
-/** The changes that are classified together, by one search in the tree. */
+/** The number of changes that are classified together, by one search in the tree. */
 const WINDOW = 64
 const STRETCH_CHANGES_MIN = 4 * WINDOW
 /**
- * Checking a stretch against one run costs about what bypassing the runs saves on this many
- * changes.
+ * A stretch must have this many changes per existing run. Each run must be searched for the
+ * stretch's keys, which costs about what bypassing the runs saves on this many changes.
  */
 const CHANGES_PER_RUN = 8
 
@@ -25,8 +25,8 @@ type Stored = { readonly tree: Tree; readonly runs: readonly Run[]; readonly rea
 type Stretch = { readonly start: number; end: number }
 
 /**
- * Partitions the changes. A key that is in any run goes to `others`, because runs override the
- * tree.
+ * Splits the changes into stretches and the rest. A key that is in any run goes to `others`,
+ * because runs override the tree.
  */
 export function splitOffStretches(
   changes: PackedChanges,

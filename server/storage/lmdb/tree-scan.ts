@@ -8,10 +8,10 @@ import type { LmdbFile, Tree } from './file.ts'
 /** The read transaction of a snapshot. */
 export type Held = { readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']> }
 
-/** The value is null if only keys were read. */
+/** An entry of the tree. The value is null if only keys were read. */
 export type TreeEntry = readonly [key: ByteString, value: Uint8Array | null]
 
-/** A page ends with the entry that reaches this size, since many readers stop early. */
+/** A page of results ends with the entry that reaches this size, since many readers stop early. */
 export const PAGE_BYTES = 64 * 1024
 /** The entries in the first page. Each further page doubles, up to the maximum. */
 const ENTRIES_MIN = 16
@@ -32,7 +32,10 @@ export class TreeScan {
     this.end = to
   }
 
-  /** Returns no entries at the end. Reading a value with its key costs half of a later lookup. */
+  /**
+   * Reads the next page, which is empty at the end of the range. With `hasValues` it includes the
+   * values, which costs half as much as looking them up later.
+   */
   nextPage(hasValues: boolean): readonly TreeEntry[] {
     const { tree, start, end, limit } = this
     const entries: TreeEntry[] = []

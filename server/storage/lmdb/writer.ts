@@ -37,13 +37,11 @@ const FORMAT_KEY = 'format'
 const STATE_KEY = 'state'
 /** Keys that one clearing transaction deletes. A flush can run between two of them. */
 const CLEAR_KEYS = 2000
-/** The same bound when the disk has no space for a full step. */
+/** The keys that one clearing transaction deletes when the disk has no space for CLEAR_KEYS. */
 const CLEAR_KEYS_FEW = 100
-/**
- * While space is low: the space reserved after the last page, and the part of it that compaction
- * leaves to flushes.
- */
+/** The space that is kept allocated after the file's last page while disk space is low. */
 const TAIL_BYTES = 12 * 1024 * 1024
+/** The part of TAIL_BYTES that compaction leaves to flushes. */
 const FLUSH_MARGIN_BYTES = 4 * 1024 * 1024
 /** MDB_MAP_FULL: the file has reached its largest size. */
 const MAP_FULL = -30792
@@ -52,8 +50,8 @@ const PAUSE_FACTOR = 3
 /** The pause when the disk is full. */
 const FULL_PAUSE_MS = 1_000
 /**
- * Gives this thread a third of a normal CPU share under contention. With less, flushes would pile
- * up.
+ * Added to this thread's nice value. Under contention the thread then gets a third of a normal CPU
+ * share; with less, flushes would pile up.
  */
 const NICE_INCREMENT = 5
 
@@ -64,6 +62,7 @@ class Writer {
   private readonly mergers: readonly [Merger, Merger]
   /** The pieces of the next flush, for each of the two states. */
   private readonly pieces = [new PieceBuffer(), new PieceBuffer()] as const
+  /** The unused state whose tree is being emptied in the background, if any. */
   private clearing: StateNumber | null = null
   private isLowOnSpace = false
   private hasFreedPages = false
@@ -130,7 +129,8 @@ class Writer {
   }
 
   /**
-   * Indexing millions of changes takes half a second, so it runs here and not on the main thread.
+   * Builds the index of a state's runs. That takes half a second for millions of changes, so it
+   * runs here and not on the main thread.
    */
   private indexOf(state: StateNumber): RunIndex {
     const index = new RunIndex()
@@ -142,7 +142,8 @@ class Writer {
   }
 
   /**
-   * Without disk space the runs stay for now. A state is always cleared again before it is filled.
+   * Starts to empty an unused state. If the disk is full its runs stay for now, which is safe
+   * because a state is always cleared again before it is filled.
    */
   private clear(state: StateNumber): void {
     this.clearing = state
@@ -187,7 +188,7 @@ class Writer {
     const dropped = isCleared ? merger.drop() : null
     const parts = dropped === null ? [] : [dropped]
     const changesOfState = flush[durable]
-    // LMDB is filled faster in the order of its pages; sorting here keeps the main thread free.
+    // LMDB writes faster in key order. Sorting in this thread keeps the main thread free.
     if (changesOfState.length > 0)
       parts.push(...merger.placed(packedChanges(changesOfState), isCleared, isSpaceShort))
     const entry: Change = [STATE_KEY, Buffer.from(String(state), 'latin1')]
@@ -196,8 +197,8 @@ class Writer {
   }
 
   /**
-   * Writes to the spare tree. A flush that runs out of space is retried whole, and overwrites its
-   * earlier portions.
+   * Writes part of an incoming snapshot to the tree that is not current. Returns false if there is
+   * no space; the flush is then retried whole, and overwrites its earlier portions.
    */
   private fill(spare: StateNumber, changesOfState: Buffer, isCleared: boolean): boolean {
     const merger = this.mergers[spare]
@@ -238,7 +239,10 @@ class Writer {
     return true
   }
 
-  /** LMDB reuses the pages that a commit has freed only after one more commit. */
+  /**
+   * Makes a trivial commit while space is low, because LMDB reuses the pages that a commit has
+   * freed only after one more commit.
+   */
   private releaseFreedPages(): void {
     if (!this.isLowOnSpace || !this.hasFreedPages) return
     const entry: Change = [FORMAT_KEY, Buffer.from(String(FORMAT), 'latin1')]
@@ -246,7 +250,7 @@ class Writer {
     this.hasFreedPages = false
   }
 
-  /** Wakes the main thread, which may be waiting. */
+  /** Publishes a flush's outcome in shared memory, and wakes the main thread if it is waiting. */
   private settle(failed: 0 | 1): void {
     Atomics.store(this.progress, 1, failed)
     Atomics.add(this.progress, 0, 1)
@@ -332,8 +336,8 @@ function putNumber(tree: Tree, key: ByteString, value: number): void {
 }
 
 /**
- * Only a full map can be retried, since LMDB detects it before writing. Any other write error is
- * final.
+ * Describes a write error. Only MAP_FULL can be retried, since LMDB detects it before writing. Any
+ * other error is final.
  */
 function describeFailure(error: unknown): Pick<Failed, 'message' | 'isFull'> {
   const code = error instanceof Error && 'code' in error ? error.code : null
@@ -354,7 +358,7 @@ function yieldToRequests(): void {
   try {
     setPriority(Math.min(getPriority() + NICE_INCREMENT, constants.priority.PRIORITY_LOW))
   } catch {
-    // a sandbox may forbid it, and nothing depends on it
+    // A sandbox may forbid changing the priority, and correctness does not depend on it.
   }
 }
 

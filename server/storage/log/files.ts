@@ -5,7 +5,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 
-/** A folder of log files. Everything throws, or rejects with, a system error with a `code`. */
+/** A folder of log files. A failed operation throws, or rejects with, an error with a `code`. */
 export interface WalFiles {
   list(): readonly string[]
   /** Opens for reading and writing. `create` fails if the file exists. */
@@ -14,12 +14,18 @@ export interface WalFiles {
   /** Fills `buffer` from `position`. The read is short only at the end of the file. */
   read(fd: number, buffer: Uint8Array, position: number): Promise<number>
   /**
-   * Writes some or all of `buffer` and returns the byte count. Nothing is durable before a sync.
+   * Writes some or all of `buffer`, blocking, and returns the byte count. Nothing is durable before
+   * a sync.
    */
   writeNow(fd: number, buffer: Uint8Array, position: number): number
+  /** Like `writeNow`, but in the thread pool. */
   write(fd: number, buffer: Uint8Array, position: number): Promise<number>
-  /** fdatasync. After an error the file's content is unknown, so the call must not be retried. */
+  /**
+   * Calls fdatasync, blocking. After an error the file's content is unknown, so the call must not
+   * be retried.
+   */
   syncNow(fd: number): void
+  /** Like `syncNow`, but in the thread pool. */
   sync(fd: number): Promise<void>
   truncate(fd: number, length: number): void
   close(fd: number): void
@@ -34,7 +40,7 @@ const write = promisify(fs.write)
 const sync = promisify(fs.fdatasync)
 const syncAll = promisify(fs.fsync)
 
-/** The implementation on Node's file system. */
+/** Implements WalFiles on Node's file system. */
 export function nodeWalFiles(folder: string): WalFiles {
   const at = (name: string) => path.join(folder, name)
   return {
@@ -75,7 +81,7 @@ export async function writeFully(
 ): Promise<void> {
   for (let done = 0; done < buffer.length; ) {
     const count = await files.write(fd, buffer.subarray(done), position + done)
-    done += progress(count)
+    done += assertProgress(count)
   }
 }
 
@@ -87,7 +93,7 @@ export function writeFullyNow(
   position: number,
 ): void {
   for (let done = 0; done < buffer.length; ) {
-    done += progress(
+    done += assertProgress(
       files.writeNow(fd, done === 0 ? buffer : buffer.subarray(done), position + done),
     )
   }
@@ -99,7 +105,7 @@ export function isOutOfRoom(error: unknown): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT' || code === 'EMFILE' || code === 'ENFILE'
 }
 
-function progress(count: number): number {
+function assertProgress(count: number): number {
   if (count > 0) return count
   throw Object.assign(new Error('a write of the log made no progress'), { code: 'ENOSPC' })
 }

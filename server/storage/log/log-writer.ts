@@ -24,18 +24,21 @@ export type WalOptions = {
   readonly dir: string
   /** The size of a preallocated segment; default 16 MiB. A larger record extends its segment. */
   readonly segmentBytes?: number
-  /** Segments start at 1 MiB and double as they fill, so that a log which is hardly used stays small. */
+  /** If true, segments start at 1 MiB and double in size, so that a rarely used log stays small. */
   readonly startsSmall?: boolean
   /**
-   * The records that begin each new segment (promise, membership), so that older segments can be
-   * deleted.
+   * Returns the records that begin each new segment. They repeat the promise and the membership, so
+   * that older segments can be deleted.
    */
   readonly header: () => readonly Uint8Array[]
-  /** All records up to this number are durable. Called from within `flush` when a write blocked. */
+  /**
+   * Reports that all records up to this number are durable. After a blocking write, it is called
+   * before `flush` returns.
+   */
   readonly onDurable: (upTo: number) => void
   /** The log has failed and nothing more becomes durable. The process must stop. Called once. */
   readonly onFailure: (error: Error) => void
-  /** After each durable write, for metrics. */
+  /** Called after each durable write, for metrics. */
   readonly onWrite?: (write: WalWrite) => void
   /** Called after each write that failed for lack of disk space. */
   readonly onFull?: () => void
@@ -48,8 +51,9 @@ export type WalOptions = {
 export type WalWrite = { readonly ms: number; readonly records: number; readonly bytes: number }
 
 export type WalStats = {
-  /** Segments that hold records. `bytes` counts all files, including preallocated ones. */
+  /** The number of segments that hold records. */
   readonly segments: number
+  /** The size of all files, including preallocated ones. */
   readonly bytes: number
   /** Records appended and not yet durable. */
   readonly waiting: number
@@ -67,6 +71,7 @@ type Batch = {
   /** How many of the waiting records the batch includes. */
   readonly count: number
   readonly slotMax: number
+  /** The sequence number and checksum with which the record after this batch continues. */
   readonly link: Link
 }
 
@@ -78,7 +83,7 @@ const RETRY_MS = 1000
  * under such load has other work. For smaller writes the thread pool costs more than it saves.
  */
 const BACKGROUND_SYNC_BYTES = 12 * 1024
-/** Bounds the time of a blocking write. Only a single record may exceed it. */
+/** The most bytes in one write, which bounds how long it blocks. A single record may exceed it. */
 const WRITE_BYTES_MAX = 4 * 1024 * 1024
 
 /**
@@ -111,15 +116,17 @@ export async function openWal(
 
 type ResolvedOptions = WalOptions & Required<Pick<WalOptions, 'files' | 'retryMs'>>
 
-/** An open log. Records are numbered 1, 2, 3 … from the opening on; headers are not counted. */
+/** An open log. Records are numbered from 1 each time it is opened; header records do not count. */
 export class Wal {
   private readonly options: ResolvedOptions
   private readonly pool: SegmentPool
   private readonly pace = new WritePace()
+  /** The sequence number and predecessor's checksum that the next record must carry. */
   private link: Link
   private waiting: NewRecord[] = []
   private appended = 0
   private durable = 0
+  /** The last record number that was reported to `onDurable`. */
   private announced = 0
   /** Records up to this number have been requested by `flush`. */
   private wanted = 0
@@ -160,7 +167,7 @@ export class Wal {
     this.run(isAwaited)
   }
 
-  /** Allows records of lower slots to be deleted. Only whole segments are. */
+  /** Allows the records of slots below `slot` to be deleted. Only whole segments are deleted. */
   trimBelow(slot: number): void {
     if (this.failure === null) this.pool.trimBelow(slot)
   }
@@ -249,8 +256,8 @@ export class Wal {
   }
 
   /**
-   * Syncs in the thread pool. With `isBackgroundSync` the disk is fast, so the write itself still
-   * blocks.
+   * Writes a batch and syncs it in the thread pool. With `isBackgroundSync` the disk is fast, so
+   * the write itself blocks and only the sync uses the pool.
    */
   private async writeLater(batch: Batch, isBackgroundSync: boolean): Promise<void> {
     const { files } = this.options
@@ -273,8 +280,8 @@ export class Wal {
   }
 
   /**
-   * On a full disk the position has not advanced, so the retry overwrites the torn bytes with the
-   * same records. Any other error means that the disk cannot be trusted.
+   * Schedules a retry if the disk is full, and fails the log on any other error. The segment's
+   * position has not advanced, so the retry overwrites the torn bytes with the same records.
    */
   private onWriteError(error: unknown): void {
     if (!isOutOfRoom(error)) {
@@ -346,7 +353,8 @@ export class Wal {
   }
 
   /**
-   * One buffer is enough, since one write is in flight at a time. An oversized buffer is not kept.
+   * Returns a buffer for the next write. It is reused, since one write is in flight at a time; an
+   * oversized buffer is not kept.
    */
   private reserve(bytes: number): Buffer {
     if (bytes > WRITE_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes)

@@ -2,32 +2,37 @@
 // blocking write is 20–30 % quicker and takes half the CPU. On a slow disk it would delay
 // heartbeats.
 //
-// The decision uses the mean write time, with a generous limit: on a machine with few cores a write
-// also includes waiting for the CPU, which the thread pool would make worse. Background writes are
-// delayed by a busy event loop and say little about the disk, so occasional blocking writes
-// (probes) detect that it is fast again.
+// The decision uses the mean write time, with a generous limit: on a machine with few cores that
+// time includes waiting for the CPU, which the thread pool would make worse. The time of a write in
+// the thread pool says little about the disk, because a busy event loop adds to it. So while the
+// pool is used, occasional blocking writes (*probes*) detect that the disk is fast again.
 
 /** Writes block while their mean time is at most this. Heartbeats are 100 ms apart. */
 const SLOW_MS = 4
-/** The weight of each write in the moving mean. A single write of 200 ms exceeds the limit. */
+/**
+ * The weight of each write in the moving mean. One write of 200 ms lifts the mean above SLOW_MS.
+ */
 const WEIGHT = 0.02
 /** A probe below this time counts as fast. */
 const FAST_MS = 2
-/** Consecutive fast probes, a few writes apart, after which writes block again. */
+/** After this many consecutive fast probes, writes block again. */
 const FAST_PROBES = 3
+/** The writes between a fast probe and the next probe. */
 const NEXT_PROBE_WRITES = 4
 /**
- * Writes between probes. The interval doubles after each slow probe, since that stalls the process.
+ * The bounds on the writes between probes. The interval doubles after each slow probe, since a slow
+ * probe stalls the process.
  */
 const PROBE_WRITES_MIN = 64
 const PROBE_WRITES_MAX = 4096
 
-/** Read `blocksNext` before each write, and call `note` after it. */
+/** Chooses how to write. Read `blocksNext` before each write, and call `note` after it. */
 export class WritePace {
   /** Whether the disk is considered fast. */
   isBlocking = true
   private mean = 0
   private fastProbes = 0
+  /** The current interval between probes, in writes. */
   private pause = PROBE_WRITES_MIN
   private writesUntilProbe = 0
 

@@ -13,28 +13,31 @@ import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './segmen
 export type OpenSegment = {
   readonly number: number
   readonly fd: number
+  /** The random value from which the checksums of this segment's records start. */
   readonly seed: number
   /** The preallocated size. */
   readonly bytes: number
   /** Where the next record goes. */
   position: number
+  /** The highest slot among the segment's records. */
   slotMax: number
 }
 
 export type PoolOptions = {
   readonly files: WalFiles
-  /** Segments begin with `firstBytes`, and double up to this size as they fill. */
+  /** The full size of a segment. */
   readonly segmentBytes: number
+  /** The size of the first segment. Later ones double, up to `segmentBytes`. */
   readonly firstBytes: number
   readonly retryMs: number
-  /** A segment is ready to follow the active one. */
+  /** Called when a segment is ready to follow the active one. */
   readonly onReady: () => void
   readonly onFailure: (error: Error) => void
 }
 
 /**
- * Zeros written by one call. Each call waits for a turn of the event loop, so small ones are slow
- * under load.
+ * The zeros that one call writes when a file is preallocated. Each call waits for a turn of the
+ * event loop, so small calls are slow under load.
  */
 const FILL_BYTES = 4 * 1024 * 1024
 /**
@@ -46,9 +49,9 @@ const SLOW_FILL = { bytes: 256 * 1024, pauseMs: 40 }
 /** Once this share of the active segment is used, the next one is filled at full speed. */
 const FAST_FILL_SHARE = 0.25
 /**
- * Spare files that are kept; further trimmed segments are deleted. One flush of the store frees
- * about this many under large values. Zero-filling new files instead doubles the log's writes,
- * which can delay a leader until it steps down.
+ * The most spare files that are kept; further trimmed segments are deleted. With large values, one
+ * flush of the store frees about this many. Zero-filling new files instead would double the log's
+ * writes, which can delay a leader until it steps down.
  */
 const SPARES_MAX = 4
 
@@ -57,6 +60,7 @@ export class SegmentPool {
   /** The disk has no space for another segment. Retried every `retryMs`. */
   isFull = false
   private readonly options: PoolOptions
+  /** The segments that take no more records, oldest first. */
   private readonly sealed: SealedSegment[]
   private ready: OpenSegment | null = null
   /** The names of the spare files, each of the full segment size. */
@@ -64,6 +68,7 @@ export class SegmentPool {
   /** The size of the next new file. */
   private nextBytes: number
   private nextNumber: number
+  /** Records of lower slots may be deleted. */
   private trimSlot = 0
   /** The next ready segment, while its rename is not yet durable. */
   private renamed: OpenSegment | null = null
@@ -180,8 +185,8 @@ export class SegmentPool {
   }
 
   /**
-   * Trimming waits for the active segment's first durable write, which begins with the header
-   * records. Until then only older segments hold the promise.
+   * Whether the oldest segment can be recycled. That must wait for the active segment's first
+   * durable write, which repeats the acceptor's promise: until then only older segments hold it.
    */
   private isTrimmable(): boolean {
     const oldest = this.sealed[0]
@@ -250,7 +255,10 @@ export class SegmentPool {
     }
   }
 
-  /** On failure the partial file is removed, since it would occupy the disk's last free bytes. */
+  /**
+   * Creates a zero-filled file. On failure the partial file is removed, since it would occupy the
+   * disk's last free bytes.
+   */
   private async makeSpare(name: string, bytes: number): Promise<string> {
     const { files } = this.options
     // An attempt that ran out of space may have left a small file of this name.

@@ -1,6 +1,8 @@
-// Reads the log back after a shutdown, crash or power cut. The records of one disk write may reach
-// the disk partly and in any order. All earlier writes are complete, because a write starts only
-// after the previous sync has returned. What follows an invalid record decides its meaning:
+// Reads the log back after a shutdown, crash or power cut. Records form a chain: each carries a
+// *link*, which is its sequence number and its predecessor's checksum. The records of the last disk
+// write may have reached the disk partly and in any order. All earlier writes are complete, because
+// a write starts only after the previous sync has returned. So what follows an invalid record
+// decides its meaning:
 //   - The next segment continues the chain exactly: an earlier recovery truncated the log here.
 //   - Nothing, or only records of the same write: a torn, unacknowledged tail. It is truncated.
 //   - A record of a later write: the invalid record was durable. Truncating would forget
@@ -34,6 +36,7 @@ export type Recovered = {
   readonly sealed: readonly SealedSegment[]
   /** The numbers of segments that were prepared but hold no record. */
   readonly empty: readonly number[]
+  /** The link that the next record must carry. */
   readonly link: Link
 }
 
@@ -64,6 +67,7 @@ export async function readPayloads(files: WalFiles): Promise<readonly Buffer[]> 
 /** A segment's content, with its header parsed. */
 export type LoadedSegment = {
   readonly number: number
+  /** The seed and function that verify the segment's checksums. */
   readonly checking: Checking
   readonly bytes: Buffer
 }
@@ -118,7 +122,10 @@ export function segmentNumbers(names: readonly string[]): readonly number[] {
   return numbers
 }
 
-/** Copies only the non-zero pieces: untouched pages of the buffer take no memory. */
+/**
+ * Reads a whole segment. Only non-zero pieces are copied into the buffer, because its untouched
+ * pages take no memory.
+ */
 async function load(files: WalFiles, name: string): Promise<Buffer> {
   const fd = files.open(name, 'existing')
   try {
@@ -166,10 +173,10 @@ function linkAfter(records: readonly WalRecord[]): Link | null {
 }
 
 /**
- * Detects a misdirected write at the start of the oldest segment. Once older segments are deleted,
- * no link says which record comes first, so a stray copy of a late record would pass, and the next
- * segment would even continue it. The hidden records still follow it in the file, with equal or
- * lower sequence numbers.
+ * Throws if a misdirected disk write has overwritten the start of the oldest segment. Once older
+ * segments are deleted, no link says which record comes first, so a stray copy of a later record
+ * would pass, and the next segment could even continue it. Such a copy is exposed by the original
+ * records that follow it in the file with equal or lower sequence numbers.
  */
 function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked | undefined): void {
   const first = found?.records[0]
@@ -228,16 +235,16 @@ function* scan(
 }
 
 /**
- * The next offset at which a wanted sequence number appears in a record's position. This filter
- * avoids a checksum at every byte of a recycled segment, which would take ten seconds. Blocks of
- * zeros are skipped, since no record has the sequence number 0.
+ * The next offset at which a record could begin, judging only by its sequence number field. This
+ * filter avoids a checksum at every byte of a recycled segment, which would take ten seconds.
+ * Blocks of zeros are skipped, since no record has the sequence number 0.
  */
 function nextCandidate(bytes: Buffer, from: number, { min, max }: Sequences): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const last = view.byteLength - RECORD_HEADER_BYTES
   for (let at = from; at <= last; at++) {
     if (at % ZEROS.length === 0 && isZero(bytes, at)) {
-      at += ZEROS.length - RECORD_HEADER_BYTES // the next number may begin in this block
+      at += ZEROS.length - RECORD_HEADER_BYTES // the next record's header may begin in this block
       continue
     }
     const offset = at + SEQUENCE_AT

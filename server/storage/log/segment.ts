@@ -1,5 +1,5 @@
 // The byte format of a log segment. A segment is a preallocated file: a header, then records, then
-// zeros or stale bytes from the file's previous use. All numbers are little-endian.
+// zeros or stale bytes from the file's previous use. Numbers are little-endian; sizes are in bytes.
 //
 //   header  magic 8 | format 4 | number 8 | seed 4 | crc 4 | 0 4
 //   record  crc 4 | length 4 | previous 4 | batch 4 | sequence 8 | slot 8 | check 4 | payload
@@ -16,7 +16,7 @@ export const SEGMENT_HEADER_BYTES = 32
 export const RECORD_HEADER_BYTES = 36
 /** The offset of the sequence number in a record. */
 export const SEQUENCE_AT = 16
-/** The offset of `check` in a record. It covers the fields from `length` on. */
+/** The offset of `check` in a record. `check` covers the bytes from `length` up to this offset. */
 const CHECK_AT = 32
 const MAGIC = Buffer.from('SHGLWAL\n', 'latin1')
 const FORMAT = 2
@@ -78,7 +78,7 @@ export function encodeSegmentHeader(number: number, seed: number): Buffer {
   return header
 }
 
-/** Throws when the header is not that of segment `number`. */
+/** Parses a segment's header. Throws if it is damaged or belongs to another segment number. */
 export function readSegmentHeader(bytes: Buffer, number: number): Checking {
   const name = segmentName(number)
   if (bytes.length < SEGMENT_HEADER_BYTES || !bytes.subarray(0, 8).equals(MAGIC)) {

@@ -14,15 +14,21 @@ import {
   topBy,
 } from './key-report.ts'
 
-/** New keys per second, for load and for contention each. A key that matters is among the first to appear. */
+/**
+ * The most keys that enter one second's table, counted separately for load and for contention. A
+ * busy key appears early, so the limit rarely excludes one.
+ */
 export const KEYS_PER_SECOND_MAX = 256
-/** Under an even load many keys are sampled once or twice by chance, and their estimates are far too high. */
+/**
+ * The samples needed before a key's load is reported. Under an even load many keys are sampled once
+ * or twice by chance, and their estimates would be far too high.
+ */
 const SAMPLES_MIN = 4
 const SECOND = 1e6
 
 /**
- * `stats` are totals, with `waiters` in seconds waited. `exact` counts the samples taken while
- * every operation was sampled.
+ * One key's activity. `stats` holds totals instead of rates, with `waiters` in seconds waited.
+ * `samples` counts the key's sampled operations, and `exact` those sampled at a rate of 1 in 1.
  */
 type Entry = { readonly shard: number; readonly stats: Stats; samples: number; exact: number }
 
@@ -30,13 +36,16 @@ type Table = {
   readonly second: number
   readonly keys: Map<ByteString, Entry>
   readonly shards: Map<number, Stats>
+  /** How many keys entered this table for each of the two reasons. */
   readonly added: { load: number; contention: number }
 }
 
 export type KeyQuery = {
   readonly limit: number
   readonly shard?: number | undefined
-  /** Only keys with this prefix. Shard totals are then omitted, since they cover other keys too. */
+  /**
+   * Reports only keys with this prefix. Shard totals are then omitted, as they cover other keys.
+   */
   readonly prefix?: ByteString
 }
 
@@ -54,7 +63,9 @@ export class KeyActivity {
     if (event.weight === 1) entry.exact += 1
   }
 
-  /** Keys are byte strings. `shards` is not cut to the limit. */
+  /**
+   * Sums the window into a report. Its keys are byte strings, and `limit` does not cut `shards`.
+   */
   report({ limit, shard: only, prefix = '' }: KeyQuery, micros: number): KeyReport {
     this.tableAt(micros)
     const perSecond = 1 / (KEY_WINDOW_SECONDS - 1 + ((micros / SECOND) % 1))
@@ -100,7 +111,7 @@ export class KeyActivity {
     return sums
   }
 
-  /** Also drops the tables that have left the window. */
+  /** Returns the current second's table, and drops the tables that have left the window. */
   private tableAt(micros: number): Table {
     const second = Math.floor(micros / SECOND)
     const last = this.tables.at(-1)
@@ -121,7 +132,7 @@ function admit({ keys, added }: Table, { type, key, shard }: KeyEvent): Entry | 
   if (added[kind] >= KEYS_PER_SECOND_MAX) return null
   added[kind] += 1
   const entry = newEntry(shard)
-  // A copy: the key may be a slice of its request, and would keep all of that alive.
+  // Copy the key: it may be a slice of its request, and would keep the whole request alive.
   keys.set(Buffer.from(key, 'latin1').toString('latin1'), entry)
   return entry
 }

@@ -5,14 +5,20 @@ export const KEY_WINDOW_SECONDS = 10
 export const TOP_LIMIT = 10
 export const TOP_LIMIT_MAX = 100
 
-/** A key is hot when it reaches both. `share` is its fraction of the node's key operations. */
+/**
+ * A key is hot when it reaches both thresholds. `share` is its fraction of the node's operations on
+ * keys.
+ */
 export const HOT_KEY = { operationsPerSecond: 200, share: 0.5 } as const
-/** A key is contended when it reaches either. */
+/** A key is contended when it reaches either threshold. */
 export const CONTENDED_KEY = { conflictsPerSecond: 10, waiters: 2 } as const
 
 export const FIGURES = ['reads', 'writes', 'conflicts', 'lockWaits', 'waiters'] as const
 
-/** Per second, except `waiters`: the mean number of requests that wait for a transaction's lock. */
+/**
+ * The activity of a key or shard. All are rates per second, except `waiters`: the mean number of
+ * requests that wait for a transaction's lock.
+ */
 export type Stats = Record<(typeof FIGURES)[number], number>
 export type ShardStats = Readonly<Stats> & { readonly shard: number }
 export type KeyStats = ShardStats & { readonly key: string }
@@ -57,7 +63,7 @@ export function topBy<Row>(
     .slice(0, limit)
 }
 
-/** Formats an estimate with the two digits that sampling supports. */
+/** Formats an estimate with about two significant digits, since sampling is no more precise. */
 export function figureText(value: number): string {
   if (value > 0 && value < 0.05) return '<0.1'
   return String(Number(value < 10 ? value.toFixed(1) : value.toPrecision(2)))

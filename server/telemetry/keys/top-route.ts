@@ -1,5 +1,5 @@
-// `GET /v1/top`: the hottest and the most contended keys that this node has served. A token sees only the names of
-// keys that it may read.
+// `GET /v1/top`: the hottest and the most contended keys that this node has served. A token sees
+// only the names of keys that it may read.
 
 import { textOf } from '../../base/bytes.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
@@ -18,7 +18,7 @@ import {
 
 export type TopOptions = {
   readonly report: (query: KeyQuery) => KeyReport
-  /** 0 before the first configuration. */
+  /** Returns the number of shards, or 0 before the first configuration. */
   readonly shardCount: () => number
 }
 

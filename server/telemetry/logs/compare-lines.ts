@@ -3,7 +3,7 @@
 import type { CompareEvent, RulesEvent } from '../../replica/event.ts'
 import { info, type Line, warn } from './line.ts'
 
-/** Returns null if all replicas agree. */
+/** The log line for a comparison of the replicas' states, or null if all agree. */
 export function compareLine(event: CompareEvent): Line | null {
   const { slot } = event
   if (event.type === 'stateDiffers') {

@@ -17,7 +17,7 @@ export type EventLinesOptions = {
   readonly incarnation: string
 }
 
-/** For the host's `onEvents`. */
+/** Creates the event sink that logs the core's events, for the host's `onEvents`. */
 export function eventLines(options: EventLinesOptions): EventSink {
   const { log, gid } = options
   const formatters: Formatters = { paxos: new PaxosLines(options), moves: new MoveLines(gid) }
@@ -28,7 +28,8 @@ export function eventLines(options: EventLinesOptions): EventSink {
     for (const event of events) {
       const line = lineOf(event, now, formatters)
       if (line !== null) write(event.type, line)
-      // This event follows the handoff events of its step, so all of its moves are known by now.
+      // `configAdopted` follows the handoff events of its step, so all moves of the new
+      // configuration are known by now.
       if (event.type === 'configAdopted') {
         for (const begun of formatters.moves.begun(event.isLeader)) write(event.type, begun)
       }

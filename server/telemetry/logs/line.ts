@@ -10,11 +10,11 @@ const of =
   (level: Level): Make =>
   (text, fields = {}) => ({ level, text, fields })
 
-/** Something is broken, and stays so until an operator acts. */
+/** A line for something that is broken, and stays so until an operator acts. */
 export const error = of('error')
-/** Clients may be affected, or it becomes an error if it lasts. */
+/** A line for something that may affect clients, or that becomes an error if it lasts. */
 export const warn = of('warn')
-/** A normal change in a healthy cluster. */
+/** A line for a normal change in a healthy cluster. */
 export const info = of('info')
 export const debug = of('debug')
 

@@ -17,14 +17,18 @@ export type MoveEvent = Of<
 
 /** All shards that one configuration sends from one group to another. */
 type Move = {
+  /** Whether the shards come to the local group or leave it. */
   readonly direction: 'here' | 'away'
+  /** The other group's id; 0 if no group owns the shards. */
   readonly peer: number
   readonly config: number
   readonly begunAt: number
   readonly shards: number[]
+  /** The shards whose handoff has not finished. */
   readonly left: Set<number>
   keys: number
   bytes: number
+  /** Whether the line for the start of the move has been written. */
   isLogged: boolean
 }
 
@@ -41,8 +45,8 @@ export class MoveLines {
   }
 
   /**
-   * `now` is in µs. The start of a move is logged by `begun`, once all events of the step are
-   * known.
+   * Records a handoff event at `now` (µs), and returns a line if it ends a move. The start of a
+   * move is logged by `begun`, once all events of the step are known.
    */
   on(event: MoveEvent, now: number): Line | null {
     switch (event.type) {
@@ -62,7 +66,8 @@ export class MoveLines {
   }
 
   /**
-   * The lines for moves that began in this step, and for shards that were kept or resumed in place.
+   * The lines for moves that began in this step. They include shards that this group keeps because
+   * no group owns them, and kept shards that it serves again.
    */
   begun(isLeader: boolean): readonly Line[] {
     const lines: Line[] = []
@@ -91,7 +96,10 @@ export class MoveLines {
     return from === this.gid ? this.begin(move, shard) : this.end(move, event, now)
   }
 
-  /** The shardmasters log which shards these were. */
+  /**
+   * Returns a line once the move's last shard is cancelled. The line names no shards, because the
+   * shardmasters log those.
+   */
   private onCancelled(event: Of<'handoffCancelled'>, now: number): Line | null {
     const { shard, config, from, to } = event
     const isSource = from === this.gid
@@ -104,8 +112,8 @@ export class MoveLines {
   }
 
   /**
-   * Called twice for a shard that is served during its copy. The size is known only at the second
-   * call, when it is frozen.
+   * Adds a shard to a move. If the shard is served during its copy, this is called twice, and the
+   * size is known only at the second call, when the shard is frozen.
    */
   private begin(move: Move, shard: number, size = { keys: 0, bytes: 0 }): null {
     if (!move.left.has(shard)) move.shards.push(shard)
@@ -128,7 +136,9 @@ export class MoveLines {
     if (move.left.size > 0) return null
     this.moves.delete(keyOf(move))
     const { keys, bytes, begunAt } = move
-    const count = Math.max(1, move.shards.length) // zero if the move began before this process
+    // the list is empty if the move began before this process started
+    // The list of shards is empty if the move began before this process started.
+    const count = Math.max(1, move.shards.length)
     const took = { count, keys, bytes, ms: ms(now - begunAt) }
     const fields = { event: 'moveEnded', ...peerOf(move), config: move.config, ...took }
     return byLeader(event, `finished moving shards ${move.direction}`, fields)
@@ -143,11 +153,11 @@ export class MoveLines {
     const known = this.moves.get(keyOf({ direction, peer, config }))
     if (known !== undefined) return known
     const move = { direction, peer, config, begunAt: now, shards: [], left: new Set<number>() }
-    const made: Move = { ...move, keys: 0, bytes: 0, isLogged: false }
-    this.moves.set(keyOf(made), made)
+    const created: Move = { ...move, keys: 0, bytes: 0, isLogged: false }
+    this.moves.set(keyOf(created), created)
     const [oldest] = this.moves.keys()
     if (this.moves.size > MOVES_MAX && oldest !== undefined) this.moves.delete(oldest)
-    return made
+    return created
   }
 }
 
@@ -171,7 +181,7 @@ export function byLeader(
   return isLeader ? info(text, fields) : debug(text, fields)
 }
 
-/** 3, 4, 5, 9 → `3-5,9`. */
+/** Formats shard numbers as ranges: 3, 4, 5, 9 → `3-5,9`. */
 export function ranges(shards: readonly number[]): string {
   const parts: { from: number; to: number }[] = []
   for (const shard of [...shards].sort((a, b) => a - b)) {

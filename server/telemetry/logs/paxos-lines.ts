@@ -12,7 +12,7 @@ type Of<Type extends PaxosEvent['type']> = Extract<PaxosEvent, { type: Type }>
 /** Consecutive elections that time out before a warning is logged. */
 const TIMEOUTS_MIN = 3
 const TIMEOUTS_LOG_MICROS = 60e6
-/** A shorter lag is only reordered messages, and is logged at `debug`. */
+/** A catch-up after a shorter lag is logged only at `debug`: reordered messages can cause it. */
 const BEHIND_MICROS = 1e6
 
 const STEPPED_DOWN: Readonly<Record<StepDownReason, Line>> = {
@@ -28,8 +28,9 @@ const OUTDATED = error('the group was recovered without this replica: resynchron
 
 export class PaxosLines {
   private readonly self: { readonly replica: number; readonly incarnation: string }
-  /** Elections that timed out since the last leader, and when that was last logged, in µs. */
+  /** The elections that have timed out since the last leader change. */
   private timeouts = 0
+  /** When the timeouts were last logged, in µs. */
   private timeoutsLoggedAt = Number.NEGATIVE_INFINITY
   /** Until this time in µs, peers may still be starting, so failed elections are expected. */
   private startsUntil = Number.NEGATIVE_INFINITY
@@ -38,7 +39,7 @@ export class PaxosLines {
     this.self = self
   }
 
-  /** Returns null if the event is not logged. `now` is in µs. */
+  /** The log line for an event at `now` (µs), or null if the event is not logged. */
   of(event: PaxosEvent, now: number): Line | null {
     switch (event.type) {
       case 'applied':

@@ -1,5 +1,6 @@
-// Log lines for the transport's notes: unreachable peers, and misconfigured ones with the flag to
-// check. Both sides log a rejection, since the operator may read only one log.
+// Log lines for the transport's reports about peers: unreachable peers, and misconfigured ones, for
+// which the line names the flag to check. Both sides log a rejection, since the operator may read
+// only one log.
 
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
@@ -13,7 +14,7 @@ type Of<Type extends PeerNote['type']> = Extract<PeerNote, { type: Type }>
 
 export type PeerLines = {
   readonly onNote: (note: PeerNote) => void
-  /** For `onDuplicate` of the transport. */
+  /** Logs that two processes use one data directory. Pass it to the transport's `onDuplicate`. */
   readonly onDuplicate: (peer: Sender | null) => void
 }
 
@@ -50,7 +51,7 @@ function keyOf(note: PeerNote): string | null {
   }
 }
 
-/** Returns null for a rejected client that did not claim to be a replica. */
+/** The log line for a note, or null for a rejected client that did not claim to be a replica. */
 function lineOf(note: PeerNote): Line | null {
   switch (note.type) {
     case 'peerLost':

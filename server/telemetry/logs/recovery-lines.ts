@@ -1,4 +1,4 @@
-// Log lines of a group's recovery.
+// Log lines for a group's forced recovery: what became of its shards and transactions.
 
 import type { RecoveryEvent } from '../../shardkv/recovery/event.ts'
 import { debug, error, info, type Line, warn } from './line.ts'
@@ -24,7 +24,8 @@ const LINES = {
 
 export function recoveryLine(event: RecoveryEvent): Line {
   const [leaderLevel, text] = LINES[event.outcome]
-  // The survivor suspends its shards before it leads.
+  // Only the leader logs at the full level. `suspended` is the exception, because the surviving
+  // replica suspends its shards before it becomes leader.
   const level = event.isLeader || event.outcome === 'suspended' ? leaderLevel : debug
   if (event.type === 'shardsReconciled') return level(text, { shards: ranges([...event.shards]) })
   return level(text, { request: `${event.client}/${event.number}`, shard: event.shard })

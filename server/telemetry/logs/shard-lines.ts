@@ -7,7 +7,7 @@ import { debug, error, type Line, warn } from './line.ts'
 import { byLeader, type MoveEvent, ranges } from './move-lines.ts'
 import { recoveryLine } from './recovery-lines.ts'
 
-/** Returns null if the event is not logged. */
+/** The log line for an event of a key/value group, or null if the event is not logged. */
 export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | null {
   switch (event.type) {
     case 'handoffChunk':

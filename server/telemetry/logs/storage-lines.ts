@@ -2,7 +2,10 @@
 
 import type { Log } from '../../process/log.ts'
 
-/** Every put waits for a log write. At one second, a leader steps down. */
+/**
+ * A log write that takes this long is reported. Every put waits for such a write, and at one second
+ * a leader steps down.
+ */
 const SLOW_MS = 500
 const SLOW_AGAIN_MS = 60_000
 
@@ -18,7 +21,7 @@ export class StorageLines {
     this.nowMs = nowMs
   }
 
-  /** Called for every failed attempt; only the first is logged. */
+  /** Records a write that failed for lack of space. Only the first of a series is logged. */
   onFull(part: 'log' | 'store'): void {
     if (this.fullSince.has(part)) return
     if (this.fullSince.size === 0) {

@@ -64,7 +64,7 @@ export class EventMetrics {
       case 'dataMissing':
       case 'tokenChanged':
       case 'historyMissing':
-      case 'rulesChanged': // a gauge reads it from the status
+      case 'rulesChanged': // a gauge reads the cluster version from the status
         return
       default:
         return this.paxos.on(event, micros)

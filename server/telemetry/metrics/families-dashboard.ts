@@ -1,10 +1,10 @@
-// Metrics of the dashboard's prober and recorder. They see the cluster from outside, so they also
-// report a group of which no node is left.
+// Metrics of the dashboard's prober, which reads through each group, and of its history recorder.
+// The dashboard sees the cluster from outside, so it also reports a group that has no node left.
 
 import { counter, gauge } from './metric-family.ts'
 
 const DASHBOARD = ['dashboard'] as const
-/** Not `group`, which is a label of the target. */
+/** The label for the probed group. It is not named `group`, which scrape targets already have. */
 const PROBED = { probed_group: { bound: 'groups that own shards, and 0', max: 500 } }
 
 export const DASHBOARD_FAMILIES = {

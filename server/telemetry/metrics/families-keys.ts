@@ -7,7 +7,7 @@ import { WAITERS } from '../../shardkv/load/key-event.ts'
 import { KEY_WINDOW_SECONDS } from '../keys/key-report.ts'
 import { counter, GROUPS, gauge, histogram } from './metric-family.ts'
 
-/** Seconds: 1 ms … 4.096 s. */
+/** Histogram buckets for lock waits, in seconds: 1 ms to 4.096 s. */
 export const LOCK_WAIT = powers({ first: 0.001, factor: 4, count: 7 })
 
 const RECENTLY = `in the last ${KEY_WINDOW_SECONDS} s`

@@ -18,7 +18,7 @@ import {
 const SHARD = { shard: SHARDS }
 const DIRECTION = { direction: ['in', 'out'] }
 
-/** Not `job`, which is Prometheus's own label. */
+/** The label for a backup job. It is not named `job`, which is Prometheus's own label. */
 const BACKUP_JOB = {
   backup_job: {
     bound: 'names given to backup --job',

@@ -28,7 +28,10 @@ export class FamilyCollector {
   readonly name: string
   private readonly family: Family
   private readonly source: AnySource
-  /** Exported as 0 until they have a value: Prometheus sees no increase in a first sample. */
+  /**
+   * The series that are exported as 0 until they have a value, because Prometheus sees no increase
+   * in a series' first sample.
+   */
   private readonly zeros: readonly Labels[]
   /** Label values and bucket → its latest exemplar's time, monotonic and by the wall clock. */
   private readonly exemplarTimes = new Map<string, { ms: number; wallMs: number }>()
@@ -89,7 +92,10 @@ export class FamilyCollector {
     return { labelSet: { trace_id: trace }, value: histogram.values[index] ?? 0, timestamp }
   }
 
-  /** Computed once: Prometheus takes a changed time for a new exemplar, and rejects an older one. */
+  /**
+   * Converts an exemplar's monotonic time to wall time, and caches the result. Prometheus would
+   * take a changed time for a new exemplar, and reject an earlier time.
+   */
   private wallMsOf(bucket: string, ms: number): number {
     const last = this.exemplarTimes.get(bucket)
     if (last?.ms === ms) return last.wallMs

@@ -1,10 +1,11 @@
-// Measures how much of the time the process does not run at all: suspended, swapped out, or on a paused
-// machine. A timer that is late because the thread was busy, or waiting for a CPU, does not count.
+// Measures *freezes*: times in which the process does not run at all, because it is suspended,
+// swapped out or on a paused machine. A freeze shows as a late timer. Lateness while the thread was
+// busy, or waiting for a CPU, does not count.
 
 import { readFileSync } from 'node:fs'
 
 const WINDOW_MS = 15_000
-/** Less is within the precision of timers and of the scheduler's accounting. */
+/** The shortest freeze that counts. Less is within the error of timers and CPU accounting. */
 const FREEZE_MS_MIN = 30
 const SUSPICIOUS_MS = 3_000
 
@@ -27,12 +28,15 @@ export class FreezeMeter {
     this.freezes.push({ endedAt: firedAt, ms })
   }
 
-  /** After a freeze, timers should be short: only the part of a freeze past its timer is seen. */
+  /**
+   * Whether a freeze ended recently. The caller should then use short timers, because only the part
+   * of a freeze after a timer's due time is measured.
+   */
   isSuspicious(nowMs: number): boolean {
     return nowMs - (this.freezes.at(-1)?.endedAt ?? Number.NEGATIVE_INFINITY) < SUSPICIOUS_MS
   }
 
-  /** A lower bound, over the last 15 s. */
+  /** The share of the last 15 s in which the process was frozen; a lower bound. */
   ratio(nowMs: number): number {
     const start = nowMs - WINDOW_MS
     const parts = this.freezes.map(({ endedAt, ms }) => Math.max(0, Math.min(ms, endedAt - start)))
@@ -40,7 +44,7 @@ export class FreezeMeter {
   }
 }
 
-/** Time spent running or waiting for a CPU. Only Linux reports the waiting. */
+/** The main thread's total time spent running or waiting for a CPU. Only Linux reports waiting. */
 function threadRunnableMs(): number {
   const [runningNanos = 0, waitingNanos = 0] = schedulerStatistics()
   if (runningNanos > 0) return (runningNanos + waitingNanos) / 1e6

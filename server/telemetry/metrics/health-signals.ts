@@ -7,11 +7,15 @@ import type { NodeNumbers } from './node-metrics.ts'
 
 export type HealthName = Exclude<keyof typeof HEALTH_FAMILIES, 'event_loop_frozen_ratio'>
 
-/** Times are µs on the clock of the events. */
+/** The latest notable events of a replica. Times are µs on the clock of the events. */
 export class HealthSignals {
+  /** The replicas whose state differed from the majority's in their last comparison. */
   readonly diverged = new Set<number>()
+  /** When a comparison of states last found differences and no majority. */
   mismatchAt: number | null = null
+  /** When data of an incoming shard last arrived. */
   arrivalAt: number | null = null
+  /** The previous leader, and when another replica took over. */
   formerLeader: { readonly replica: number; readonly until: number } | null = null
   private leader: number | null = null
   private readonly nowMicros: () => number
@@ -46,7 +50,7 @@ export class HealthSignals {
     if (leader === null || leader === this.leader) return
     if (this.leader !== null) this.formerLeader = { replica: this.leader, until: micros }
     this.leader = leader
-    // Only the leader learns that a replica agrees again.
+    // Only the leader learns that a replica agrees again, so the set would go stale.
     this.diverged.clear()
   }
 }

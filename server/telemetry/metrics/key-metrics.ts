@@ -10,7 +10,7 @@ import { type KeyReport, operationsOf } from '../keys/key-report.ts'
 import { type KEY_FAMILIES, LOCK_WAIT } from './families-keys.ts'
 import { by, cachedFor, histogramsBy, type SourcesOf } from './metric-sources.ts'
 
-/** One reading serves all families of a scrape. */
+/** How long a reading is cached, so that all metrics of one scrape share it. */
 const READING_MS = 50
 
 export class KeyMetrics {
@@ -40,7 +40,7 @@ export class KeyMetrics {
 export type KeyNumbers = {
   readonly traffic: Traffic
   readonly expiryBacklog: () => ExpiryBacklog
-  /** The clock of the events. */
+  /** Reads the clock that the events' timestamps come from. */
   readonly nowMicros: () => number
 }
 

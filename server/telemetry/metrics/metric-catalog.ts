@@ -12,7 +12,7 @@ import { SHARD_FAMILIES } from './families-shards.ts'
 import { STORAGE_FAMILIES } from './families-storage.ts'
 import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
 
-/** Name without the prefix → family. */
+/** All metric families, by name without the `shardglass_` prefix. */
 export const FAMILIES = {
   ...REQUEST_FAMILIES,
   ...PAXOS_FAMILIES,
@@ -32,11 +32,14 @@ export type FamilyNameOn<Kind extends ProcessKind> = {
 }[FamilyName]
 
 export type CatalogEntry = Family & {
-  /** As exported, prefix included. */
+  /** The exported name, including the prefix. */
   readonly name: string
 }
 
-/** The list as Prometheus sees it. Histograms are exported as NAME_bucket, NAME_sum and NAME_count. */
+/**
+ * All families with their exported names. A histogram is exported as NAME_bucket, NAME_sum and
+ * NAME_count.
+ */
 export const CATALOG: readonly CatalogEntry[] = Object.entries<Family>(FAMILIES).map(
   ([name, family]) => ({ ...family, name: PREFIX + name }),
 )

@@ -11,7 +11,7 @@ export {
 
 export const PREFIX = 'shardglass_'
 
-/** Which processes export a family. */
+/** The kinds of process that export metrics. */
 export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
 
 /**
@@ -24,6 +24,7 @@ export type FamilyType = 'counter' | 'gauge' | 'histogram'
 export type Family = {
   readonly type: FamilyType
   readonly help: string
+  /** The kinds of process that export this family. */
   readonly on: readonly ProcessKind[]
   /** Label → its values. */
   readonly labels: Readonly<Record<string, LabelValues>>
@@ -32,8 +33,8 @@ export type Family = {
   /** Whether the buckets carry exemplars, which are ids of exported traces. */
   readonly hasExemplars: boolean
   /**
-   * By kind of process: the series to export from the first scrape, if there are too many to export
-   * all.
+   * The series to export as 0 from the first scrape, for each kind of process. A counter needs this
+   * if it has too many label combinations to export them all (see `withZeros`).
    */
   readonly fromStart?: Readonly<Partial<Record<ProcessKind, Labels>>>
 }
@@ -76,7 +77,7 @@ export function histogram<const Kinds extends readonly ProcessKind[]>(
 
 /**
  * Exports these series of a counter at 0 from the start. A series that first appears with a value
- * shows no increase, so a rule would miss its first events.
+ * shows no increase, so an alert rule would miss its first events.
  */
 export function withZeros<Kind extends Family>(
   family: Kind,
@@ -90,17 +91,22 @@ export function withExemplars<Kind extends Family>(family: Kind): Kind {
   return { ...family, hasExemplars: true }
 }
 
-/** Seconds: handoffs, elections and other slow operations. */
+/** Buckets in seconds for handoffs, elections and other slow operations. */
 export const LONG = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120]
-/** Bytes: 64 B … 4 MiB. */
+/** Buckets in bytes, from 64 B to 4 MiB. */
 export const SIZE = powers({ first: 64, factor: 4, count: 9 })
-/** Commands in a batch: 1 to 1,024. */
+/** Buckets for the commands in a batch, from 1 to 1,024. */
 export const COUNT = powers({ first: 1, factor: 2, count: 11 })
 
-/** Replicas of a group, by id. */
+/** The values of a `peer` label: the ids that replicas of a group can have. */
 export const PEERS: LabelValues = ['0', '1', '2', '3', '4', '5', '6', '7', '8']
-/** With more shards, families by shard are omitted; `shards` has their totals. */
+/**
+ * The most shards for which metrics have a series per shard. With more, those metrics are omitted,
+ * and only the `shards` gauge gives totals.
+ */
 export const SHARD_SERIES_MAX = 256
 export const SHARDS: LabelValues = { bound: 'number of a shard', max: SHARD_SERIES_MAX }
-/** With more groups, families by owner are omitted. */
+/**
+ * The most groups for which metrics have a series per owning group. With more, they are omitted.
+ */
 export const OWNER_SERIES_MAX = 64

@@ -1,5 +1,6 @@
-// The metrics of a process, printed by prom-client: the catalog's families and its own about Node.
-// The Prometheus text format and OpenMetrics have a registry each; only OpenMetrics has exemplars.
+// Prints the metrics of a process with prom-client: the families of metric-catalog.ts, and
+// prom-client's own metrics about Node. The Prometheus text format and OpenMetrics have a registry
+// each; only OpenMetrics has exemplars.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { collectDefaultMetrics, type Metric, Registry, type RegistryContentType } from 'prom-client'
@@ -26,8 +27,9 @@ export interface MetricRegistry {
 /** The longest time that a scrape runs without yielding. */
 const SLICE_MS = 1
 /**
- * Defaults of prom-client that are omitted: lag is measured by process-metrics.ts, the handle
- * counts are misnamed as totals, and heap spaces would add two dozen unused series.
+ * The default metrics of prom-client that are omitted: event-loop lag is measured by
+ * process-metrics.ts, the handle counts are misnamed as totals, and heap spaces would add two dozen
+ * unused series.
  */
 const UNWANTED = /^nodejs_(eventloop_lag|active_|heap_space_)/
 const GC_SECONDS = [0.001, 0.01, 0.1, 1]
@@ -37,7 +39,7 @@ const GC_SECONDS = [0.001, 0.01, 0.1, 1]
  */
 const MONITOR_MS = 3_600_000
 
-/** `isBare` omits prom-client's process metrics. */
+/** Creates the registry of one kind of process. `isBare` omits prom-client's process metrics. */
 export function createRegistry<Kind extends ProcessKind>(
   kind: Kind,
   sources: Sources<Kind>,
@@ -97,7 +99,7 @@ async function scrape(registry: Registry<RegistryContentType>, format: Format): 
   return format === 'text' ? `${parts.join('\n\n')}\n` : `${parts.join('\n')}\n# EOF\n`
 }
 
-/** All that a registry needs of a metric; prom-client's types admit only its own classes. */
+/** The part of a metric that a registry uses. prom-client's own types admit only its classes. */
 type Collector = { readonly name: string; get(): object | Promise<object> }
 
 function register(collectors: readonly Collector[], format: Format): Registry<RegistryContentType> {

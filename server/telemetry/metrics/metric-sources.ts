@@ -8,7 +8,10 @@ import type { ProcessKind } from './metric-family.ts'
 
 /** A series of a counter or gauge. */
 export type Sample = { readonly labels: Readonly<Record<string, string>>; readonly value: number }
-/** A series of a histogram. `traceOf` maps an exemplar's mark to its trace id, or to null. */
+/**
+ * A series of a histogram. An exemplar is stored as a number (its *mark*, such as a slot), and
+ * `traceOf` maps that to a trace id, or to null.
+ */
 export type HistogramSeries = {
   readonly labels: Readonly<Record<string, string>>
   readonly histogram: Histogram | ExemplarHistogram
@@ -42,7 +45,7 @@ export function cachedFor<Value>(ms: number, read: () => Value): () => Value {
   }
 }
 
-/** Samples of one label. */
+/** Turns pairs of a label value and a number into samples with this one label. */
 export function* by(
   label: string,
   values: Iterable<readonly [value: string | number, number: number]>,

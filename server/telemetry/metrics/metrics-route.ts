@@ -1,4 +1,4 @@
-// `GET /metrics` of a node, with a token. scrape-listener.ts serves it without one.
+// A node's `GET /metrics`, which needs a token. scrape-listener.ts serves metrics without one.
 
 import type { Route } from '../../http/route.ts'
 import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-registry.ts'
@@ -29,7 +29,9 @@ export function metricsRoute(registry: MetricRegistry): Route {
   }
 }
 
-/** OpenMetrics if `Accept` weighs it at least as high as plain text, otherwise plain text. */
+/**
+ * Chooses OpenMetrics if `Accept` weighs it at least as high as plain text, otherwise plain text.
+ */
 export function formatFor(accept: string | undefined): Format {
   let openMetrics = 0
   let text = 0

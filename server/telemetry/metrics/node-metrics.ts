@@ -24,18 +24,22 @@ type OnShardkv = FamilyNameOn<'shardkv'>
 type OnShardmaster = FamilyNameOn<'shardmaster'>
 export type ShardkvSources = SourcesOf<Exclude<OnShardkv, CommonName>>
 export type ShardmasterSources = SourcesOf<Exclude<OnShardmaster, CommonName>>
-/** What one kind of node adds. */
+/** The metric sources that are specific to one kind of node. */
 export type OwnSources =
   | { readonly kind: 'shardkv'; readonly sources: ShardkvSources }
   | { readonly kind: 'shardmaster'; readonly sources: ShardmasterSources }
 
-/** The families with a common source. Each state machine counts its own sessions. */
+/**
+ * The families that both kinds of node read from the same source. `client_sessions` is excluded,
+ * because each state machine counts its own.
+ */
 export type CommonName = Exclude<Extract<OnShardkv, OnShardmaster>, 'client_sessions'>
 
 /** The parts of a node that its metrics are read from. */
 export type NodeNumbers = {
   readonly name: string
   readonly status: () => NodeStatus
+  /** Returns the number of requests that wait for the replica's reply. */
   readonly waiting: () => number
   readonly counters: HostCounters
   readonly traffic: Traffic
@@ -44,14 +48,14 @@ export type NodeNumbers = {
   readonly roundTrips: Histogram
   readonly storage: StorageMetrics
   readonly store: DurableStore & Partial<Pick<LmdbStore, 'layerBytes' | 'unmergedChanges'>>
-  /** Null with storage in memory. */
+  /** The write-ahead log, or null with `--storage memory`. */
   readonly wal: { stats(): WalStats } | null
-  /** Returns null if this node exports no traces. */
+  /** Returns the counters of the span export, or null if this node exports no traces. */
   readonly traces: () => TraceCounters | null
   readonly process: SourcesOf<ProcessFamilyName>
 }
 
-/** Call once the node is assembled. */
+/** Builds a node's metric registry. Call it once the node is assembled. */
 export function nodeRegistry(numbers: NodeNumbers, own: OwnSources): MetricRegistry {
   const common: SourcesOf<CommonName> = {
     ...requestSources(numbers),

@@ -37,7 +37,10 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
 
 const EAGER_OPS: ReadonlySet<string> = new Set(EAGER_HISTOGRAM_NAMES)
 
-/** A watch lasts as long as its client wants, and `other` mixes unrelated requests. */
+/**
+ * Whether an operation has a latency histogram. A watch lasts as long as its client wants, and
+ * `other` mixes unrelated requests.
+ */
 export function isTimed(op: string): boolean {
   return op !== 'watch' && op !== 'other'
 }
@@ -73,7 +76,7 @@ export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
   }
 }
 
-/** One series, or none with storage in memory. */
+/** One sample with the value, or none if there is no disk (`--storage memory`). */
 function ofDisk(value: number | undefined): readonly Sample[] {
   return value === undefined ? [] : [{ labels: {}, value }]
 }

@@ -45,10 +45,11 @@ export class PeerHistograms {
 }
 
 export class PaxosMetrics {
-  /** Named `origin outcome`. */
+  /** Finished instances, by origin and outcome. */
   readonly instances = new NamedCounts()
-  /** Durations of instances, with the slot as each exemplar's mark. */
+  /** The durations of instances that this leader began. Each exemplar stores its slot. */
   readonly ownInstances = new ExemplarHistogram(LATENCY_SECONDS)
+  /** The same for slots that a new leader inherited or filled with a no-op. */
   readonly settledInstances = new ExemplarHistogram(LATENCY_SECONDS)
   readonly queuePhase = new Histogram(LATENCY_SECONDS)
   readonly applyPhase = new Histogram(LATENCY_SECONDS)
@@ -57,11 +58,12 @@ export class PaxosMetrics {
   readonly peerAnswers = new PeerHistograms()
   readonly peerDurable = new PeerHistograms()
   readonly acceptorAnswers = new Histogram(ROUND_TRIP_SECONDS)
+  /** Messages of this replica that peers rejected, by phase. */
   readonly rejections = new NamedCounts()
-  /** Named `phase reason`. */
+  /** Messages of peers that this replica rejected, by phase and reason. */
   readonly refusals = new NamedCounts()
   readonly stepDowns = new NamedCounts()
-  /** All exported from the start, because an alert watches their increase. */
+  /** State comparisons by result. All three start at 0, because an alert watches their increase. */
   readonly comparisons = { equal: 0, different: 0, undecided: 0 }
   readonly elections = new NamedCounts()
   readonly electionDurations = new Histogram(LONG)
@@ -87,7 +89,7 @@ export class PaxosMetrics {
   readyAfter = 0
   private readonly startedAt: number
   private readonly nowMicros: () => number
-  /** Decided here and not applied yet, in order. */
+  /** The slots that were decided here and are not applied yet, in order. */
   private unapplied: { readonly slot: number; readonly decidedAt: number }[] = []
 
   constructor(nowMicros: () => number) {
@@ -102,7 +104,7 @@ export class PaxosMetrics {
     this.comparisons[isEqual ? 'equal' : different === null ? 'undecided' : 'different'] += 1
   }
 
-  /** The cases are ordered by frequency. */
+  /** Counts one event. The most frequent types are tested first. */
   on(event: PaxosEvent, micros: number): void {
     switch (event.type) {
       case 'applied':
@@ -193,7 +195,10 @@ export class PaxosMetrics {
     this.acceptorAnswers.add(answeredMicros / SECOND)
   }
 
-  /** Events are handled after the step's replies were sent, so the phase includes responding. */
+  /**
+   * Records the time from decision to apply. Events are handled after the step's replies were sent,
+   * so that time includes responding.
+   */
   private onApplied({ to }: Of<'applied'>): void {
     const { unapplied } = this
     const count = unapplied.findIndex(({ slot }) => slot > to)

@@ -23,7 +23,10 @@ type PaxosName =
 
 const SECOND = 1e6
 
-/** Trace id of a slot's instance in this group's log; null before the group formed. */
+/**
+ * Returns a function from a slot to the trace id of its instance. That function returns null until
+ * the group is bootstrapped.
+ */
 export function tracesOf({ status }: NodeNumbers): (slot: number) => string | null {
   return slot => {
     const { cluster, gid, formation } = status()
@@ -93,7 +96,7 @@ type StatusName =
   | 'paxos_ballot_round'
   | 'paxos_leader_contact_age_seconds'
 
-/** The histograms that have any value. Most nodes never use the others, and each is 18 series. */
+/** The histograms that have any value. Empty ones are omitted, since each would add 18 series. */
 function used(histograms: Readonly<Record<string, Histogram>>): (readonly [string, Histogram])[] {
   return Object.entries(histograms).filter(([, { counts }]) => counts.some(count => count > 0))
 }

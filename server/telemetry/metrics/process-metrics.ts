@@ -15,8 +15,8 @@ export type ProcessFamilyName =
   | 'event_loop_utilization_ratio'
 
 /**
- * The intervals at which timer lag is sampled. An idle process has no lag, so it is woken less
- * often.
+ * The intervals at which timer lag is sampled: while busy, while idle, and shortly after the
+ * process was frozen (freeze-meter.ts). An idle process has no lag, so it is woken less often.
  */
 const BUSY_SAMPLE_MS = 250
 const IDLE_SAMPLE_MS = 2_000
@@ -43,7 +43,8 @@ export function watchProcess(version: string): {
       const { utilization } = performance.eventLoopUtilization(now, sampled)
       sampled = now
       if (freezes.isSuspicious(firedAt)) return sampleIn(FROZEN_SAMPLE_MS)
-      // With jitter, or the timer could keep falling between periodic freezes.
+      // Add jitter to the interval. Otherwise the timer could always fall between periodic freezes,
+      // and miss them.
       sampleIn(
         (utilization > BUSY_SHARE ? BUSY_SAMPLE_MS : IDLE_SAMPLE_MS) * (0.75 + Math.random() / 2),
       )

@@ -14,7 +14,7 @@ import { formatFor, headersOf } from './metrics-route.ts'
 type Address = { readonly host: string; readonly port: number }
 export type ScrapeListener = { readonly port: number; close(): Promise<void> }
 
-/** Returns null if no address is configured. */
+/** Starts the listener and logs its URL. Returns null if no address is configured. */
 export async function openScrapes(
   registry: MetricRegistry,
   address: Address | undefined,

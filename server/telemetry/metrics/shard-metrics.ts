@@ -15,11 +15,13 @@ const SECOND = 1e6
 /** Bounds the adopted configurations that are tracked until they settle. Older ones are dropped. */
 const UNSETTLED_MAX = 1024
 
-/** A local shard, as `/v1/status` reports it. */
+/** A local shard, as `/v1/status` reports it. `peer` is the other group of its handoff, or 0. */
 export type HeldShard = { readonly shard: number; readonly phase: string; readonly peer: number }
 
 export class ShardMetrics {
+  /** The newest configuration that this replica has received as leader; -1 for none. */
   heard = -1
+  /** The newest configuration whose handoffs are all complete; -1 for none. */
   settled = -1
   readonly handoffs = { in: 0, out: 0 }
   readonly compared = { equal: 0, different: 0 }
@@ -31,20 +33,26 @@ export class ShardMetrics {
     sweep: new Histogram(LONG),
   } as const
   readonly reconfigurations = new Histogram(LONG)
-  /** Named `op result`. */
+  /** Configuration changes, by operation and result. */
   readonly changes = new NamedCounts()
   movedShards = 0
+  /** Outgoing handoffs that were cancelled. */
   cancelled = 0
+  /** Retried requests that their session deduplicated. */
   repeated = 0
+  /** Idle sessions that were retired. */
   retired = 0
+  /** Keys that were deleted because their TTL ended. */
   expired = 0
   /** Transactions whose coordinator is in this group, by outcome. */
   readonly atomic = { done: 0, failed: 0, late: 0 }
+  /** Shards that a forced recovery acted on, by outcome. */
   readonly reconciled = { suspended: 0, fenced: 0, resumed: 0, dropped: 0, lost: 0, reopened: 0 }
+  /** Transactions that a forced recovery left in doubt, by outcome. */
   readonly resolved = { committed: 0, aborted: 0, missing: 0 }
   readonly byKey = new KeyMetrics()
   private readonly gid: number
-  /** config → when it was adopted. */
+  /** Configuration number → when it was adopted, in µs. */
   private readonly adoptedAt = new Map<number, number>()
   /** Shard → when its handoff began, and when its current phase did. */
   private readonly moving = new Map<number, { readonly since: number; phaseSince: number }>()
@@ -126,7 +134,7 @@ export class ShardMetrics {
     if (this.adoptedAt.size > UNSETTLED_MAX && oldest !== undefined) this.adoptedAt.delete(oldest)
   }
 
-  /** A settled configuration also settles all older ones. */
+  /** Records how long this configuration, and all older ones, took to complete their handoffs. */
   private onSettled({ config }: Of<'configSettled'>, micros: number): void {
     this.settled = config
     for (const [num, at] of this.adoptedAt) {
@@ -136,14 +144,17 @@ export class ShardMetrics {
     }
   }
 
-  /** A shard that is frozen for group 0 stays here, and is not a handoff. */
+  /**
+   * Records that an outgoing shard was frozen. A shard frozen for group 0 (no owner) stays here,
+   * and is not a handoff.
+   */
   private onFrozen({ shard, to }: Of<'handoffFrozen'>, micros: number): void {
     const handoff = this.moving.get(shard)
     if (handoff !== undefined) handoff.phaseSince = micros
     else if (to !== 0) this.begin(shard, micros)
   }
 
-  /** A new shard, or one whose data had stayed here, is not counted as a handoff. */
+  /** Counts an incoming handoff, unless the shard is new or its data had stayed here. */
   private onInstalled({ shard, from }: Of<'handoffInstalled'>, micros: number): void {
     const handoff = this.moving.get(shard)
     this.moving.delete(shard)
@@ -181,8 +192,8 @@ export class ShardMetrics {
 
   /**
    * The age in seconds of the oldest unfinished handoff. Deleting a released shard is not counted,
-   * since no request waits for it. A handoff from before this process counts from the first scrape,
-   * and one that a snapshot has finished is dropped.
+   * since no request waits for it. A handoff that began before this process counts from the first
+   * scrape. Also forgets handoffs that ended without an event, as when a snapshot was installed.
    */
   oldestAge(held: readonly HeldShard[], micros: number): number {
     const inTransit = new Map(held.filter(isMoving).map(({ shard, phase }) => [shard, phase]))

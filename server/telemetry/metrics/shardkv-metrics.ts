@@ -12,7 +12,7 @@ import { isMoving, type ShardMetrics } from './shard-metrics.ts'
 
 export type ShardkvNumbers = KeyNumbers & {
   readonly status: () => ShardkvStatus
-  /** Shards of the cluster; 0 before the first configuration. */
+  /** Returns the cluster's number of shards, or 0 before the first configuration. */
   readonly shardCount: () => number
   readonly shards: ShardMetrics
 }

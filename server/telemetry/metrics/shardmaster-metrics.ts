@@ -11,7 +11,7 @@ import type { OwnSources, ShardmasterSources } from './node-metrics.ts'
 import type { ShardMetrics } from './shard-metrics.ts'
 
 export type ShardmasterNumbers = {
-  /** Returns null before the first configuration. */
+  /** Returns the latest configuration, or null before the first. */
   readonly config: () => Config | null
   readonly sessions: () => number
   readonly lastBackup?: () => LastBackup | undefined

@@ -7,21 +7,27 @@ import { RecentSyncs } from './recent-syncs.ts'
 
 export type DiskSpace = { readonly freeBytes: number; readonly sizeBytes: number }
 
-/** Caches the disk's free space, so that one scrape makes one system call. */
+/** How long the disk's free space is cached, so that one scrape makes one system call. */
 const SPACE_CACHE_MS = 500
 
 export class StorageMetrics {
   /** The data directory; null with storage in memory. */
   folder: string | null = null
-  /** When a diverged store that is still there was quarantined, in ms since 1970. */
+  /**
+   * Returns when the newest diverged store in the data directory was set aside, in ms since 1970;
+   * null if there is none.
+   */
   quarantinedAt: () => number | null = () => null
   readonly syncs = new Histogram(LATENCY_SECONDS)
   readonly recentSyncs = new RecentSyncs()
   syncedBytes = 0
   syncedRecords = 0
+  /** The durations of requested flushes, from the request until the store is durable. */
   readonly flushes = new Histogram(LATENCY_SECONDS)
+  /** The durations of single store flushes (*rounds*), whatever triggered them. */
   readonly rounds = new Histogram(LATENCY_SECONDS)
   roundBytes = 0
+  /** The store flushes that failed because the disk was full. */
   fullRounds = 0
   private held: { readonly space: DiskSpace; readonly untilMs: number } | null = null
 

@@ -1,6 +1,6 @@
-// The schemas of the archive's responses, against which its client validates them. Times are whole
-// µs since 1970 and durations are µs, unless the name says otherwise. Null means that the span does
-// not have the value.
+// The schemas of the trace archive's responses, against which its client validates them. A *line*
+// is a summary row in a listing. Times are whole µs since 1970 and durations are µs, unless the
+// name says otherwise. Null means that the span does not have the value.
 
 import * as z from 'zod'
 import { RETENTION_CLASSES } from './retention-classes.ts'
@@ -8,7 +8,7 @@ import { RETENTION_CLASSES } from './retention-classes.ts'
 export { RETENTION_CLASSES }
 
 const whole = z.int()
-const known = whole.nullable()
+const nullableInt = whole.nullable()
 const text = z.string().nullable()
 
 const scalar = z.union([z.string(), z.number(), z.boolean()])
@@ -22,16 +22,16 @@ export const archivedSpan = z.object({
   kind: z.enum(['unspecified', 'internal', 'server', 'client', 'producer', 'consumer']),
   startMicros: whole,
   durationMicros: whole,
-  /** The process that wrote it: `service.instance.id`. */
+  /** The process that wrote the span (OTLP's `service.instance.id`). */
   node: z.string(),
-  /** `service.name`. */
+  /** The kind of that process (OTLP's `service.name`). */
   service: z.string(),
-  gid: known,
-  replica: known,
+  gid: nullableInt,
+  replica: nullableInt,
   status: z.enum(['unset', 'ok', 'error']),
   statusMessage: text,
   attributes,
-  /** In order of time. */
+  /** The span's events, in order of time. */
   events: z.array(z.object({ name: z.string(), atMicros: whole, attributes })),
   links: z.array(ids),
 })
@@ -44,38 +44,38 @@ export const instanceLine = z.object({
   startMicros: whole,
   durationMicros: whole,
   node: z.string(),
-  replica: known,
+  replica: nullableInt,
   ballot: text,
-  /** own | inherited | noop. */
+  /** Where the value came from: `own` (this leader), `inherited` (an earlier one) or `noop`. */
   origin: text,
-  /** accept_only | full. */
+  /** Which Paxos phases ran: `accept_only`, or `full` with a prepare phase. */
   path: text,
   outcome: text,
-  commands: known,
-  bytes: known,
-  quorum: known,
-  members: known,
-  /** Offsets in the span at which the slot was proposed, decided and applied. */
-  proposedMicros: known,
-  decidedMicros: known,
-  appliedMicros: known,
+  commands: nullableInt,
+  bytes: nullableInt,
+  quorum: nullableInt,
+  members: nullableInt,
+  /** The times from the span's start until the slot was proposed, decided and applied. */
+  proposedMicros: nullableInt,
+  decidedMicros: nullableInt,
+  appliedMicros: nullableInt,
   /** Acceptors whose answer is in the span, in order of arrival. */
   acceptors: z.array(
     z.object({
       acceptor: whole,
-      /** From the start of the span until its answer had arrived. */
+      /** The time from the span's start until the acceptor's answer arrived. */
       atMicros: whole,
-      /** By its own clock, from receipt until its record was durable. */
-      durableMicros: known,
+      /** The time from receiving the accept until it was durable, by the acceptor's clock. */
+      durableMicros: nullableInt,
       madeQuorum: z.boolean(),
     }),
   ),
 })
 
-/** What one side of a handoff wrote. */
+/** The span that one side of a handoff wrote, in summary. */
 export const handoffSide = z.object({
   spanId: z.string(),
-  gid: known,
+  gid: nullableInt,
   node: z.string(),
   startMicros: whole,
   durationMicros: whole,
@@ -91,31 +91,31 @@ export const handoffLine = z.object({
   traceId: z.string(),
   config: whole,
   shard: whole,
-  from: known,
-  to: known,
-  /** From the earliest start to the latest end of the two sides. */
+  from: nullableInt,
+  to: nullableInt,
+  /** The start and duration cover both sides, from the earliest start to the latest end. */
   startMicros: whole,
   durationMicros: whole,
   /** How long the shard was unavailable to clients. */
-  pauseMicros: known,
-  keys: known,
-  bytes: known,
-  chunks: known,
+  pauseMicros: nullableInt,
+  keys: nullableInt,
+  bytes: nullableInt,
+  chunks: nullableInt,
   outcome: text,
   giver: handoffSide.nullable(),
   taker: handoffSide.nullable(),
 })
 
-/** An election, leader, configuration, recovery, snapshot or catch-up. */
+/** An entry of the timeline: an election, leader, configuration, recovery, snapshot or catch-up. */
 export const timelineLine = z.object({
   ...ids.shape,
   name: z.string(),
   startMicros: whole,
   durationMicros: whole,
   node: z.string(),
-  gid: known,
-  replica: known,
-  config: known,
+  gid: nullableInt,
+  replica: nullableInt,
+  config: nullableInt,
   outcome: text,
   status: archivedSpan.shape.status,
   /** What happened, in a few words. */
@@ -129,17 +129,17 @@ export const spanLine = z.object({
   startMicros: whole,
   durationMicros: whole,
   node: z.string(),
-  gid: known,
-  replica: known,
-  slot: known,
-  shard: known,
-  config: known,
+  gid: nullableInt,
+  replica: nullableInt,
+  slot: nullableInt,
+  shard: nullableInt,
+  config: nullableInt,
   outcome: text,
   status: archivedSpan.shape.status,
 })
 
 const page = {
-  /** Where the next page begins, for `before`; null where there is none. */
+  /** The cursor to pass as `before` for the next page, or null on the last page. */
   next: text,
   /** The search ran out of time, so there may be more results. */
   isPartial: z.boolean(),
@@ -168,7 +168,7 @@ export const requestAnswer = z.object({
 export const slowRequestsAnswer = z.object({ requests: z.array(archivedSpan), ...page })
 export const scanAnswer = z.object({
   spans: z.array(archivedSpan),
-  /** The interval by the archive's clock. Later pages should ask for exactly this one. */
+  /** The scanned interval, by the archive's clock. Requests for later pages should repeat it. */
   fromMicros: whole,
   toMicros: whole,
   next: page.next,
@@ -181,7 +181,7 @@ const classRetention = z.object({
   spans: whole,
   bytes: whole,
   /** Start of the oldest span of the class. */
-  oldestMicros: known,
+  oldestMicros: nullableInt,
 })
 
 export const archiveStatus = z.object({
@@ -189,16 +189,16 @@ export const archiveStatus = z.object({
   schemaVersion: whole,
   spans: whole,
   bytes: whole,
-  /** Start of the oldest and the newest span kept. */
-  oldestMicros: known,
-  newestMicros: known,
+  /** The start times of the oldest and the newest span kept. */
+  oldestMicros: nullableInt,
+  newestMicros: nullableInt,
   segments: whole,
   /** Spans by outcome since this process started. */
   fates: z.object({ stored: whole, duplicate: whole, rejected: whole, expired: whole }),
   bounds: z.object({ bytesMax: whole, ageMsMax: whole }),
   /** Why the archive currently rejects spans, such as a full disk; null if it accepts them. */
   refusing: text,
-  /** Absent in earlier releases. */
+  /** What each retention class holds. Archives of earlier releases omit it. */
   retention: z.array(classRetention).optional(),
 })
 

@@ -12,7 +12,7 @@ import { ProtobufReader } from './protobuf.ts'
 export type OtlpRequest = {
   readonly url: string
   readonly agent: Agent
-  /** Must include Content-Type. */
+  /** The request's headers, which must include Content-Type. */
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
   /** The deadline for the whole exchange, including the response. */
@@ -20,13 +20,16 @@ export type OtlpRequest = {
   readonly onHeaders?: (headers: IncomingMessage['headers']) => void
 }
 
-/** A longer response is truncated. */
+/** The size at which reading a response stops. */
 const ANSWER_BYTES_MAX = 64 * 1024
 /** Caps the receiver's `Retry-After`. */
 const RETRY_AFTER_MS_MAX = 3_600_000
 const REASON_LENGTH_MAX = 300
 
-/** Never rejects. Redirects are not followed, since headers with secrets would be sent along. */
+/**
+ * Posts a batch of spans. The promise never rejects. Redirects are not followed, since headers with
+ * secrets would be sent along.
+ */
 export function postSpans(options: OtlpRequest): Promise<Sent> {
   const { url, agent, body, timeoutMs } = options
   const headers = { ...options.headers, 'Content-Length': String(body.byteLength) }
@@ -101,18 +104,18 @@ const ALL_ACCEPTED: Accepted = { type: 'sent', rejected: 0, reason: '' }
 function messageOf({ response, body }: HttpResponse): Accepted {
   const { 'content-type': type = '', 'content-encoding': coding } = response.headers
   if (body.length === 0) return ALL_ACCEPTED
-  const isGood = (response.statusCode ?? 0) < 300
+  const isSuccess = (response.statusCode ?? 0) < 300
   try {
     const plain = coding === 'gzip' ? gunzipSync(body, { maxOutputLength: ANSWER_BYTES_MAX }) : body
     if (/^application\/json\b/i.test(type)) return fromJson(JSON.parse(plain.toString()))
     if (/^application\/problem\+json\b/i.test(type)) {
       return { ...ALL_ACCEPTED, reason: String(JSON.parse(plain.toString()).detail ?? '') }
     }
-    if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isGood)
+    if (/^application\/x-protobuf\b/i.test(type)) return fromProtobuf(plain, isSuccess)
   } catch {
     // An unreadable body is handled below, like one of an unknown type.
   }
-  return isGood
+  return isSuccess
     ? { ...ALL_ACCEPTED, reason: 'the response is not OTLP: is it a collector?' }
     : ALL_ACCEPTED
 }
@@ -125,16 +128,20 @@ function fromJson(answer: unknown): Accepted {
   return { type: 'sent', rejected: Number(rejectedSpans) || 0, reason: String(errorMessage) }
 }
 
-/** A Status has its message in field 2. A success response nests its partial result in field 1. */
-function fromProtobuf(body: Buffer, isGood: boolean): Accepted {
+/**
+ * Parses a protobuf response. An error (a Status) has its message in field 2; a success has its
+ * partial result in field 1.
+ */
+function fromProtobuf(body: Buffer, isSuccess: boolean): Accepted {
   const reader = new ProtobufReader(body)
   let accepted = ALL_ACCEPTED
   while (reader.next()) {
-    if (isGood && reader.field === 1) {
+    if (isSuccess && reader.field === 1) {
       const outer = reader.enter()
       accepted = partOf(reader)
       reader.leave(outer)
-    } else if (!isGood && reader.field === 2) accepted = { ...ALL_ACCEPTED, reason: reader.text() }
+    } else if (!isSuccess && reader.field === 2)
+      accepted = { ...ALL_ACCEPTED, reason: reader.text() }
     else reader.skip()
   }
   return accepted

@@ -9,45 +9,50 @@ import type { AttributeValue } from './archive-responses.ts'
  * to 1 GB.
  */
 export const BODY_BYTES_MAX = 64 * 1024 * 1024
-/** Spans in one request: about as many as fit into the largest JSON body. */
+/** The most spans in one request: about as many as fit into the largest JSON body. */
 export const SPANS_MAX = 250_000
 /**
- * Events in one request; further ones are dropped. Two bytes of a body can become an object in
- * memory.
+ * The most span events in one request; further ones are dropped. The limit protects memory, since
+ * two bytes of a body can become an object.
  */
 export const EVENTS_OF_REQUEST_MAX = 200_000
-/** Limits per span; the excess is dropped. An instance may link to many requests. */
+/**
+ * Limits per span; the excess is dropped. The link limit is high because the span of a Paxos
+ * instance may link to many requests.
+ */
 export const ATTRIBUTES_MAX = 64
 export const EVENTS_MAX = 512
 export const LINKS_MAX = 1024
-/** Attributes of all events of one span together: four per event on average. */
+/** The most attributes in all events of one span together: four per event on average. */
 export const EVENT_ATTRIBUTES_MAX = 2_048
-/** Elements of an array value, and the nesting depth of a value that is kept as text. */
+/** The most elements of an array value. */
 export const ELEMENTS_MAX = 64
+/** The deepest nesting of a value that is kept as text. */
 export const VALUE_DEPTH_MAX = 4
-/** UTF-16 units; longer ones are cut. */
+/** The longest name and the longest text, in UTF-16 units. Longer ones are cut. */
 export const NAME_LENGTH_MAX = 128
 export const TEXT_LENGTH_MAX = 2_048
 /** How far a sender's clock may be ahead of the archive's, in ms. */
 export const AHEAD_MS_MAX = 600_000
-/** In µs. A longer span has a wrong start or end time. */
+/** The longest plausible span. A longer one has a wrong start or end time, and is rejected. */
 export const DURATION_MICROS_MAX = 30 * 24 * 3_600 * 1e6
 
-/** Alternating keys and values, which costs half as much as an object per event. */
+/** Attributes as alternating keys and values, which costs half as much as an object per event. */
 export type AttributeList = readonly AttributeValue[]
 
 export type OtlpSpan = {
-  /** 32 and 16 lower-case hex digits, not all zero. */
+  /** The trace id: 32 lower-case hex digits, not all zero. */
   readonly traceId: string
+  /** The span id: 16 lower-case hex digits, not all zero. */
   readonly spanId: string
-  /** '' for none. */
+  /** The parent's span id, or '' for a root span. */
   readonly parentSpanId: string
   readonly name: string
   /** OTLP's SpanKind, 0–5. */
   readonly kind: number
   readonly startMicros: number
   readonly durationMicros: number
-  /** 0 unset, 1 ok, 2 error. */
+  /** OTLP's status code: 0 unset, 1 ok, 2 error. */
   readonly status: number
   readonly statusMessage: string
   readonly attributes: AttributeList

@@ -11,7 +11,7 @@ const VALUES = { values: 1 } as const
 
 /** An upper bound on the bytes of a tag, a length and a number together. */
 const FIELD_BYTES_MAX = 32
-/** Bounds the cache of attribute names, which other instrumentation may choose freely. */
+/** The most attribute names that are cached, since nothing else bounds their number. */
 const KEYS_MAX = 256
 const LENGTH_BYTES = 4
 
@@ -61,7 +61,10 @@ export class ProtobufWriter {
     this.at = this.bytes.writeUInt32LE(value, this.at)
   }
 
-  /** Writes µs as ns, in two halves, since the ns exceed a double's precision. */
+  /**
+   * Writes a time in µs as a fixed64 of ns. It is computed in two 32-bit halves, since the ns
+   * exceed a double's precision.
+   */
   nanos(field: number, micros: number): void {
     this.reserve(FIELD_BYTES_MAX)
     this.tag(field, WIRE.fixed64)
@@ -171,7 +174,7 @@ export class ProtobufWriter {
   /** Copies short ASCII text in a loop, which is faster than a call into Node. */
   private characters(value: string, length: number): void {
     const { bytes } = this
-    if (length !== value.length || length > SHORT) {
+    if (length !== value.length || length > SHORT_TEXT_LENGTH) {
       this.at += bytes.write(value, this.at, 'utf8')
       return
     }
@@ -198,10 +201,10 @@ export class ProtobufWriter {
   }
 }
 
-const SHORT = 32
+const SHORT_TEXT_LENGTH = 32
 
 function lengthOf(text: string): number {
-  if (text.length > SHORT) return Buffer.byteLength(text)
+  if (text.length > SHORT_TEXT_LENGTH) return Buffer.byteLength(text)
   for (let index = 0; index < text.length; index++) {
     if (text.charCodeAt(index) > 0x7f) return Buffer.byteLength(text)
   }

@@ -11,6 +11,7 @@ const TABLE_SLOTS = 4096
 const TABLE_TEXT_BYTES = 32
 
 export class ProtobufReader {
+  /** The offset of the next byte to read. */
   at = 0
   /** End of the message that is being read. */
   end: number
@@ -53,7 +54,7 @@ export class ProtobufReader {
     throw new BadBody('a number is longer than ten bytes')
   }
 
-  /** The number of a varint field. */
+  /** Reads the value of the current field, which must be a varint. */
   unsigned(): number {
     this.expect(WIRE.varint)
     return this.varint()
@@ -75,7 +76,7 @@ export class ProtobufReader {
     return this.view.getFloat64(at, true)
   }
 
-  /** A fixed64 of nanoseconds as whole microseconds, exact. */
+  /** Reads a fixed64 of nanoseconds, and returns it as whole µs without rounding errors. */
   micros(): number {
     this.expect(WIRE.fixed64)
     const at = this.skipped(8)

@@ -1,6 +1,7 @@
-// The archive's retention classes. ops/archive/retention.ts has the policy.
+// The classes by which the trace archive decides how long to keep a span. The policy is in
+// ops/archive/retention.ts.
 
-/** Segments store a position in this list: only append to it. */
+/** The archive's files store positions in this list, so only append to it. */
 export const RETENTION_CLASSES = [
   'rare',
   'failed',

@@ -10,7 +10,8 @@ export const SPAN = {
   /** One Paxos instance, written by the leader that proposed in its slot; root of its own trace. */
   instance: 'paxos.instance',
   /**
-   * An acceptor's view of one instance, written if it rejected or was slow, or during a deep trace.
+   * An acceptor's view of one instance. It is written if the acceptor rejected or was slow, or
+   * while an operator has turned on deep tracing.
    */
   accept: 'paxos.accept',
   election: 'paxos.election',
@@ -24,7 +25,7 @@ export const SPAN = {
   catchUp: 'paxos.catch_up',
   /** A snapshot transfer between two replicas. */
   snapshot: 'paxos.snapshot',
-  /** A replica's start: log read, store opened, until it is ready. */
+  /** A replica's start, from reading its log and store until it is ready. */
   recovery: 'node.recovery',
   /**
    * One group's progress through one configuration: received, logged, and all handoffs complete.
@@ -53,28 +54,28 @@ export const SPAN = {
 export const AUDIT_CHECKS = ['quorum', 'ownership', 'configuration', 'state', 'handoff'] as const
 
 /**
- * A header of the archive's response to an export: the audit's logical time
- * (traces/ownership-reports.ts).
+ * A header of the archive's response to an export. It holds the archive's logical clock, by which
+ * the audit orders ownership reports (traces/ownership-reports.ts).
  */
 export const AUDIT_STAMP_HEADER = 'Shardglass-Audit-Stamp'
 
 export type SpanName = (typeof SPAN)[keyof typeof SPAN]
 
-/** Attributes. Times in µs, sizes in bytes, unless the name says otherwise. */
+/** Attribute names. Times are in µs and sizes in bytes, unless the name says otherwise. */
 export const ATTR = {
   // Resource attributes, which identify the writing process. Beside them are service.name (shardkv
   // or shardmaster), service.namespace (the cluster) and service.instance.id (kv1a or host:port).
   group: 'shardglass.group',
   replica: 'shardglass.replica',
-  /** Set by the archive on a span that came without the peer token: the name of its token. */
+  /** The name of the token that sent a span. The archive sets it unless that was the peer token. */
   sender: 'shardglass.sender',
   // Attributes of instances.
   slot: 'shardglass.slot',
-  /** `round.replica`. */
+  /** The ballot, as `round.replica`. */
   ballot: 'shardglass.ballot',
-  /** own | inherited | noop. */
+  /** Where the value came from: `own` (this leader), `inherited` (an earlier one) or `noop`. */
   origin: 'shardglass.origin',
-  /** accept_only (phase 1 was done for all slots before) | full. */
+  /** Which phases ran: `accept_only` (the election's phase 1 covered the slot) or `full`. */
   path: 'shardglass.path',
   commands: 'shardglass.batch.commands',
   bytes: 'shardglass.batch.bytes',
@@ -84,22 +85,22 @@ export const ATTR = {
   acceptor: 'shardglass.acceptor',
   /** The delay between the proposal and the accept to this acceptor, if it was sent later. */
   asked: 'shardglass.asked_us',
-  /** From receipt to the durable record, on the acceptor's clock. */
+  /** The time from receiving the accept until it was durable, on the acceptor's clock. */
   durable: 'shardglass.durable_us',
-  /** From receipt until the response was sent, on the acceptor's clock. */
+  /** The time from receiving the accept until the response was sent, on the acceptor's clock. */
   answered: 'shardglass.answered_us',
   isQuorum: 'shardglass.made_quorum',
   /** The ballot that a rejecting acceptor had promised. */
   promised: 'shardglass.promised',
-  /** ok | a reason in words (ballot, lease, behind, noQuorum, …). */
+  /** How the operation ended: `ok`, or a reason such as `ballot`, `lease` or `noQuorum`. */
   outcome: 'shardglass.outcome',
   reason: 'shardglass.reason',
   // Attributes of handoffs and configurations.
   shard: 'shardglass.shard',
   config: 'shardglass.config',
   /**
-   * Handoffs: giver (source) or taker (destination). Transactions: home (coordinator), other or
-   * waiter.
+   * The writer's role. In a handoff: `giver` (source) or `taker` (destination). In a transaction:
+   * `home` (coordinator), `other` (participant) or `waiter` (waiting for a lock).
    */
   side: 'shardglass.side',
   from: 'shardglass.from_group',
@@ -111,7 +112,7 @@ export const ATTR = {
   isLeader: 'shardglass.is_leader',
   gained: 'shardglass.shards.gained',
   lost: 'shardglass.shards.lost',
-  /** join | leave | move. */
+  /** The operation of a configuration change (`join`, `leave`, `move`, …) or of a request. */
   op: 'shardglass.op',
   actor: 'shardglass.actor',
   moved: 'shardglass.shards.moved',
@@ -119,17 +120,18 @@ export const ATTR = {
   // Attributes of requests. A key appears only as a keyed hash.
   keyHash: 'shardglass.key_hash',
   /**
-   * The keys of a slow or failed batch or transaction, comma-separated. Absent if there are too
-   * many.
+   * The hashes of the keys of a slow or failed batch or transaction, comma-separated. Absent if
+   * there are too many.
    */
   keyHashes: 'shardglass.key_hashes',
   shards: 'shardglass.shards',
-  /** The group that should have served a request that has no slot. */
+  /** The group that should have served a request which reached no slot. */
   targetGroup: 'shardglass.target_group',
-  /** The first part of the span: the client's earlier attempts, and their main error. */
+  /** The time that the client spent on earlier attempts, which is the first part of the span. */
   retried: 'shardglass.retried_us',
+  /** The main error of those earlier attempts. */
   retryCause: 'shardglass.retry_cause',
-  /** quorum | lease | stale | log. */
+  /** How a read was served: `quorum`, `lease`, `stale` or `log`. */
   readPath: 'shardglass.read_path',
   attempts: 'shardglass.attempts',
   /** The duration of one attempt. */
@@ -137,8 +139,9 @@ export const ATTR = {
   /** The group and slot that decided a write, or the last slot that a read saw. */
   decidedGroup: 'shardglass.decided.group',
   decidedSlot: 'shardglass.decided.slot',
-  // A thinned instance has these instead of events. `acceptors` is a comma-separated list of
-  // `replica:arrival/durable/answered[/asked]` in µs. All times are relative to the span's start.
+  // Under load, an instance's span is *thinned*: it has these attributes instead of events.
+  // `acceptors` is a comma-separated list of `replica:arrival/durable/answered[/asked]` in µs. The
+  // arrivals and the three other attributes count from the span's start.
   acceptors: 'shardglass.acceptors',
   proposedAfter: 'shardglass.proposed_us',
   decidedAfter: 'shardglass.decided_us',
@@ -154,7 +157,7 @@ export const ATTR = {
   /** The voters after and before a membership change: `0, 1, 3`. */
   voters: 'shardglass.voters',
   votersBefore: 'shardglass.voters.before',
-  /** log | snapshot. */
+  /** The source of a catch-up: `log` or `snapshot`. */
   source: 'shardglass.source',
   peer: 'shardglass.peer',
   peerGroup: 'shardglass.peer.group',
@@ -173,11 +176,12 @@ export const ATTR = {
   sequence: 'shardglass.sequence',
   stamp: 'shardglass.stamp',
   shardCount: 'shardglass.shards.count',
-  /** `0-31,40`. */
+  /** The shards that a group serves, as ranges such as `0-31,40`. */
   served: 'shardglass.shards.served',
   comparisons: 'shardglass.comparisons',
-  /** Replicas in the latest comparison, and those that differ from the majority. */
+  /** The replicas in the latest comparison. */
   compared: 'shardglass.replicas.compared',
+  /** The compared replicas that differ from the majority. */
   different: 'shardglass.replicas.different',
   sourceChecksum: 'shardglass.checksum.source',
   destinationChecksum: 'shardglass.checksum.destination',
@@ -233,8 +237,9 @@ export const EVENT = {
    */
   recovered: 'recovered',
   ready: 'ready',
-  /** Ownership: shards served without a break since the previous report, and the other served ones. */
+  /** Ownership: the shards served without a break since the previous report. */
   stillServes: 'still_serves',
+  /** Ownership: the other shards that are served now. */
   serves: 'serves',
 } as const
 
@@ -263,14 +268,15 @@ export function electionTraceId(log: LogName, ballot: string): string {
   return digest('election', log.cluster, log.gid, log.formation, ballot).slice(0, 32)
 }
 
-/** `number` counts the membership changes of the log. */
+/** The trace of a membership change. `number` counts the log's membership changes. */
 export function membersTraceId(log: LogName, number: number): string {
   return digest('members', log.cluster, log.gid, log.formation, number).slice(0, 32)
 }
 
 /**
- * The id begins with 16 bits for the log and 32 for the slot, so that consecutive slots are
- * adjacent in the archive's index and inserts append to it. The rest is a hash.
+ * The trace of an instance. Its id begins with 16 bits for the log and 32 for the slot, so that
+ * consecutive slots are adjacent in the archive's index and inserts append to it. The rest is a
+ * hash.
  */
 export function instanceTraceId(log: LogName, slot: number): string {
   const { cluster, gid, formation } = log
@@ -280,7 +286,7 @@ export function instanceTraceId(log: LogName, slot: number): string {
 
 let latest: { readonly log: LogName; readonly mark: string } | null = null
 
-/** Caches the last log's prefix, since a node requests its own for every slot. */
+/** The 16-bit prefix of a log's trace ids. The last one is cached, since every slot needs it. */
 function logMark(log: LogName): string {
   if (latest?.log !== log) {
     latest = { log, mark: digest('log', log.cluster, log.gid, log.formation).slice(0, 4) }
@@ -324,7 +330,7 @@ function digest(...parts: readonly (string | number)[]): string {
   return sha256(parts.join('/'))
 }
 
-/** `crypto.hash` (Node 20.12 and later) takes half the time. */
+/** SHA-256 in hex. Uses `crypto.hash` where available (Node 20.12), which takes half the time. */
 function sha256(text: string): string {
   if (typeof crypto.hash === 'function') return crypto.hash('sha256', text, 'hex')
   return crypto.createHash('sha256').update(text).digest('hex')

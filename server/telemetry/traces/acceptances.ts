@@ -1,5 +1,6 @@
-// An acceptor's own spans, written for rejected or slow accepts, and for all during a deep trace.
-// Otherwise its timings travel in its responses, and appear in the leader's span.
+// An acceptor's own spans. They are written for rejected or slow accepts, and for all accepts while
+// an operator has turned on deep tracing. Otherwise the acceptor's timings travel in its responses,
+// and appear in the leader's span.
 
 import { type Ballot, formatBallot } from '../../paxos/ballot.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
@@ -44,7 +45,9 @@ export class Acceptances {
     })
   }
 
-  /** `acceptor` is set when a leader writes the span for another replica's late response. */
+  /**
+   * Writes a span. `acceptor` is set when a leader writes it for another replica's late response.
+   */
   emit(fields: {
     readonly slot: number
     readonly acceptor?: number

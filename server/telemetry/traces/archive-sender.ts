@@ -18,12 +18,12 @@ export type ArchiveReceiver = {
   readonly peerTokens: PeerTokens
 }
 
-/** Takes the audit's stamp from each response of the archive. */
+/** Receives the archive's logical clock from each response (see ownership-reports.ts). */
 export type OnStamp = (stamp: string) => void
 
 const SEND_MS_MAX = 3_000
 
-/** Encoding this many instances takes 0.3 ms. */
+/** The spans that are encoded before yielding to the event loop, which takes about 0.3 ms. */
 const SLICE_SPANS = 64
 
 export function archiveSender(
@@ -43,7 +43,7 @@ export function archiveSender(
   }
 }
 
-/** Concatenated protobuf messages form one message with the fields of all. */
+/** Encodes a batch in slices. Concatenated protobuf messages form one message with all fields. */
 async function encoded(batch: readonly Queued[], encoder: SpanEncoder): Promise<Uint8Array> {
   const parts: Uint8Array[] = []
   for (let from = 0; from < batch.length; from += SLICE_SPANS) {

@@ -1,4 +1,5 @@
-// Converts a node's spans to the shape of the archive's responses, so that one client reads both.
+// Converts a node's recent spans to the shape of the archive's responses, so that one client can
+// read from a node or from the archive.
 
 import type { z } from 'zod'
 import type { archivedSpan, instanceLine } from '../otlp/archive-responses.ts'

@@ -1,5 +1,6 @@
-// Evidence for the audit that comes from events: configuration digests, state comparisons and
-// handoff checksums. A span's id depends on what it claims, so conflicting claims are all stored.
+// Spans that serve as evidence for the archive's audit: configuration digests, state comparisons
+// and handoff checksums. A span's id depends on its content, so the archive drops exact repeats but
+// stores all spans that contradict each other.
 
 import type { Event } from '../../base/contract.ts'
 import { ATTR, auditTraceId, SPAN, spanIdOf } from '../otlp/span-model.ts'
@@ -9,7 +10,7 @@ import type { SpanContext } from './span-context.ts'
 
 type Of<Type extends Event['type']> = Extract<Event, { type: Type }>
 
-/** Comparisons that find no difference share one span for this long. */
+/** Comparisons that find no difference are summarized in at most one span per this interval. */
 const COMPARISONS_MICROS = 10_000_000
 
 export class AuditSpans {
@@ -79,7 +80,7 @@ type Claim = Pick<Span, 'name' | 'traceId' | 'attributes'> & {
   readonly differs?: boolean
 }
 
-/** A span without duration. */
+/** Builds a span of evidence, which has no duration. */
 export function auditSpan(context: SpanContext, claim: Claim): SpanSource {
   const { name, traceId, events = [], differs = false } = claim
   const attributes = {

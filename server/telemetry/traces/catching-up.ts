@@ -85,7 +85,7 @@ export class CatchingUp {
     if (event.isLevel || catchUp.chunks.length >= CHUNKS_MAX) this.end(catchUp)
   }
 
-  /** Call after the events of each step. */
+  /** Ends a catch-up that has gone quiet. Call it after the events of each step. */
   settle(): void {
     const { catchUp } = this
     if (catchUp !== null && this.context.now - catchUp.lastAt > QUIET_MICROS) this.end(catchUp)

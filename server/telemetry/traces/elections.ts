@@ -12,7 +12,9 @@ import type { SpanContext } from './span-context.ts'
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 type Ended = Of<'electionWon'> | Of<'electionLost'>
 
-/** A partitioned replica retries for ever, so its timeouts get only one span per this interval. */
+/**
+ * The least time between spans for unanswered elections. A partitioned replica retries for ever.
+ */
 const TIMEOUTS_SPAN_MICROS = 10_000_000
 
 export class Elections {
@@ -51,7 +53,8 @@ export class Elections {
   onLost(event: Of<'electionLost'>): void {
     const { context } = this
     const { reason, preparedAt } = event
-    // It timed out before sending prepares, while it was still asking for support.
+    // The election timed out before any prepare was sent, while the candidate was still asking
+    // peers for support.
     const isUnanswered = preparedAt === 0 && reason === 'timeout'
     if (isUnanswered) {
       this.timeouts += 1
@@ -86,7 +89,7 @@ export class Elections {
     )
   }
 
-  /** Only the proposing leader writes the span, although every replica sees the change. */
+  /** Writes the span of a membership change. Every replica sees it; only its proposer writes it. */
   onMembers({ slot, formation, before, proposedAt }: Of<'membersChanged'>): void {
     const { context } = this
     if (proposedAt === null) return
@@ -119,8 +122,8 @@ export class Elections {
   }
 
   /**
-   * A loser may retry with the same ballot. With equal ids, the archive would drop the second span
-   * as a duplicate.
+   * The span id of a lost election. It includes the start time, because a loser may retry with the
+   * same ballot, and the archive would drop a second span with the same id.
    */
   private lostSpanId(traceId: string, startedAt: number): string {
     return spanIdOf(`election/${traceId}/${this.context.author}/${startedAt}`)

@@ -16,7 +16,9 @@ import { OwnershipReports } from './ownership-reports.ts'
 import type { SpanContext } from './span-context.ts'
 import { TransactionSpans } from './transactions.ts'
 
-/** The events of every slot, which are dispatched first. */
+/**
+ * The events that occur for single slots. They are dispatched first, and skipped during a pause.
+ */
 type Frequent =
   | 'acceptAnswered'
   | 'applied'
@@ -32,7 +34,7 @@ export class EventSpans {
   readonly ownership: OwnershipReports
   /** Until this time in µs of the core's clock, the events of single slots are not traced. */
   pausedUntil = Number.NEGATIVE_INFINITY
-  /** The instances that ended while tracing was paused. */
+  /** The number of instances that ended while tracing was paused. */
   missed = 0
   private readonly context: SpanContext
   private readonly elections: Elections
@@ -191,7 +193,7 @@ export class EventSpans {
         return this.audit.onStatesCompared(event)
       case 'shardCompared':
         return this.audit.onShardCompared(event)
-      // For metrics alone.
+      // These events get only metrics or log lines.
       case 'keySampled':
       case 'keyConflicted':
       case 'requestRepeated':

@@ -1,6 +1,7 @@
-// The spans of a handoff, one for each side, in one computed trace. Both begin at the
-// configuration. The source's (`giver`) ends when the shard is deleted, and the destination's
-// (`taker`) when it serves.
+// The spans of a handoff, one for each side. Both sides compute the same trace id from the
+// configuration and shard. Each span begins when its group adopts the configuration. The source's
+// span (side `giver`) ends when it has deleted the shard, and the destination's (`taker`) when it
+// serves the shard.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import { ATTR, EVENT, handoffTraceId, SPAN, spanIdOf } from '../otlp/span-model.ts'
@@ -25,7 +26,7 @@ type Move = {
   isReleased: boolean
 }
 
-/** Further chunks are only counted. */
+/** The most chunks that get an event in the span. Further chunks are only counted. */
 const CHUNK_EVENTS_MAX = 64
 /** Bounds the open handoffs, including those whose end was never seen. */
 const MOVES_MAX = 4096

@@ -1,13 +1,13 @@
 // Spans for events that every replica of a group sees; only the leader writes them. A follower
-// holds its copies briefly, and writes them if it becomes leader, since its predecessor may have
-// died first. A span that is written twice has two different authors.
+// holds its copies briefly, and writes them if it becomes leader, since the previous leader may
+// have died before writing them. So the same event may be traced twice, by different replicas.
 
 import type { SpanSource } from './span.ts'
 import type { SpanContext } from './span-context.ts'
 
 /**
- * An election takes about a second at most, so older spans were written by the leader of their
- * time.
+ * How long a follower holds a span. An election takes about a second, so an older span has been
+ * written by the leader of its time.
  */
 export const HELD_MICROS = 10_000_000
 export const HELD_MAX = 1_000

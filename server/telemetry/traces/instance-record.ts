@@ -1,5 +1,7 @@
 // The leader's record of one proposed slot. It keeps the core's event as it is, and becomes a span
-// only when it is exported or requested. Times are µs of the core's clock until then.
+// only when it is exported or requested; until then, times are µs of the core's clock. If the
+// export queue is long, an *ordinary* (fast and uneventful) instance is *thinned*: a few summary
+// attributes replace its events.
 
 import { formatBallot } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PromiseTiming, ProposalStats } from '../../paxos/event.ts'
@@ -19,20 +21,20 @@ export type Phase1 = {
   readonly promises: readonly PromiseTiming[]
 }
 
-/** Why a proposal's outcome was not seen here. */
+/** Why this leader gave up a proposal before seeing its outcome, and which acceptor rejected it. */
 export type Abandoned = { readonly reason: string; readonly refusedBy: number | null }
 
 export type GroupInfo = {
   readonly log: LogName
   readonly quorum: number
   readonly members: number
-  /** The voters' ids: `0, 1, 3`. */
+  /** The voters' ids as text, such as `0, 1, 3`. */
   readonly voters: string
   /** Added to the core's µs to get µs since 1970. */
   readonly offset: number
 }
 
-/** A slower instance is not ordinary, and is never thinned. */
+/** An instance that takes this long to decide is not ordinary, and is never thinned. */
 const SLOW_MICROS = 50_000
 
 export class InstanceRecord implements SpanSource {
@@ -41,14 +43,16 @@ export class InstanceRecord implements SpanSource {
   readonly group: GroupInfo
   readonly phase1: Phase1 | null
   readonly abandoned: Abandoned | null
-  /** 0 if this replica did not see the decision. */
+  /** When the slot was decided, or 0 if this replica did not see the decision. */
   readonly decidedAt: number
+  /** Whether another replica reported the decision, instead of a quorum of responses. */
   readonly isLearned: boolean
   /** When this record was made. */
   readonly recordedAt: number
   appliedAt = 0
   /** The record was passed to the exporters, so later responses are not part of its span. */
   isClosed = false
+  /** The responses that arrived after the decision. */
   private late: AcceptorTiming[] | null = null
   private knownIds: TraceIds | null = null
 
@@ -96,7 +100,7 @@ export class InstanceRecord implements SpanSource {
     return this.decidedAt - proposedAt < SLOW_MICROS
   }
 
-  /** Cached, since each traced request of this slot links to them. */
+  /** The span's ids. They are cached, since each traced request of this slot links to them. */
   get ids(): TraceIds {
     const { slot, ballot } = this.facts
     this.knownIds ??= instanceIds(this.group.log, slot, formatBallot(ballot))
@@ -135,7 +139,7 @@ export class InstanceRecord implements SpanSource {
     return Math.max(this.start, this.wall(this.endAmong(moments)))
   }
 
-  /** Whether ATTR.packed can represent all its events, which is nearly always so. */
+  /** Whether ATTR.packed can represent all events of this instance, which is nearly always so. */
   get isPackable(): boolean {
     return this.phase1 === null && this.abandoned === null && this.facts.resends.length === 0
   }
@@ -161,8 +165,8 @@ export class InstanceRecord implements SpanSource {
   }
 
   /**
-   * The span ends with its last event, ignoring acceptors that got the accept late: they delayed
-   * nothing.
+   * The time at which the span ends: that of its last event. Responses of acceptors that were sent
+   * the accept late are ignored, since they delayed nothing.
    */
   private endAmong(moments: readonly Moment[]): number {
     for (let index = moments.length - 1; index >= 0; index--) {
@@ -173,7 +177,7 @@ export class InstanceRecord implements SpanSource {
     return Number.NEGATIVE_INFINITY
   }
 
-  /** µs since 1970. */
+  /** The span's start, in µs since 1970. */
   get start(): number {
     const { queuedAt, proposedAt } = this.facts
     const phase1At = this.phase1?.preparedAt ?? proposedAt
@@ -279,14 +283,16 @@ export class InstanceRecord implements SpanSource {
 
 const NONE: Attributes = {}
 
-/** Something that becomes an event of the span. */
+/** One event of the span, before it is written. */
 type Moment = {
   readonly name: string
   /** µs of the core's clock. */
   readonly at: number
-  /** For an `accepted` event, the response; `rank` is its position in order of arrival. */
+  /** For an `accepted` event, the acceptor's response; otherwise null. */
   readonly answer: AcceptorTiming | null
+  /** The response's position in order of arrival, from 1; 0 for other events. */
   readonly rank: number
+  /** The attributes of an event that has no `answer`. */
   readonly more: Attributes
 }
 

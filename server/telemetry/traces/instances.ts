@@ -1,6 +1,7 @@
-// The leader's instances. Each stays open after its decision until all members have responded and
-// it is applied, or until a timeout, and then goes to the exporters. The latest are also kept in a
-// ring, so that a node can show them while the archive is down.
+// Collects the leader's records of Paxos instances. A record stays open after the decision until
+// all members have responded and the slot is applied, or until a timeout, and then goes to the
+// exporters. The latest records are also kept in a ring, so that a node can show them while the
+// archive is down.
 
 import { compareBallots } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PaxosEvent, ProposalStats } from '../../paxos/event.ts'
@@ -12,9 +13,9 @@ import type { SpanContext } from './span-context.ts'
 
 type Of<T extends PaxosEvent['type']> = Extract<PaxosEvent, { type: T }>
 
-/** A follower that has not responded by then counts as down. */
+/** The longest time that a record stays open for the responses of further members. */
 const OPEN_MICROS_MAX = 500_000
-/** A power of two. */
+/** The size of the ring, which must be a power of two. */
 const RING_SLOTS = 1024
 /** Closed records are removed from the open list in batches of this size. */
 const COMPACTION_BATCH = 256
@@ -24,7 +25,7 @@ export class Instances {
   private readonly acceptances: Acceptances
   /** Slot modulo RING_SLOTS → the newest record of such a slot. */
   private readonly ring: (InstanceRecord | null)[] = new Array(RING_SLOTS).fill(null)
-  /** Not closed yet, oldest first, from `first` on. */
+  /** The records from index `first` on may still be open. They are ordered oldest first. */
   private open: InstanceRecord[] = []
   private first = 0
   private newest = 0
@@ -68,7 +69,7 @@ export class Instances {
     else if (record.isComplete) this.close(record)
   }
 
-  /** Returns at once on followers, which have no open records. */
+  /** Marks the open records of these slots as applied. A follower has none, and returns at once. */
   onApplied({ from, to }: Of<'applied'>): void {
     if (this.first === this.open.length) return
     for (let slot = Math.max(from, to - RING_SLOTS + 1); slot <= to; slot++) {
@@ -92,7 +93,7 @@ export class Instances {
     this.first = 0
   }
 
-  /** Call after the events of each step. */
+  /** Closes the records that have timed out. Call it after the events of each step. */
   settle(): void {
     if (this.first < this.open.length) this.sweep(this.context.now - OPEN_MICROS_MAX)
   }
@@ -103,7 +104,7 @@ export class Instances {
     this.sweep(Number.POSITIVE_INFINITY)
   }
 
-  /** The newest `limit` that are kept, newest slot first. */
+  /** Up to `limit` of the latest records in the ring, newest slot first. */
   newestFirst(limit: number): readonly InstanceRecord[] {
     const found: InstanceRecord[] = []
     for (let slot = this.newest; slot > 0 && slot > this.newest - RING_SLOTS; slot--) {
@@ -144,7 +145,9 @@ export class Instances {
     return record
   }
 
-  /** Shared by all instances for as long as nothing in it changes. */
+  /**
+   * The group's voters and clock offset. Records share one object until something in it changes.
+   */
   private groupInfo(slot: number): GroupInfo {
     const { group, context } = this
     const { log, time } = context
@@ -161,14 +164,14 @@ export class Instances {
     return this.group
   }
 
-  /** Only slots that the election itself proposed went through phase 1. */
+  /** The election's timings if the election itself proposed this slot, otherwise null. */
   private phase1Of({ slot, ballot, origin }: ProposalStats): Phase1 | null {
     const { won } = this
     if (origin === 'own' || won === null || slot >= won.barrier) return null
     return compareBallots(won.ballot, ballot) === 0 ? won : null
   }
 
-  /** A response that comes after the instance's span was exported gets a span of its own. */
+  /** Writes a separate span for a response that came after the instance's span was exported. */
   private onAnswerTo({ facts }: InstanceRecord, timing: AcceptorTiming): void {
     const { time } = this.context
     const { slot, ballot, proposedAt } = facts
@@ -193,7 +196,10 @@ export class Instances {
     this.context.spans(record)
   }
 
-  /** One timer runs while any record is open, so an idle replica is not woken. */
+  /**
+   * Starts the timer that closes records. It runs only while one is open, to let an idle node
+   * sleep.
+   */
   private arm(): void {
     if (this.timer !== null) return
     this.timer = setTimeout(() => {

@@ -126,7 +126,7 @@ function spanMaker(resource: Resource): SpanMaker {
       .resourceFromAttributes(resourceAttributes(resource))
       .merge(resources.detectResources({ detectors: [resources.envDetector] })),
     idGenerator: maker,
-    // Sampling has already happened.
+    // The spans given to the SDK are already sampled, so it must keep them all.
     sampler: new tracing.AlwaysOnSampler(),
     spanLimits: { eventCountLimit: 512, linkCountLimit: 1_024 },
     spanProcessors: [maker],

@@ -9,7 +9,7 @@ export type Encoding = 'json' | 'protobuf'
 type Environment = Readonly<Record<string, string | undefined>>
 type Warn = (text: string) => void
 
-/** `OTEL_SDK_DISABLED`: no traces at all. */
+/** Whether `OTEL_SDK_DISABLED` turns off all trace export. */
 export function isDisabled(env: Environment, warn: Warn): boolean {
   const value = read(env, 'OTEL_SDK_DISABLED')?.toLowerCase() ?? 'false'
   if (value !== 'true' && value !== 'false')

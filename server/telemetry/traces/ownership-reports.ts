@@ -1,5 +1,6 @@
-// A leader's periodic report of the shards that its group serves. Each response of the archive carries
-// a stamp of its logical clock. A report echoes the newest stamp that arrived before a quorum confirmed
+// A leader's periodic report of the shards that its group serves, from which the archive's audit
+// checks that no two groups serve a shard at once. Each response of the archive carries a *stamp*
+// of its logical clock. A report echoes the newest stamp that arrived before a quorum confirmed
 // this leader, which lets the audit order reports without trusting any wall clock.
 
 import type { Attestation } from '../../base/ownership.ts'
@@ -9,16 +10,16 @@ import { randomTraceId, type SpanEvent } from './span.ts'
 import type { SpanContext } from './span-context.ts'
 
 export const OWNERSHIP_TICK_MS = 1_000
-/** After a change, this many consecutive ticks report; afterwards one in this many does. */
+/** After a change, a report is sent on this many ticks in a row, and then on every TICKS-th. */
 const TICKS = 5
-/** Bounds the kept stamps. Fewer arrive between two heartbeats. */
+/** The most stamps that are kept. Fewer than this arrive between two heartbeats. */
 const STAMPS_MAX = 16
-/** The archive cuts texts at 2,048 characters. */
+/** The most shard ranges in one event, since the archive cuts texts at 2,048 characters. */
 const RANGES_PER_EVENT = 150
 
 export class OwnershipReports {
   private readonly context: SpanContext
-  /** Newest first. */
+  /** The latest stamps with their arrival times, newest first. */
   private stamps: readonly { readonly stamp: string; readonly at: number }[] = []
   private previous: Attestation | null = null
   private sequence = 0
@@ -32,7 +33,9 @@ export class OwnershipReports {
     this.stamps = [{ stamp, at: this.context.clock() }, ...this.stamps].slice(0, STAMPS_MAX)
   }
 
-  /** Call when the leader or the served shards may have changed. */
+  /**
+   * Makes reports frequent again. Call it when the leader or the served shards may have changed.
+   */
   onChange(): void {
     this.ticks = 0
   }

@@ -22,7 +22,7 @@ export type ReceiverOptions = {
   readonly onReload?: Lifecycle['onReload']
   readonly env?: NodeJS.ProcessEnv
   readonly onStamp?: OnStamp
-  /** For tests: shorter waits. */
+  /** Shorter delays for the export, used by tests. */
   readonly waits?: Pick<ExportOptions, 'delayMs' | 'retryMsMin' | 'quietMs'>
 }
 
@@ -37,9 +37,12 @@ export function receiversOf(options: ReceiverOptions): readonly Receiver[] {
   ]
 }
 
-/** Serializing this many spans blocks the event loop for 5 ms. */
+/** The spans in one batch for a collector. Serializing them blocks the event loop for 5 ms. */
 const COLLECTOR_BATCH_SPANS = 128
-/** With the default timeout of 10 s, a batch is dropped after about 90 s. */
+/**
+ * The unanswered attempts after which a batch for a collector is dropped. With the default timeout
+ * of 10 s, that takes about 90 s.
+ */
 const COLLECTOR_SILENCES_MAX = 8
 
 export function openExports(

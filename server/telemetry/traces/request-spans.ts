@@ -1,5 +1,6 @@
-// The spans of requests. A request is traced if it is sampled at random, slow or failed, or sampled
-// by its caller. Any other costs one clock reading and one random number.
+// The spans of requests. A request is traced if it is sampled at random, is slow, has failed, or
+// was sampled by its caller. An untraced request costs only one clock reading and one random
+// number.
 
 import { createHmac } from 'node:crypto'
 import {
@@ -32,42 +33,46 @@ export type RequestSpanOptions = {
   /** How linearizable reads are confirmed. */
   readonly reads: 'quorum' | 'lease'
   /**
-   * The cluster's secret for key hashes. Without it, guessed keys cannot be checked against a
-   * trace.
+   * Returns the cluster's secret for hashing keys. A reader of traces who lacks the secret cannot
+   * test guessed keys against the hashes.
    */
   readonly keySecret: () => string
   readonly random?: () => number
 }
 
-/** Bounds the traced slow and failed requests. Beyond it, only random sampling applies. */
+/** The most slow or failed requests traced per second. Beyond it, only random sampling applies. */
 const TROUBLED_PER_SECOND = 100
 
-/** A client retries several times per second, and may give up after any attempt. */
+/**
+ * The most rejected retries traced per second. Some are needed, since a client may give up after
+ * any attempt; few suffice, since it retries several times per second.
+ */
 const REFUSED_RETRIES_PER_SECOND = 2
 /** Bounds the hashing of keys in batches and transactions to a few ms per second. */
 const HASHES_PER_SECOND = 1_000
-/** Limits per span. */
+/** The most key hashes, and the most shard numbers, that one span lists. */
 const HASHES_MAX = 128
 const SHARDS_MAX = 256
 
 /**
- * The least time between randomly sampled requests, unless all are. More would cost a busy node CPU
- * and show nothing new.
+ * The least time between randomly sampled requests, unless the ratio is 1. More samples would cost
+ * a busy node CPU and show nothing new.
  */
 const SAMPLE_INTERVAL_MS = 50
 
-/** `00-<trace>-<span>-<flags>`. */
+/** Matches a W3C `traceparent` header: `00-<trace>-<span>-<flags>`. */
 const TRACE_PARENT = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-/
 
 export class RequestSpans implements RequestTrace {
-  /** No request is traced before this time of `now`. */
+  /** No request is traced before this time, in ms of `performance.now`. */
   pausedUntil = Number.NEGATIVE_INFINITY
   private readonly options: RequestSpanOptions
   private readonly random: () => number
-  /** When all requests are slow, a span for each would make them slower still. */
+  /** Limits the spans of slow and failed requests, which would slow an overloaded node further. */
   private readonly troubled = new Budget(TROUBLED_PER_SECOND)
   /**
-   * A separate budget, so that the failures of an outage do not crowd out the retries that succeed.
+   * Limits the spans of retries that succeed. It is separate, so that the failures of an outage do
+   * not crowd them out.
    */
   private readonly servedRetries = new Budget(TROUBLED_PER_SECOND)
   private readonly refusedRetries = new Budget(REFUSED_RETRIES_PER_SECOND)
@@ -190,7 +195,10 @@ export class RequestSpans implements RequestTrace {
     return attributes
   }
 
-  /** Hashed at once, so that a span that waits for export does not hold on to the operations. */
+  /**
+   * The attributes that describe the keys of a batch or transaction. They are computed at once, so
+   * that a span waiting for export does not keep the operations in memory.
+   */
   private keyAttributes(
     keys: ReturnType<NonNullable<RequestSummary['keys']>>,
   ): Record<string, AttributeValue> {
@@ -209,7 +217,10 @@ export class RequestSpans implements RequestTrace {
   }
 }
 
-/** A first redirect is normal. One after earlier attempts counts as a failure. */
+/**
+ * Whether a retry was rejected or redirected. That counts as a failure, whereas a redirect of the
+ * first attempt is normal.
+ */
 function isRefusedRetry({ retried, reason, outcome }: CompletedRequest): boolean {
   if (!retried) return false
   return reason !== undefined || outcome === 'notLeader' || outcome === 'wrongGroup'

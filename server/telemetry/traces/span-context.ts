@@ -1,4 +1,4 @@
-// The state of a replica that all classes which make spans share.
+// The state that all of a replica's span builders share: its identity, clocks, leader and voters.
 
 import type { Ballot } from '../../paxos/ballot.ts'
 import type { PaxosEvent } from '../../paxos/event.ts'
@@ -14,7 +14,7 @@ import { WallTime } from './wall-time.ts'
  */
 const OLD_MS = 10_000
 
-/** `members` vote from `slot` on. */
+/** The last membership change: `members` vote from `slot` on, and `before` voted until then. */
 type Voters = {
   readonly slot: number
   readonly before: readonly Member[]
@@ -26,17 +26,16 @@ export class SpanContext {
   readonly gid: number
   readonly replica: number
   readonly spans: Spans
-  /** Monotonic µs, the clock of the core. */
+  /** Reads the core's monotonic clock, in µs. */
   readonly clock: () => number
   readonly time = new WallTime()
-  /**
-   * The monotonic time in µs, and the wall time in ms, of the step whose events are being handled.
-   */
+  /** The monotonic time in µs of the step whose events are being handled. */
   now = 0
+  /** The wall time of that step, in ms since 1970. */
   wallMs = 0
   /** The ballot of the last known leader. */
   leader: Ballot | null = null
-  /** The ballot under which this replica leads. */
+  /** The ballot under which this replica leads, or null if it does not. */
   leading: Ballot | null = null
   /** True while the events come from a restarted replica replaying its log. */
   isReplay = false
@@ -68,19 +67,22 @@ export class SpanContext {
     this.voters = { slot, before, members: formation.members }
   }
 
-  /** A change is announced before the decision of the former voters' last slot. */
+  /**
+   * The voters of a slot. The previous voters are still needed, because a change is announced
+   * before their last slot is decided.
+   */
   votersAt(slot: number): readonly Member[] {
     return slot < this.voters.slot ? this.voters.before : this.voters.members
   }
 
   /**
-   * Whether a command logged at that time is old, so that the leader of that time has traced it.
+   * Whether a command logged at `loggedMs` is too old to trace: the leader of its time has done so.
    */
   isOld(loggedMs: number): boolean {
     return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS
   }
 
-  /** µs since 1970 of an applied command: now, or when it was logged if that was long ago. */
+  /** The time of an applied command in µs since 1970: now, or when it was logged if that is old. */
   timeOf(loggedMs: number): number {
     return this.isOld(loggedMs) ? loggedMs * 1000 : this.time.of(this.now)
   }

@@ -20,7 +20,8 @@ const STATUS = { code: 3 } as const
 const KINDS = { internal: 1, server: 2, client: 3 } as const
 const CODES = { unset: 0, ok: 1, error: 2 } as const
 /**
- * Span flags: sampled, and "whether the parent is remote is known". Every parent here is remote.
+ * OTLP's span flags: 0x1 is "sampled", 0x100 "the next flag is valid", and 0x200 "the parent is
+ * remote". Every parent here is marked as remote.
  */
 const FLAGS = 0x101
 const FLAGS_REMOTE_PARENT = 0x301

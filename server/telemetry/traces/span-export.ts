@@ -8,18 +8,17 @@ import { QUEUE_BOUNDS, type QueueBounds, type Queued, SpanQueue } from './span-q
 
 /** The outcome of one attempt to send a batch. */
 export type Sent =
-  /** Accepted, except for `rejected` unnamed spans. `reason` is the receiver's message. */
+  /** The batch was accepted, except for `rejected` spans. `reason` is the receiver's message. */
   | { readonly type: 'sent'; readonly rejected: number; readonly reason: string }
-  /** Rejected permanently. */
+  /** The batch was rejected permanently. */
   | { readonly type: 'refused'; readonly reason: string }
-  /**
-   * Retry later. `isSilent`: it accepted the connection but did not respond. `retryMs`: its
-   * Retry-After.
-   */
+  /** The receiver is unavailable, and the batch should be retried. */
   | {
       readonly type: 'away'
       readonly reason: string
+      /** Whether the receiver accepted the connection but did not respond. */
       readonly isSilent: boolean
+      /** The delay that the receiver requested with Retry-After, if any. */
       readonly retryMs: number | null
     }
 
@@ -28,9 +27,9 @@ export type Sender = (batch: readonly Queued[]) => () => Promise<Sent>
 
 export type ExportOptions = {
   readonly send: Sender
-  /** The receiver became unavailable, for this reason; null when it is back. */
+  /** Called with the reason when the receiver is unavailable, and with null when it is back. */
   readonly onAway?: (reason: string | null) => void
-  /** The receiver permanently rejected this many spans of a batch; 0 for a mere warning. */
+  /** Called when the receiver permanently rejects spans; `spans` is 0 for a mere warning. */
   readonly onRefused?: (reason: string, spans: number) => void
   /**
    * A batch is dropped after this many attempts without a response, since it may be what crashes
@@ -46,14 +45,16 @@ export type ExportOptions = {
 }
 
 /**
- * The batching delay, and so what a killed process may lose. Each batch costs the archive a
- * transaction.
+ * The delay in which a batch fills. A killed process may lose the spans of this time; a shorter
+ * delay would cost the archive more transactions.
  */
 const DELAY_MS = 500
 const BATCH_SPANS = 512
 const RETRY_MS_MIN = 500
 const RETRY_MS_MAX = 5_000
-/** Long enough for a receiver to start or restart. The queue loses nothing meanwhile. */
+/**
+ * How long an outage goes unreported: enough for a receiver to restart. Spans are queued meanwhile.
+ */
 const QUIET_MS = 30_000
 
 export class SpanExport {
@@ -80,7 +81,7 @@ export class SpanExport {
     this.retryMs = options.retryMsMin ?? RETRY_MS_MIN
   }
 
-  /** Spans that are not sent yet. */
+  /** The number of spans that are not sent yet. */
   get waiting(): number {
     return this.queue.size + this.inFlight.length
   }
@@ -94,7 +95,7 @@ export class SpanExport {
 
   /**
    * Sends the queued spans for up to `graceMs`, and counts the rest as dropped. The batch in flight
-   * is retried once at once; receivers ignore duplicates.
+   * gets one immediate retry, which is safe because receivers ignore duplicates.
    */
   async stop(graceMs: number): Promise<void> {
     this.isStopping = true
@@ -163,8 +164,8 @@ export class SpanExport {
   }
 
   /**
-   * Makes a wait interruptible. Racing one long-lived promise instead would leak a reaction per
-   * wait.
+   * Lets `stop` interrupt a wait. Racing against one long-lived promise instead would leak a
+   * callback per wait.
    */
   private interruptible<Value>(waitedFor: Promise<Value>): Promise<Value | 'interrupted'> {
     return new Promise((resolve, reject) => {
@@ -174,7 +175,7 @@ export class SpanExport {
     })
   }
 
-  /** Counts the batch in flight, once. */
+  /** Counts the spans of the batch in flight under this result, and forgets the batch. */
   private end(result: 'sent' | 'dropped'): void {
     this.queue.count(this.inFlight, result)
     this.inFlight = []
@@ -193,8 +194,8 @@ export class SpanExport {
   }
 
   /**
-   * Waits for Retry-After, or for the backoff with jitter, since all nodes lose the receiver at
-   * once.
+   * Waits for Retry-After, or else for the backoff. Jitter spreads the retries, since all nodes
+   * lose the receiver at once.
    */
   private pause(askedMs: number | null): Promise<void> {
     const waitMs = askedMs ?? this.retryMs * (0.75 + Math.random() / 2)

@@ -1,6 +1,7 @@
-// The bounded queue of spans for export. As it fills, ordinary instances are first thinned, then
-// frequent spans are dropped, and finally all; each case is counted. The OpenTelemetry SDK's queue
-// drops spans silently and takes ten times the memory.
+// The bounded queue of spans for export. As it fills, the spans of uneventful Paxos instances are
+// first *thinned* (sent without their events), then frequent spans are dropped, and finally all new
+// ones; each case is counted. The OpenTelemetry SDK's queue is not used, because it drops spans
+// silently and takes ten times the memory.
 
 import { SPAN, type SpanName } from '../otlp/span-model.ts'
 import type { SpanSource } from './span.ts'
@@ -26,10 +27,14 @@ export type QueueBounds = {
   readonly thinFrom: number
   /** The queue length from which frequent spans are dropped. */
   readonly many: number
+  /** The queue length from which all new spans are dropped. */
   readonly max: number
 }
 
-/** About 0.5 KB each: 16 MB at the most, or half a minute of a busy leader. */
+/**
+ * The default bounds. At about 0.5 KB per span, a full queue takes 16 MB and holds half a minute of
+ * a busy leader's spans.
+ */
 export const QUEUE_BOUNDS: QueueBounds = { thinFrom: 8_192, many: 32_768, max: 34_816 }
 
 /** Spans whose number grows with load or time. They must not crowd out the rare ones. */

@@ -25,7 +25,7 @@ export type Span = {
   readonly end: number
   readonly status: 'unset' | 'ok' | 'error'
   readonly attributes: Attributes
-  /** In order of time. */
+  /** The span's events, in order of time. */
   readonly events: readonly SpanEvent[]
   readonly links: readonly { readonly traceId: string; readonly spanId: string }[]
 }
@@ -37,7 +37,7 @@ export type Span = {
  */
 export interface SpanWriter {
   attribute(name: string, value: AttributeValue): void
-  /** `at`: µs since 1970. */
+  /** Begins an event at `at`, in µs since 1970. */
   event(name: string, at: number): void
 }
 
@@ -65,9 +65,11 @@ export class PlainSpanWriter implements SpanWriter {
 /** Builds a span lazily, when it is exported. */
 export interface SpanSource {
   readonly name: SpanName
-  /** Nothing in it was slow, rejected or resent, so its details may be dropped under load. */
+  /**
+   * True if nothing was slow, rejected or resent, so the span's events may be dropped under load.
+   */
   readonly isOrdinary: boolean
-  /** With `isThin`, the events are summarized in attributes. */
+  /** Builds the span. With `isThin`, a few summary attributes replace its events. */
   span(isThin: boolean): Span
 }
 
@@ -80,8 +82,8 @@ export function made(span: Span): SpanSource {
 export type Spans = (source: SpanSource) => void
 
 /**
- * 48 bits of the time in µs, then 80 random bits. Traces of the same time are then adjacent in the
- * archive's index; otherwise nearly every insert would write its own page.
+ * A new trace id: 48 bits of the time in µs, then 80 random bits. Traces of the same time are then
+ * adjacent in the archive's index; otherwise nearly every insert would write its own page.
  */
 export function randomTraceId(): string {
   const micros = Math.floor((performance.timeOrigin + performance.now()) * 1000)

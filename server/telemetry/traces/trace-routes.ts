@@ -1,5 +1,5 @@
-// A node's own trace routes, which work without an archive: the last instances that it led, deep
-// tracing, and pausing.
+// A node's own trace routes, which work without an archive. They show the last Paxos instances that
+// the node led, hash a key, turn on deep tracing (a span for every accept), and pause tracing.
 
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'

@@ -28,9 +28,10 @@ export type TracingOptions = {
   readonly archive: string | null
   /** The share of requests to sample, from 0 to 1. */
   readonly ratio: number
+  /** Requests that take longer are traced even if they are not sampled. */
   readonly slowMs: number
   readonly reads: 'quorum' | 'lease'
-  /** Gives every response of the acceptor a span. */
+  /** Whether every response of this replica's acceptor gets a span (deep tracing). */
   readonly isDeep: boolean
   readonly log: Log
   readonly onReload?: Lifecycle['onReload']
@@ -107,7 +108,10 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   }
 }
 
-/** `missed` counts the instances that ended while tracing was paused. */
+/**
+ * Sums the counters of all receivers. `missed` instances, which ended while tracing was paused,
+ * count as dropped.
+ */
 function countersOf(exports: readonly SpanExport[], missed: number): TraceCounters {
   const spans = emptySpanCounters()
   spans[SPAN.instance].dropped = missed

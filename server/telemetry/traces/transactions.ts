@@ -1,5 +1,6 @@
-// The spans of a transaction across groups, in one computed trace. The coordinator's (`home`) lasts
-// from the request to the decision, and each participant's while it holds its locks.
+// The spans of a transaction across groups, which all compute one trace id from its request id. The
+// coordinator's span (side `home`) lasts from the request to the decision. Each participant's span
+// lasts while it holds its locks.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import { ATTR, atomicIds, EVENT, SPAN, spanIdOf } from '../otlp/span-model.ts'
@@ -10,7 +11,7 @@ import type { SpanContext } from './span-context.ts'
 
 type Of<T extends ShardkvEvent['type']> = Extract<ShardkvEvent, { type: T }>
 type Step = Of<'atomicHeld' | 'atomicDecided' | 'atomicFinished'>
-/** `at`: µs since 1970. */
+/** One event of a transaction's span. `at` is in µs since 1970. */
 type Moment = { readonly name: string; readonly at: number; readonly slot: number }
 
 /** Bounds the open transactions, including those whose end was never seen. */
@@ -23,6 +24,7 @@ export class TransactionSpans {
   private readonly spans: HeldSpans
   /** Request id → when the coordinator's leader began the transaction, in µs since 1970. */
   private readonly begun = new Map<string, number>()
+  /** Request id and shard → the moment at which that participant took its locks. */
   private readonly holding = new Map<string, Moment>()
 
   constructor(context: SpanContext, instances: Instances) {
@@ -44,7 +46,10 @@ export class TransactionSpans {
     keep(this.holding, partOf(event), this.moment(EVENT.held, event))
   }
 
-  /** A span of its own, linked to the transaction that had the lock. It names the shard, never the key. */
+  /**
+   * Writes a span for a transaction's wait for a lock, linked to the transaction that held the
+   * lock. The span names the shard, never the key.
+   */
   onWaited({ txn, holder, shard, since, until, isTimedOut }: Of<'lockWaited'>): void {
     if (txn === undefined) return
     const { context } = this

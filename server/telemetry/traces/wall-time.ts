@@ -1,6 +1,6 @@
 // Converts the core's monotonic µs to µs since 1970. Wall time comes truncated to whole ms, so the
 // largest observed difference between the two clocks is the most accurate. The estimate restarts
-// every minute, to follow a clock that was set.
+// every minute, to follow adjustments of the wall clock.
 
 import type { Now } from '../../base/contract.ts'
 
@@ -9,6 +9,7 @@ const WINDOW_MICROS = 60_000_000
 export class WallTime {
   /** Wall time minus monotonic time, in µs. */
   offset = Number.NEGATIVE_INFINITY
+  /** The largest difference in the current window, which replaces `offset` when that ends. */
   private nextOffset = Number.NEGATIVE_INFINITY
   private windowEnd = Number.NEGATIVE_INFINITY
 
@@ -22,7 +23,7 @@ export class WallTime {
     } else if (offset > this.offset) this.offset = offset
   }
 
-  /** Whole µs since 1970. */
+  /** Converts a monotonic time to whole µs since 1970. */
   of(micros: number): number {
     return Math.round(micros + this.offset)
   }
