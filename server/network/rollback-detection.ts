@@ -45,7 +45,7 @@ export function admits(
   { from, start, count, votes }: PeerHello,
 ): boolean {
   // The peer counts no starts: it runs the first release, or has no disk.
-  if (count === 0) return true // the peer runs the first release, or has no disk
+  if (count === 0) return true
   if (startCounts.witness?.admits(from, votes) === false) return false
   const known = startCounts.recall(from.replica)
   const isSameIncarnation = known?.incarnation === from.incarnation

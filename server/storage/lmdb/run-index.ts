@@ -103,7 +103,7 @@ export class RunIndex {
   near(run: Run, key: ByteString): Run {
     const heads = this.heads.get(run.first)
     // The run is already compacted, but a snapshot still reads it.
-    if (heads === undefined) return run // the run is compacted, but a snapshot still reads it
+    if (heads === undefined) return run
     const around = blocksAround(run, heads, key)
     return around.end - around.first === 1 ? around : this.betweenFences(around, key)
   }

@@ -136,7 +136,6 @@ export class MoveLines {
     if (move.left.size > 0) return null
     this.moves.delete(keyOf(move))
     const { keys, bytes, begunAt } = move
-    // the list is empty if the move began before this process started
     // The list of shards is empty if the move began before this process started.
     const count = Math.max(1, move.shards.length)
     const took = { count, keys, bytes, ms: ms(now - begunAt) }
