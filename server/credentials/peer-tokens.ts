@@ -8,12 +8,15 @@ import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 
 /**
- * One or two tokens of characters that fit in a header. More lines indicate another file, such as a
- * key.
+ * Matches one or two tokens of characters that fit in a header. More lines suggest that the wrong
+ * file was given, such as a private key.
  */
 const TOKENS = /^[\x21-\x7e]+(?:\s*\n\s*[\x21-\x7e]+)?$/
 
-/** What HTTP routes accept. Peer channels accept more, so other tokens only cause a warning. */
+/**
+ * The tokens that HTTP routes accept. Peer channels accept more, so any other token only causes a
+ * warning.
+ */
 const BEARER_TOKEN = /^[A-Za-z0-9._~+/=-]{1,512}$/
 const NOT_BEARER =
   'the peer token will not work for --join or the archive: use up to 512 letters, digits and -._~+/='
@@ -22,8 +25,9 @@ const REPLACED = 'the peer token file has none of the tokens in use: send SIGHUP
 const POLL_MS = 1_000
 
 /**
- * Throws if the file cannot be used now. A failed reload keeps the previous tokens. `stopSignal`
- * ends the polling.
+ * Returns a function that gives the current tokens, and reloads them when the file changes. Throws
+ * if the file cannot be used now. A failed reload keeps the previous tokens. `stopSignal` ends the
+ * polling.
  */
 export function followPeerTokens(
   path: string,
@@ -41,8 +45,8 @@ export function followPeerTokens(
     try {
       stamp = stampOf(path)
       const next = read()
-      // A step of a rotation keeps one token. Any other change cuts this process off from those
-      // that lack it.
+      // Each step of a rotation keeps one token. Replacing all tokens would cut this process off
+      // from peers that lack the new ones, so that needs an explicit SIGHUP.
       if (!isRequested && !next.some(token => tokens.includes(token))) {
         return log('warn', REPLACED, { event: 'peerTokenReplaced', path })
       }

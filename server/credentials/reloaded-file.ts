@@ -1,4 +1,4 @@
-// A value from a file that may be replaced while the process runs.
+// Caches a value that is read from a file, and reads it again when the file changes.
 
 import { statSync } from 'node:fs'
 
@@ -27,11 +27,14 @@ export function reloadedFile<Value>(
   }
 }
 
-/** Differs after any change of the file, including its mode; '' while it is missing. */
+/**
+ * Returns a string that differs after any change of the file, including its mode. Returns '' if the
+ * path is missing or is not a regular file.
+ */
 export function stampOf(path: string): string {
   try {
     const found = statSync(path)
-    // A pipe, such as <(command), can be read only once.
+    // A pipe, such as <(command), can be read only once, so it must never appear changed.
     return found.isFile() ? `${found.ino}/${found.ctimeMs}/${found.size}` : ''
   } catch {
     return ''

@@ -26,7 +26,8 @@ export function readSecret(path: string): string {
 }
 
 /**
- * Returns the file's contents, created by `make` if it is missing. Concurrent callers get the same.
+ * Returns the file's contents. A missing file is first created from the result of `make`.
+ * Concurrent callers all get the same contents.
  */
 export function createOnce(path: string, make: () => string): string {
   const known = readIfThere(path)

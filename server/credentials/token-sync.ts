@@ -1,5 +1,6 @@
-// How a process keeps its copy of the cluster's tokens current: it long-polls every shardmaster, so
-// one that is frozen or cut off delays nothing. Each request also confirms the previous response.
+// The protocol by which a process keeps its copy of the cluster's tokens current. The process
+// long-polls every shardmaster, so a shardmaster that is frozen or cut off delays nothing. Each
+// request also confirms the previous response.
 
 import * as z from 'zod'
 import { ROLES, TOKEN_HASH, TOKEN_NAME, TOKEN_PREFIX_LENGTH_MAX } from '../base/tokens.ts'
@@ -18,6 +19,7 @@ export const TOKEN_RECORD = z.strictObject({
 })
 
 const time = z.int().min(0)
+/** When a token was created or revoked, and by whom. */
 const signature = z.object({ at: time, by: z.string().max(64) }).optional()
 const entry = z.object({
   ...TOKEN_RECORD.shape,
@@ -27,32 +29,39 @@ const entry = z.object({
 })
 export const TOKEN_LIST = z.object({ entries: z.array(entry), forgottenUpTo: time })
 
-/** A revision means something only to the run of the shardmaster that issued it. */
+/**
+ * A version of a shardmaster's token list. `run` is a random id of the shardmaster's current
+ * process; revisions can be compared only within one run.
+ */
 const position = z.object({ run: z.string().max(64), revision: z.int().min(0) })
 
 export const SYNC_REQUEST = z.object({
-  /** `GROUP/REPLICA`, `archive`, or `dashboard URL`. */
+  /** The sender's name: `GROUP/REPLICA`, `archive`, or `dashboard URL`. */
   process: z.string().max(300),
-  /** Null: an archive or dashboard that has no copy yet. */
+  /** The sender's cluster id. Null for an archive or dashboard that has no copy yet. */
   cluster: z.string().nullable(),
+  /** Whether the sender exports traces to an archive, which must then confirm changes too. */
   usesArchive: z.boolean(),
+  /** The position in this shardmaster's previous response; null in the first request. */
   position: position.nullable(),
-  /** False: the copy could not be written, so a restart would lose it. */
+  /** False if the sender could not write its copy to disk, so that a restart would lose it. */
   isSaved: z.boolean(),
+  /** The tokens in the sender's tokens file, except those in `jobTokens`. */
   fileTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX),
   /**
-   * The file's tokens with the roles `monitor` and `backup`, for which an earlier shardmaster would
-   * reject the whole request. Absent: the process is of a release that does not know these roles.
+   * The file's tokens with the roles `monitor` and `backup`. They have their own field because a
+   * shardmaster of an earlier release would reject them in `fileTokens`. The field is absent if the
+   * sender's release does not know these roles.
    */
   jobTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX).optional(),
-  /** Entries that the last response lacked. */
+  /** Entries that the sender has and the last response lacked. The shardmaster merges them. */
   missing: z.array(entry),
 })
 
 export const SYNC_RESPONSE = z.object({
   cluster: z.string(),
   position,
-  /** Null: unchanged. */
+  /** The cluster's tokens, or null if they have not changed since the request's position. */
   tokens: TOKEN_LIST.nullable(),
 })
 

@@ -95,7 +95,10 @@ export function decodeTokens(text: string): readonly TokenRecord[] {
   throw new Error(`token file: ${z.prettifyError(found.error)}`)
 }
 
-/** Earlier releases accepted these mistakes, so they must not stop a node from starting. */
+/**
+ * Yields warnings about ambiguous or useless entries. They are not errors, because earlier releases
+ * accepted them and a node must still start.
+ */
 function* warningsAbout(tokens: readonly TokenRecord[], text: string): Iterable<string> {
   const names = new Map<string, string>()
   for (const { name, role, hash, prefix } of tokens) {
@@ -107,7 +110,7 @@ function* warningsAbout(tokens: readonly TokenRecord[], text: string): Iterable<
       yield `token ${name} cannot do its job with a prefix: remove the prefix`
     names.set(hash, name)
   }
-  // Outside strings, JSON has one colon per member.
+  // Detect duplicate members by counting: outside strings, JSON has one colon per member.
   const written = text.replace(/"(?:[^"\\]|\\.)*"/g, '').split(':').length - 1
   if (written > tokens.flatMap(Object.keys).length)
     yield 'a token has the same member twice: the later one applies'

@@ -169,7 +169,10 @@ function matchersOf(routes: readonly Route[]): readonly Matcher[] {
   return matchers.sort((one, other) => Number(one.isPrefix) - Number(other.isPrefix))
 }
 
-/** Also matches a prefix without its last slash: `/v1/traces` names a nonexistent trace. */
+/**
+ * Like `matches`, but a prefix also matches without its last slash: `/v1/traces` goes to the route
+ * of a single trace, with an empty id.
+ */
 function routesTo(matcher: Matcher, path: string): boolean {
   return (
     matches(matcher, path) || (path.length < matcher.start.length && matcher.start === `${path}/`)
@@ -197,6 +200,7 @@ function admissionProblem(
   return exchange.mayChange ? partialBodyProblem(exchange) : null
 }
 
+/** The grant of a request that presents the peer token on a route marked `isForPeers`. */
 export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
 
 /** Authenticates and authorizes the request. Returns null on public routes, which ignore tokens. */

@@ -29,25 +29,30 @@ export type HttpResponse = {
   readonly body: string | Uint8Array | null | EventStream
   /** The error code, if the response reports a problem. */
   readonly problem?: ProblemCode
-  /** For a write that ran: the slot that decided it, in the log of `group`. */
+  /** For a write that ran: the log slot that decided it. */
   readonly slot?: number
+  /** The group whose log contains `slot`. */
   readonly group?: number
 }
 
 /** Headers shared by many responses, both as a flat list and in wire format. */
 export type HeaderBlock = { readonly list: readonly string[]; readonly text: string }
 
-/** Server-sent events or lines, already formatted; ends soon after the signal is aborted. */
+/** A streamed response body, such as server-sent events or JSON lines. */
 export type EventStream = {
+  /** Yields the formatted text. Must end soon after the signal is aborted. */
   readonly events: (signal: AbortSignal) => AsyncIterable<string>
-  /** Not counted among clients' watches. */
+  /** Set if a process of the cluster opened the stream. Metrics do not count it as a watch. */
   readonly isInternal?: true
 }
 
 export const EMPTY = Buffer.alloc(0)
 const NO_HEADERS: readonly string[] = []
 
-/** The outcome is unknown because the request may have taken effect before the error. */
+/**
+ * The response to an unexpected exception. Its outcome is unknown, because the request may have
+ * taken effect before the error.
+ */
 const FAULT = problem('internal', "an unexpected error; see the node's log", {
   outcome: 'unknown',
 })
@@ -61,18 +66,21 @@ export abstract class Exchange implements Caller {
   readonly path: string
   /** The query string as received, without the `?`. */
   readonly search: string
-  /** The gate sets `query` and `grant`. The grant stays null on public routes. */
+  /** The parsed query string. Set by the gate. */
   query: Query = NO_QUERY
+  /** What the request's token allows. Set by the gate; stays null on public routes. */
   grant: Grant | null = null
   /** The operation under which metrics count the request. */
   op: RequestOp = 'other'
-  /** When the request began and when its body was complete, in ms of `performance.now()`. */
+  /** When the request began, in ms of `performance.now()`. */
   startedAt = 0
+  /** When the request's body was complete, on the same clock. */
   protected bodyReadAt = 0
   /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
   heldBytes = 0
   protected readonly shared: ExchangeShared
   private route: Route | null = null
+  /** Whether `shared.traffic` currently counts the request as in flight. */
   private isCounted = false
 
   constructor(shared: ExchangeShared, method: string, target: string) {
@@ -216,7 +224,7 @@ export abstract class Exchange implements Caller {
     this.releaseBody()
   }
 
-  /** The client disconnected while sending the body, so there will be no response. */
+  /** Ends the exchange without a response: the client disconnected while sending the body. */
   protected abandon(): void {
     if (this.isCounted) this.shared.traffic.ended += 1
     this.isCounted = false
@@ -268,7 +276,10 @@ export function statusLine(status: number): string {
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`
 }
 
-/** Does not check for line breaks: callers pass only names and values made or checked here. */
+/**
+ * Formats a flat list of names and values as header lines. Does not check for line breaks, so
+ * callers must pass only text that the node has generated or validated.
+ */
 export function headerLines(list: readonly string[]): string {
   let text = ''
   for (let index = 0; index < list.length; index += 2) {

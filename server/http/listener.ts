@@ -4,14 +4,14 @@ import type { RequestListener } from 'node:http'
 import { getRequestListener, RequestError } from '@hono/node-server'
 import { problem, problemResponse } from './gate/problem.ts'
 
-/** `fetch` is the `fetch` function of a Hono app. */
+/** Returns a request listener for Node's server that calls the `fetch` function of a Hono app. */
 export function listenerOf(
   fetch: Parameters<typeof getRequestListener>[0],
   onFault: (error: unknown) => void,
 ): RequestListener {
   const serve = getRequestListener(fetch, {
-    // The adapter's Response class would send a second response after the exchange has served a
-    // HEAD.
+    // With the adapter's own Response class, a HEAD request that the route has already answered
+    // would get a second response.
     overrideGlobalObjects: false,
     autoCleanupIncoming: false,
     // Used only to build the URL of a request without a Host header.

@@ -14,7 +14,7 @@ export type OperationDoc = {
   readonly description?: string
   readonly parameters?: readonly ParameterDoc[]
   readonly requestBody?: BodyDoc & { readonly required: boolean }
-  /** By status. */
+  /** The responses by HTTP status. */
   readonly responses?: Readonly<Record<string, BodyDoc & { readonly description: string }>>
   readonly security?: readonly object[]
 }
@@ -31,7 +31,7 @@ type ParameterDoc = {
 type BodyDoc = {
   readonly description?: string
   readonly headers?: object
-  /** By media type. */
+  /** The body's schema and example by media type. */
   readonly content?: Readonly<
     Record<string, { readonly schema: object; readonly example?: unknown }>
   >
@@ -52,13 +52,13 @@ export const jsonOf = (schema: string, more: object = {}) => ({
   },
 })
 
-/** JSON of one of these schemas, where a parameter chooses the response. */
+/** Describes a JSON body that has one of these named schemas, depending on a parameter. */
 export const jsonOfEither = (...schemas: readonly string[]) => {
   const oneOf = schemas.map(schema => ({ $ref: `#/components/schemas/${schema}` }))
   return { content: { 'application/json': { schema: { oneOf } } } }
 }
 
-/** A JSON object with these members, for a response that has no named schema. */
+/** Describes a JSON object with these members, for a response that has no named schema. */
 export const jsonWith = (properties: Readonly<Record<string, object>>) => {
   const schema = { type: 'object', required: Object.keys(properties), properties }
   return { content: { 'application/json': { schema } } }
@@ -67,10 +67,11 @@ export const jsonWith = (properties: Readonly<Record<string, object>>) => {
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 
 export type Route = {
-  /** GET includes HEAD. */
+  /** A GET route also serves HEAD. */
   readonly method: Method
   /**
-   * Template as in openapi.json. A last segment `{key}` takes the rest of the path, slashes too.
+   * The path template, as in openapi.json. A last segment such as `{key}` takes the rest of the
+   * path, including slashes.
    */
   readonly path: string
   readonly role: Role | 'public'

@@ -18,7 +18,7 @@ export const SERVER_FLAGS = {
 
 /** The flags of nodes and the archive. */
 export const API_SERVER_FLAGS = {
-  // The entry points expand it before flags are parsed; it is here for --help.
+  // The entry points expand `--local` before flags are parsed. It is listed here for --help.
   local: repeated('refused', {
     ...flag(
       '<name>',

@@ -60,7 +60,7 @@ export const BOUNDS = {
   headersTimeoutMs: HEADERS_TIMEOUT_MS,
   bodyTimeoutMs: BODY_TIMEOUT_MS,
   checkMs: CONNECTIONS_CHECK_MS,
-  // Watchers hold their connections indefinitely, so they must not use up those of other clients.
+  // Watches hold their connections indefinitely, so they get an allowance on top of the others.
   connectionsMax: CONNECTIONS_MAX + WATCHERS_MAX,
   keepAliveMs: KEEP_ALIVE_MS,
 }
@@ -82,7 +82,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const bounds = { ...BOUNDS, ...options.bounds }
   const server = createServer(nodeOptions(bounds))
   server.maxConnections = bounds.connectionsMax
-  // Node silently drops further headers, so let one extra through to detect the excess.
+  // Node silently drops headers beyond this count, so allow one more to detect the excess.
   server.maxHeadersCount = HEADERS_MAX + 1
   const connections = new Connections(shared.traffic)
   // Peers have a separate budget for bodies, so that clients cannot starve them.

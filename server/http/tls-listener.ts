@@ -12,7 +12,7 @@ import { type Problem, problem } from './gate/problem.ts'
 export type TlsListenerOptions = {
   /** Ask for a client certificate. Only peers need one: clients have tokens. */
   readonly hasPeers: boolean
-  /** For the first byte, and again for the handshake. */
+  /** How long to wait for the first byte, and then again for the handshake. */
   readonly timeoutMs: number
 }
 

@@ -31,7 +31,7 @@ export const REQUEST_OPS = [
 ] as const
 export type RequestOp = (typeof REQUEST_OPS)[number]
 
-/** A JSON batch also has `cas`: a put with an expected version. */
+/** The operations of a batch. JSON batches also have `cas`: a put with an expected version. */
 export const BATCH_OPS = OPERATION_NAMES.flatMap(op =>
   op === 'delete' ? ([op, 'cas'] as const) : [op],
 )
@@ -94,8 +94,9 @@ export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): Proble
 }
 
 export class Traffic {
-  /** The numbers of requests that have begun, and that have ended in any way. */
+  /** The number of requests that have begun. */
   begun = 0
+  /** The number of requests that have ended, with or without a response. */
   ended = 0
   /** Open event streams. Aborting a controller ends its stream. */
   readonly streams = new Set<AbortController>()
@@ -106,8 +107,9 @@ export class Traffic {
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
   bytesIn = 0
   bytesOut = 0
-  /** Key operations that were run for this node's clients. */
+  /** The number of key reads that were run for this node's clients. */
   reads = 0
+  /** The number of key writes that were run for this node's clients. */
   writes = 0
   /** The subset of `reads` with `consistency=stale`. */
   staleReads = 0

@@ -21,15 +21,15 @@ export function brokenArgument(
 }
 
 /**
- * The value of the last `--flag value` or `--flag=value`, for what is needed before the flags are
- * parsed.
+ * Returns the value of the last `--flag value` or `--flag=value`. It serves settings that are
+ * needed before the flags are parsed.
  */
 export function lastValue(argv: readonly string[], flag: string): string | undefined {
   const at = argv.findLastIndex(word => word === flag || word.startsWith(`${flag}=`))
   return argv[at] === flag ? argv[at + 1] : argv[at]?.slice(flag.length + 1)
 }
 
-/** Node's own flags and the script come first. */
+/** Returns the last `count` arguments, which skips Node's own flags and the script's name. */
 function lastArguments(commandLine: Buffer, count: number): readonly Buffer[] {
   const found: Buffer[] = []
   for (let from = 0; from < commandLine.length; ) {
@@ -41,7 +41,8 @@ function lastArguments(commandLine: Buffer, count: number): readonly Buffer[] {
 }
 
 /**
- * Only Linux has the raw bytes. Under npx they are useless, because npx has already decoded them.
+ * Returns the raw bytes of this process's command line, or null. Only Linux provides them, and
+ * under npx they are useless, because npx has already decoded the arguments.
  */
 function ownCommandLine(): Buffer | null {
   if (process.env.npm_command !== undefined) return null
@@ -53,8 +54,8 @@ function ownCommandLine(): Buffer | null {
 }
 
 /**
- * Commas or white space separate items, and a final comma is allowed. An empty item elsewhere is
- * kept: it is what an unset shell variable leaves.
+ * Splits a list at commas or white space. A final comma is allowed. Any other empty item is kept so
+ * that the caller can reject it, since it usually comes from an unset shell variable.
  */
 export function splitList(text: string): string[] {
   return text

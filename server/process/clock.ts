@@ -18,16 +18,17 @@ export function monotonicMicros(): number {
 
 const DELAY_MS_MAX = 2 ** 31 - 1
 /**
- * An obsolete timer that is due within this time is postponed, so that it does not wake a follower
- * between two heartbeats.
+ * If the deadline has moved later, a timer that is due within this time is postponed. It would
+ * otherwise wake a follower for nothing between two heartbeats.
  */
 const STALE_MICROS = 2 * HEARTBEAT_MS * 1000
+/** The timer is postponed only if the deadline has moved by more than this. */
 const SLACK_MICROS = 50_000
 /**
- * Limits how often the timer is postponed, which costs about as much as a wake-up of a busy
+ * The least time between two postponements. Each costs about as much as a wake-up of a busy
  * process.
  */
-const MOVED_ONCE_IN_MICROS = 2_000
+const POSTPONE_INTERVAL_MICROS = 2_000
 
 /**
  * One timer for the next deadline. It may fire early, so the callback must check the clock. Times
@@ -49,7 +50,7 @@ export class Alarm {
     if (at >= this.at) {
       // Postpone the timer to avoid a useless wake-up, but not at every step of a busy replica.
       const isStale = this.at - now < STALE_MICROS && at - this.at > SLACK_MICROS
-      if (!isStale || now - this.movedAt < MOVED_ONCE_IN_MICROS) return
+      if (!isStale || now - this.movedAt < POSTPONE_INTERVAL_MICROS) return
       this.movedAt = now
     }
     this.clear()

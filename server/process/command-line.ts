@@ -4,9 +4,10 @@
 import type { Command, Option } from 'commander'
 
 /**
- * What different values for one flag mean. `last`: the last one applies, with a warning, because
- * scripts override their defaults this way. `all`: they form one list. `refused`: the flag selects
- * what is acted on, so the user may well mean both.
+ * What happens if a flag is given several times with different values.
+ * - `last`: the last value applies, with a warning. Scripts override their defaults this way.
+ * - `all`: the values form one list.
+ * - `refused`: an error. The flag selects what is acted on, so the user may well mean both.
  */
 export type Repetition = 'last' | 'all' | 'refused'
 
@@ -20,8 +21,8 @@ export type GivenOption = {
 export type Findings = { readonly mistakes: string[]; readonly warnings: string[] }
 
 /**
- * Call it before parsing. Its result returns the flags that have been parsed since its previous
- * call.
+ * Starts recording each occurrence of a flag with a value; call it before parsing. Returns a
+ * function that gives the flags parsed since that function was last called.
  */
 export function recordOptions(program: Command): () => readonly GivenOption[] {
   const given = new Map<Option, GivenOption>()
@@ -43,8 +44,8 @@ export function recordOptions(program: Command): () => readonly GivenOption[] {
 }
 
 /**
- * Joins the values of `all` flags in their command's options. Never quotes a repeated value: it may
- * be a secret.
+ * Returns the mistakes and warnings for the given flags, and joins the values of each `all` flag
+ * into one option value. Messages never quote a repeated value, since it may be a secret.
  */
 export function reviewOptions(
   given: readonly GivenOption[],

@@ -31,8 +31,8 @@ export function isWritableByOthers(folder: Permissions, self = ownAccount()): bo
 }
 
 /**
- * Group permissions are harmless if root owns the file and the group is root's or one of this
- * process's.
+ * Whether other users have any of these rights. Group permissions do not count if root owns the
+ * file and the group is root's or one of this process's.
  */
 function isGrantedToOthers(
   rights: number,
@@ -95,7 +95,7 @@ export function accessProblem(file: string, rights = fs.constants.R_OK | fs.cons
 export function foreignFile(folder: string): string | null {
   const below = fs.readdirSync(folder, { withFileTypes: true })
   for (const entry of below) {
-    // Owned by root, at the top of every ext4 volume.
+    // Every ext4 volume has this root-owned folder at its top.
     if (entry.name === 'lost+found') continue
     const file = path.join(folder, entry.name)
     const problem = accessProblem(file)

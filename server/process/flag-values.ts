@@ -7,7 +7,10 @@ import { expectedPath } from './path-mistakes.ts'
 
 export type HostPort = { readonly host: string; readonly port: number }
 
-/** `parse` returns null for a text that is not what `expected` describes. */
+/**
+ * Defines a kind of value. `parse` returns null for an invalid text, and `expected` then becomes
+ * the error message.
+ */
 export function valueKind<Value>(
   expected: string,
   parse: (text: string) => Value | null,
@@ -25,7 +28,8 @@ export function oneOf<const Choice extends string>(choices: readonly Choice[]): 
 }
 
 /**
- * A blank text is refused: `Number` reads it as 0, and it is what an unset shell variable leaves.
+ * A number that satisfies `isValid`. A blank text, such as an unset shell variable leaves, is
+ * refused, because `Number` would read it as 0.
  */
 export function numberWhere(
   expected: string,
@@ -64,18 +68,18 @@ export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** An http or https URL, without trailing slashes. */
+/** Returns an http or https URL without its trailing slashes, or null for any other text. */
 export function parseUrl(text: string): string | null {
   const isHttp = URL.canParse(text) && /^https?:$/.test(new URL(text).protocol)
   return isHttp ? text.trim().replace(/\/+$/, '') : null
 }
 
-/** A URL that paths can be appended to. */
+/** Like `parseUrl`, but refuses a query or fragment, so that paths can be appended. */
 export function parseBaseUrl(text: string): string | null {
   return /[?#]/.test(text) ? null : parseUrl(text)
 }
 
-/** Null if an item is invalid. */
+/** Parses each item of a list. Returns null if any item is invalid. */
 export function parseList<Item>(
   text: string,
   parseItem: (text: string) => Item | null,

@@ -1,6 +1,6 @@
-// Flags of a process. One table gives its help, its validation and the type of its options. The
-// entry `peerTokenFile` is the flag `--peer-token-file` and the variable
-// SHARDGLASS_PEER_TOKEN_FILE.
+// Parses the flags of a process. One table of flags defines the help text, the validation and the
+// type of the parsed options. For example, the entry `peerTokenFile` defines the flag
+// `--peer-token-file` and the environment variable SHARDGLASS_PEER_TOKEN_FILE.
 
 import { Command, CommanderError } from 'commander'
 import type * as z from 'zod'
@@ -13,13 +13,14 @@ import { LEVELS, LOG_FORMATS } from './log.ts'
 import { versionText } from './version.ts'
 
 export type Flag<Value = unknown> = {
-  /** Such as `<url>`; empty for a switch. */
+  /** The value's name in the help, such as `<url>`. Empty for a flag without a value. */
   readonly placeholder: string
   readonly help: string
-  /** Parses the text, or `undefined` if there is none. */
+  /** Parses the flag's text. Its input is `undefined` if the flag was not given. */
   readonly schema: z.ZodType<Value>
+  /** Whether an environment variable can also set the flag. */
   readonly hasVariable: boolean
-  /** The default is `last`. */
+  /** What it means to give the flag more than once. The default is `last`. */
   readonly repetition?: Repetition
 }
 
@@ -30,7 +31,7 @@ export type OptionsOf<Table extends FlagTable> = {
   readonly [Name in keyof Table]: z.output<Table[Name]['schema']>
 }
 
-/** By table key: the text, and the flag or variable that it came from. */
+/** Maps a flag's key in the table to its text, and to the flag or variable that supplied it. */
 export type GivenFlags = ReadonlyMap<string, { readonly source: string; readonly text: string }>
 
 /** A flag with a value. */
@@ -62,7 +63,10 @@ const VARIABLES_HELP = `
 A flag overrides its variable, and an empty variable counts as unset.
 The variable of a switch takes ${BOOLEAN_WORDS}.`
 
-/** Ends the process after --help or --version. Throws a Refusal that names every mistake. */
+/**
+ * Parses the arguments and environment variables into options. Ends the process after --help or
+ * --version. Throws a Refusal that names every mistake.
+ */
 export function parseFlags<Table extends FlagTable>(
   command: string,
   table: Table,
@@ -73,7 +77,8 @@ export function parseFlags<Table extends FlagTable>(
 }
 
 /**
- * The first half of `parseFlags`, for programs in which one flag decides which others are required.
+ * Collects the texts of flags and variables, and validates only the log flags. This first half of
+ * `parseFlags` is separate for programs in which one flag decides which others are required.
  */
 export function readFlags(
   command: string,
@@ -94,7 +99,7 @@ export function readFlags(
   return given
 }
 
-/** The second half of `parseFlags`. Ignores what is not in the table. */
+/** Validates the texts that `readFlags` collected. Ignores flags that are not in the table. */
 export function checkFlags<Table extends FlagTable>(
   table: Table,
   given: GivenFlags,

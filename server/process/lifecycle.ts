@@ -57,12 +57,16 @@ export function withTasks<Node extends Running>(
 }
 
 /**
- * Below the time after which SIGKILL follows: 5 s under foreman, 4 s under the local supervisor.
+ * The time limit for stopping. It is shorter than the time after which supervisors send SIGKILL: 5
+ * s under foreman, 4 s under the local supervisor.
  */
 const STOP_MS_MAX = 3_000
 /** How often the parent processes are checked. Each check wakes an idle process. */
 const WATCH_MS = 2_000
-/** A closing terminal sends SIGHUP shortly before it disappears. */
+/**
+ * How long to wait after SIGHUP before checking whether the terminal is gone. A closing terminal
+ * sends the signal shortly before it disappears.
+ */
 const HANGUP_MS = 200
 
 /** Runs `start`, keeps the service up until a stop is requested, stops it and exits. */
@@ -117,7 +121,8 @@ export async function runProcess(
 function untilStopRequested(log: Log, reload: () => void): Promise<string> {
   return new Promise(resolve => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => resolve(signal))
-    const hadTerminal = [0, 1, 2].some(isatty) // nohup, services and supervisors leave no terminal there
+    // Under nohup, a service manager or a supervisor, no standard stream is a terminal.
+    const hadTerminal = [0, 1, 2].some(isatty)
     process.on('SIGHUP', async () => {
       if (hadTerminal) await sleep(HANGUP_MS)
       if (hadTerminal && !hasTerminal()) resolve('its terminal was closed')

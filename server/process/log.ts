@@ -26,7 +26,10 @@ export function createLog(name: string, env: NodeJS.ProcessEnv = process.env): L
   return createLogs(name, env).log
 }
 
-/** Reads the log flags ahead of the flag parser, whose errors must already be logged with them. */
+/**
+ * Creates the loggers. It reads the log flags itself, because errors of the flag parser must
+ * already be logged at the chosen level and format.
+ */
 export function createLogs(
   name: string,
   env: NodeJS.ProcessEnv = process.env,
@@ -69,7 +72,7 @@ type Line = {
   readonly fields: Fields
 }
 
-/** A field cannot override the time, name, level or text. */
+/** Formats a line as JSON. A field cannot override the time, name, level or text. */
 function jsonLine({ fields, ...head }: Line): string {
   const truncatedFields = Object.entries(fields).map(([key, value]) => [
     key,
@@ -79,7 +82,7 @@ function jsonLine({ fields, ...head }: Line): string {
   return escaped(JSON.stringify({ ...line, ...Object.fromEntries(truncatedFields), ...line }))
 }
 
-/** Omits the field `event`, which repeats the text for programs. */
+/** Formats a line as text. Omits the field `event`, which is the message's name for programs. */
 function plainLine({ time, name, level, text, fields }: Line): string {
   const shown = Object.entries(fields).filter(([key]) => key !== 'event')
   const pairs = shown.map(([key, value]) => ` ${key}=${escaped(truncated(String(value)))}`)

@@ -2,9 +2,12 @@
 
 import { existsSync } from 'node:fs'
 
-/** s3://bucket, https://host/file, user@host:folder. */
+/** Matches remote locations, such as s3://bucket, https://host/file or user@host:folder. */
 const REMOTE = /^(?:[a-z][a-z\d+.-]*:\/\/|[\w.-]+@[\w.-]+:)/i
-/** No shell expands these inside quotes or in a settings file, nor a ~ after `--flag=`. */
+/**
+ * Matches a leading ~ or $VARIABLE that no shell has expanded. That happens inside quotes, in a
+ * settings file, and to a ~ after `--flag=`.
+ */
 const UNEXPANDED = /^~(?:\/|$)|^\$\{?\w/
 
 /**

@@ -1,7 +1,7 @@
-// Makes the exit code of a command-line program tell whether its output arrived. Node by itself
-// drops the rest of a short write to a file, and as the first process of a container it ignores
-// signals. The guard works on `process.stdout` itself, so it covers every command, however that
-// prints.
+// Makes the exit code of a command-line program tell whether all its output was written. By itself,
+// Node drops the rest of a short write to a file, and ignores signals when it is the first process
+// of a container. `guardOutput` fixes both. It works on `process.stdout` itself, so it covers every
+// way in which a command prints.
 
 import { fstatSync, fsyncSync, type Stats, statSync, writeFileSync } from 'node:fs'
 import { Socket } from 'node:net'
@@ -16,7 +16,10 @@ const [STDOUT, STDERR] = [1, 2]
 const FATAL_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 const HELD_CHARS_MAX = 64 * 1024
 
-/** Ends a command whose output goes nowhere. The guard reports the cause and sets the exit code. */
+/**
+ * Thrown to end a command whose output can no longer be written. The handlers of `guardOutput`
+ * report the cause and set the exit code.
+ */
 export class OutputClosed extends Error {
   override readonly name = 'OutputClosed'
 }
@@ -25,11 +28,12 @@ let report: (detail: string) => void = () => undefined
 let hasFailed = false
 let mustBeWhole = false
 /** Messages held back from standard error, because they would have been mixed into the data. */
-let held = ''
+let heldMessages = ''
 
 /**
- * Call it first. A command goes on after a failed write, so that `… --wait | head -1` still does
- * its work; it then exits with its own code, or with EXIT_UNWRITTEN instead of 0.
+ * Installs the handlers for failed writes and signals; call it before any output. A command
+ * continues after a failed write, so that `… --wait | head -1` still does its work. It then exits
+ * with its own code, or with EXIT_UNWRITTEN instead of 0.
  */
 export function guardOutput(onFailure: (detail: string) => void): void {
   report = onFailure
@@ -46,37 +50,43 @@ export function guardOutput(onFailure: (detail: string) => void): void {
 }
 
 /**
- * For output that is useless or lost if its reader leaves early. Otherwise that is no failure, as
- * with `| head`.
+ * Makes it a failure if the reader closes the pipe early, for output that is useless unless
+ * complete. By default that is no failure, so that `| head` works.
  */
 export function requireWholeOutput(): void {
   mustBeWhole = true
 }
 
 /**
- * For output that is a file format. After `2>&1`, messages are printed only if the command fails.
+ * Reserves standard output for data in a file format. If standard error goes to the same file or
+ * pipe (`2>&1`), messages are held back, and printed only if the command fails.
  */
 export function reserveOutput(): void {
   requireWholeOutput()
   if (process.stdout.isTTY || !isSameFile(fstatSync(STDOUT), fstatSync(STDERR))) return
   process.stderr.write = text => {
-    held = `${held}${text}`.slice(-HELD_CHARS_MAX)
+    heldMessages = `${heldMessages}${text}`.slice(-HELD_CHARS_MAX)
     return true
   }
 }
 
 /**
- * For long or endless output: waits for a slow reader, and throws OutputClosed once there is none.
+ * Writes a piece of long or endless output. Waits for a slow reader, and throws OutputClosed if the
+ * write fails.
  */
 export async function writeOutput(text: string): Promise<void> {
   const error = await new Promise<Error | null | undefined>(done =>
     process.stdout.write(text, done),
   )
   if (error) throw closedBy(error)
-  await nextTurn() // writes to a file never yield, so no signal handler would run
+  // Yield to the event loop: writes to a file are synchronous, so no signal handler would run.
+  await nextTurn()
 }
 
-/** A network file system may report a full disk only now. Throws OutputClosed. */
+/**
+ * Syncs standard output if it is a file, since a network file system may report a full disk only
+ * then. Throws OutputClosed on failure.
+ */
 export function syncOutput(): void {
   try {
     if (fstatSync(STDOUT).isFile()) fsyncSync(STDOUT)
@@ -85,7 +95,10 @@ export function syncOutput(): void {
   }
 }
 
-/** Which of the two streams a path names, as /dev/stdout, /dev/fd/2 or the target of `>` do. */
+/**
+ * Returns the standard stream that a path refers to, if any. Examples are /dev/stdout, /dev/fd/2,
+ * and the file to which `>` redirects.
+ */
 export function streamAt(path: string): 'stdout' | 'stderr' | null {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats === undefined) return null
@@ -105,7 +118,8 @@ function writeFully(chunk: Uint8Array, _: string, done: (error?: Error) => void)
     writeFileSync(STDOUT, chunk)
   } catch (cause) {
     const error = cause instanceof Error ? cause : new Error(String(cause))
-    noteFailure(error) // now: the program may exit before the stream emits it
+    // Record the failure now: the program may exit before the stream emits the error.
+    noteFailure(error)
     done(error)
     return
   }
@@ -126,9 +140,9 @@ function noteFailure(error: Error): void {
 
 function onExit(code: number): void {
   if (code === 0 && hasFailed) process.exitCode = EXIT_UNWRITTEN
-  if (held === '' || (code === 0 && !hasFailed)) return
+  if (heldMessages === '' || (code === 0 && !hasFailed)) return
   try {
-    writeFileSync(STDERR, held)
+    writeFileSync(STDERR, heldMessages)
   } catch {
     // The stream is full or closed.
   }

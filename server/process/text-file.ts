@@ -2,7 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 
-/** UTF-8, or UTF-16 with a byte-order mark (`>` in Windows PowerShell). The mark is dropped. */
+/**
+ * Reads UTF-8, or UTF-16 with a byte-order mark, as `>` writes it in Windows PowerShell. The mark
+ * is dropped.
+ */
 export function readTextFile(path: string): string {
   return decodeText(readFileSync(path), path)
 }

@@ -17,9 +17,9 @@ import { callLeader, type ShardmasterTransport } from './discovery/shardmaster-c
 import { requestRecovery } from './recovery-request.ts'
 
 /**
- * The marker of a pending recovery, kept in the data directory until the replica wins an election.
- * Its lines are the formation (the id of the group's log), then the four fields of the ticket, if
- * any.
+ * The marker file of a pending recovery, kept in the data directory until the replica wins an
+ * election. Its first line is the formation (the id of the group's log). If the shardmasters
+ * decided the recovery, four more lines hold the fields of their decision, the `RecoveryTicket`.
  */
 const FILE = 'goes-on-alone'
 
@@ -39,7 +39,7 @@ export function storedTicket(dir: string): RecoveryTicket | null {
   }
 }
 
-function store(dir: string, formation: string, ticket: RecoveryTicket | null): void {
+function writeMarkerFile(dir: string, formation: string, ticket: RecoveryTicket | null): void {
   const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64')
   const more =
     ticket === null
@@ -65,7 +65,7 @@ export type RecoveryOptions = {
 }
 
 export function recoveryRoute(options: RecoveryOptions): Route {
-  // One at a time: a second decision would supersede the ticket of the first.
+  // Requests run one at a time: a second decision by the shardmasters would supersede the first.
   let last: Promise<unknown> = Promise.resolve()
   return {
     method: 'POST',
@@ -130,7 +130,7 @@ async function recover(
     return problem('no-leader', UNCONFIRMED, { outcome: 'unknown' })
   }
   if (!isDryRun) {
-    store(dir, formation, decision.ticket)
+    writeMarkerFile(dir, formation, decision.ticket)
     setTimeout(options.end, RESPONSE_MS, 'restarting for forced recovery')
   }
   return jsonResponse({ formation })

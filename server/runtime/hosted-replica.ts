@@ -44,6 +44,7 @@ export class HostedReplica<Request, Reply> {
   private readonly parts: NodeParts<Request, Reply>
   private readonly process: NodeProcess
   private readonly storage: Storage
+  /** Serves copies of the store file to new replicas; null with storage in memory. */
   private readonly donor: Donor | null
   private readonly placement: LeaderPlacement
   private readonly placementTimer: NodeJS.Timeout
@@ -51,7 +52,10 @@ export class HostedReplica<Request, Reply> {
   private readonly deadlines = new DeadlineList()
   private isQuarantined = false
 
-  /** The first step, and so the first write to the log, comes in a later turn of the event loop. */
+  /**
+   * Builds and starts the replica. Its first step, and so the first write to the log, comes in a
+   * later turn of the event loop.
+   */
   constructor(
     parts: NodeParts<Request, Reply>,
     process: NodeProcess,
@@ -94,7 +98,7 @@ export class HostedReplica<Request, Reply> {
     return this.core.durableState().map(encodeRecord)
   }
 
-  /** For the log's `onDurable`. */
+  /** Receives the log's report that its records up to `upTo` are durable. */
   onDurable(upTo: number): void {
     this.disk?.onDurable()
     this.host.onDurable(upTo)

@@ -1,6 +1,7 @@
-// Decides which replica should lead. A draining replica transfers leadership whenever it wins an
-// election, and a group's preferred replica requests it once it has been healthy for a while.
-// Neither affects safety.
+// Decides which replica should lead. A replica that an operator is draining for maintenance
+// transfers leadership whenever it wins an election. To spread leaders over the machines, each
+// group also has a preferred replica, which requests leadership once it has been healthy for a
+// while. Neither affects safety.
 
 import type { ReplicaStatus } from '../base/contract.ts'
 import { canLead, TRANSFER_VERSION } from '../http/routes/leader-routes.ts'
@@ -9,24 +10,33 @@ import { preferredLeaders } from '../shardmaster/preferred-leaders.ts'
 
 export type PlacementOptions = {
   readonly status: () => ReplicaStatus
-  /** Null: leaders are not spread. */
+  /** Returns the addresses of all groups, to choose preferred replicas. Null disables that. */
   readonly groups: (() => Config['groups']) | null
+  /** Transfers leadership from this replica to a follower. */
   readonly handOver: () => void
   /** Asks the leader to transfer leadership to this replica. */
   readonly claimFrom: (leader: number) => void
 }
 
 export const PLACEMENT_CHECK_MS = 2_000
+/** How long a replica must be healthy before it requests leadership. */
 const HEALTHY_MS = 30_000
-/** A replica that lost leadership may be unhealthy, or an operator may have moved the leader. */
+/**
+ * How long a former leader waits before it requests leadership again. It may be unhealthy, or an
+ * operator may have moved leadership on purpose.
+ */
 const AFTER_LEADING_MS = 600_000
 
 export class LeaderPlacement {
-  /** Lasts until an operator undoes it or the process restarts. */
+  /** Whether the replica avoids leading, until an operator undoes it or the process restarts. */
   isDraining = false
   private readonly options: PlacementOptions
+  /** The earliest time at which this replica may request leadership. */
   private claimAt: number
-  /** Doubles with each claim that fails, since each may cost the group an election. */
+  /**
+   * The pause between requests for leadership. It doubles each time, since each request may cost
+   * the group an election.
+   */
   private retryMs = HEALTHY_MS
 
   constructor(options: PlacementOptions, nowMs: number) {

@@ -20,6 +20,7 @@ export type AppParts<Request, Reply> = AppOptions &
   StatusRoutesOptions & {
     readonly gatewayOptions: GatewayOptions<Request, Reply>
     readonly backend: Backend<Request, Reply>
+    /** The node's counters, for routes that report them. */
     readonly counted: Counted
     readonly trace: RequestTrace | undefined
   }
@@ -29,7 +30,9 @@ export type NodeParts<Request, Reply> = {
   readonly gid: number
   readonly options: ShardmasterOptions | ShardkvOptions
   readonly machine: Machine<Request, Reply>
+  /** The encoding of requests and replies that are forwarded between replicas. */
   readonly calls: CallSchema<Request, Reply | GroupReply>
+  /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
   readonly addresses: Addresses
   /** Whether the node was started with `--join`. */

@@ -25,14 +25,16 @@ export type Service = Pick<HttpServerOptions, 'app' | 'onPeerPost' | 'onUpgrade'
 
 type ProcessParts = Pick<NodeParts<unknown, unknown>, 'kind' | 'gid' | 'options' | 'addresses'>
 
-/** Time at shutdown for requests in flight, and then for the last spans. */
+/** How long a shutdown waits for requests in flight. */
 const REQUESTS_MS = 500
+/** How long a shutdown then waits for the last spans to be exported. */
 const SPANS_MS = 600
 
 export class NodeProcess {
   readonly lifecycle: Lifecycle
   readonly auth: AppOptions['auth']
   readonly peerTokens: PeerTokens
+  /** Logs changes in the state of peers. */
   readonly peerLines: PeerLines
   readonly telemetry: NodeTelemetry
   /** Null until `prepare` is done, and with `--traces off`. */
@@ -42,6 +44,7 @@ export class NodeProcess {
   private readonly stopped = new AbortController()
   private tokenFollower: TokenFollower | null = null
   private server: HttpServer | null = null
+  /** The server behind --metrics-listen, if any. */
   private scrapes: { close(): Promise<void> } | null = null
 
   /** Throws a Refusal if the credentials cannot be read. */
@@ -57,7 +60,8 @@ export class NodeProcess {
   }
 
   /**
-   * Call it once the data directory is locked. Resolves after a first attempt to fetch the tokens.
+   * Starts keeping the cluster's tokens current. Call it once the data directory is locked.
+   * Resolves after a first attempt to fetch the tokens.
    */
   followClusterTokens(): Promise<void> {
     const { gid, options, addresses } = this.parts

@@ -31,8 +31,9 @@ export type StartedNode<Request, Reply> = Running & {
 }
 
 /**
- * A rejection does not release what was opened up to that point, such as the directory's lock: the
- * caller is expected to exit, and an orderly stop would write to the directory.
+ * Starts a node, and resolves once it listens. A failed start does not release what it has opened,
+ * such as the directory's lock: the caller is expected to exit, and an orderly stop would write to
+ * the directory.
  */
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
@@ -46,7 +47,7 @@ export async function startNode<Request, Reply>(
   const copied = await lifecycle.unlessStopped(copyIfNew(parts, directory, process))
   // Storage calls back into the replica, which is built from what storage has read.
   let replica: HostedReplica<Request, Reply> | null = null
-  // In parallel: a large store and tracing take half a second each, in two threads.
+  // Open the store and load tracing in parallel: each can take half a second, in its own thread.
   const [storage] = await Promise.all([
     openStorage(directory, {
       header: () => replica?.header() ?? [],
@@ -79,7 +80,10 @@ export async function startNode<Request, Reply>(
   }
 }
 
-/** Runs before the data directory is opened, because opening it would record the wrong id. */
+/**
+ * Waits while another process is running under this replica's id. This comes before the data
+ * directory is opened, because opening it would record an id that may be wrong.
+ */
 async function waitIfDuplicate<Request, Reply>(
   { kind, gid, options, formerUrl: url = null }: NodeParts<Request, Reply>,
   { auth, peerTokens, lifecycle: { log, onFatal } }: NodeProcess,
@@ -94,8 +98,8 @@ async function waitIfDuplicate<Request, Reply>(
 }
 
 /**
- * A node that joins with an empty directory copies a large store as a file. Null if nothing was
- * copied.
+ * Copies a peer's store as a file, if this node joins with an empty directory and that store is
+ * large. Returns null if nothing was copied.
  */
 async function copyIfNew<Request, Reply>(
   { options, addresses, isJoining }: NodeParts<Request, Reply>,

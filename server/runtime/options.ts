@@ -65,7 +65,7 @@ const NODE_FLAGS = {
   joinHosts: flag(
     '<list>',
     'hosts besides loopback on which new replicas are allowed; @FILE reads them from a file',
-    // Only at commas: the name of a file may have spaces.
+    // Split only at commas, since the name of a file may contain spaces.
     valueKind('a list of hosts', text => text.split(',').map(host => host.trim())).default([]),
   ),
   storage: flag(
@@ -170,8 +170,8 @@ export type JoinOptions = OptionsOf<typeof JOIN_FLAGS>
 type Checked<T> = T & { readonly name: string; readonly advertise: string }
 
 /**
- * A node parses its flags again after discovery. `joinOptions` has run first and has logged the
- * warnings.
+ * Discards warnings. A node parses its flags more than once, and `joinOptions`, which runs first,
+ * has already logged them.
  */
 const warnedAlready: Warn = () => {}
 
@@ -183,7 +183,7 @@ export function shardkvOptions(argv: readonly string[]): ShardkvOptions {
   return checked(parseFlags('start-shardkv', SHARDKV_FLAGS, argv, warnedAlready))
 }
 
-/** Null without --join. */
+/** Returns the options that a node needs to discover its group, or null without --join. */
 export function joinOptions(
   kind: 'shardmaster' | 'shardkv',
   argv: readonly string[],
@@ -209,7 +209,10 @@ export function advertised(
   return options.advertise ?? `${schemeOf(options)}://${formatHostPort(options.listen)}`
 }
 
-/** A node's certificate must name the host that its peers connect to. */
+/**
+ * Returns what the node's certificate must be valid for: mutual TLS, and the host that its peers
+ * connect to.
+ */
 export function tlsRoleOf(options: JoinOptions | ShardmasterOptions | ShardkvOptions): TlsRole {
   const url = 'peers' in options ? (options.peers[options.replica] ?? '') : advertised(options)
   return { isPeer: true, host: URL.canParse(url) ? new URL(url).hostname : undefined }
@@ -226,7 +229,7 @@ function checked<T extends OptionsOf<typeof NODE_FLAGS>>(options: T): Checked<T>
   if (storage === 'disk' && data === undefined) {
     throw new Refusal('--data is required, unless --storage is memory')
   }
-  // A group that is discovered may have had replicas removed.
+  // With --join the list may have gaps, where replicas were removed.
   if (options.join === undefined && peers.includes('')) {
     throw new Refusal('--peers must number the replicas 0, 1, 2 … without a gap')
   }

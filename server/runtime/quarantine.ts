@@ -8,20 +8,21 @@ import { INCARNATION_FILES } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
 
 /** How many quarantined copies are kept. More could fill the disk. */
-const KEPT = 2
+const KEPT_MAX = 2
 /** Two divergences within this time point to a faulty disk, memory or build. */
 const REPEAT_MS = 3_600_000
 
 /** Renames the store's folder by appending the time, and removes the oldest such folders. */
 export function quarantineStore(storeDir: string, nowMs = Date.now()): void {
   const older = quarantinedStores(storeDir)
-  renameSync(storeDir, `${storeDir}${MARK}${nowMs}`)
-  for (const { path } of older.slice(KEPT - 1)) rmSync(path, { recursive: true, force: true })
+  renameSync(storeDir, `${storeDir}${DIVERGED_INFIX}${nowMs}`)
+  for (const { path } of older.slice(KEPT_MAX - 1)) rmSync(path, { recursive: true, force: true })
 }
 
 /**
- * For each cause of a directory's quarantine, whether it may hold the only copy of acknowledged
- * writes. Such a directory raises ShardglassWritesMayBeLost until an operator removes it.
+ * For each cause of a directory's quarantine, whether the directory may hold the only copy of
+ * acknowledged writes. If so, it raises the alert ShardglassWritesMayBeLost until an operator
+ * removes it.
  */
 export const MAY_HOLD_LOST_WRITES = {
   /** The directory is an old copy, and the group has continued normally. */
@@ -41,17 +42,17 @@ export function quarantineDirectory(
   nowMs = Date.now(),
 ): string {
   const isLasting = MAY_HOLD_LOST_WRITES[cause]
-  const kept = resolve(dir, `${isLasting ? LOST_WRITES : OLD}${nowMs}`)
-  const older = isLasting ? [] : readdirSync(dir).filter(name => name.startsWith(OLD))
+  const kept = resolve(dir, `${isLasting ? LOST_WRITES_PREFIX : OLD_PREFIX}${nowMs}`)
+  const older = isLasting ? [] : readdirSync(dir).filter(name => name.startsWith(OLD_PREFIX))
   moveData(dir, kept)
-  for (const name of older.sort().slice(0, 1 - KEPT)) {
+  for (const name of older.sort().slice(0, 1 - KEPT_MAX)) {
     rmSync(join(dir, name), { recursive: true, force: true })
   }
   return kept
 }
 
 export function lostWritesIn(dir: string): readonly string[] {
-  const names = readdirSync(dir).filter(name => name.startsWith(LOST_WRITES))
+  const names = readdirSync(dir).filter(name => name.startsWith(LOST_WRITES_PREFIX))
   return names.map(name => resolve(dir, name))
 }
 
@@ -62,11 +63,12 @@ function moveData(dir: string, kept: string): void {
   }
 }
 
-const OLD = 'old-'
-const LOST_WRITES = 'lost-writes-'
+const OLD_PREFIX = 'old-'
+const LOST_WRITES_PREFIX = 'lost-writes-'
 
 /**
- * A replica that diverged twice within an hour must not start until an operator has examined it.
+ * Throws a Refusal if the replica's store diverged twice within an hour, most recently in the past
+ * hour. An operator should examine such a replica before it starts again.
  */
 export function refuseIfDivergedTwice(storeDir: string, nowMs = Date.now()): void {
   const [newest, before] = quarantinedStores(storeDir)
@@ -89,12 +91,12 @@ export function watchQuarantine(storeDir: string): () => number | null {
   return () => kept.find(({ path }) => existsSync(path))?.at ?? null
 }
 
-const MARK = '-differed-'
+const DIVERGED_INFIX = '-differed-'
 
-/** Newest first. */
+/** Lists the quarantined stores with their times, newest first. */
 function quarantinedStores(storeDir: string): { readonly path: string; readonly at: number }[] {
   const folder = dirname(storeDir)
-  const start = basename(storeDir) + MARK
+  const start = basename(storeDir) + DIVERGED_INFIX
   return readdirSync(folder)
     .filter(name => name.startsWith(start))
     .map(name => ({ path: join(folder, name), at: Number(name.slice(start.length)) }))

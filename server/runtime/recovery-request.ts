@@ -1,6 +1,6 @@
-// Decides whether this replica may continue without its group. The replica first checks for signs
-// of a live majority, then has the shardmasters decide. This file uses no clock or I/O, so that the
-// simulation can run it.
+// Decides whether this replica may continue alone in a forced recovery. The replica first checks
+// for signs of a live majority, then has the shardmasters decide. This file uses no clock or I/O,
+// so that the simulation can run it.
 
 import type { ReplicaStatus } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
@@ -11,7 +11,7 @@ import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operat
 import { NEEDS_VERSION_3 } from '../shardmaster/recovery.ts'
 import { RETRY_HINT } from '../shardmaster/recovery-guard.ts'
 
-/** The response of the shardmasters' leader; null if none came. */
+/** Sends a request to the shardmasters' leader. Resolves to null if no reply came. */
 export type CallShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>
 
 export type RecoveryRequest = {
@@ -28,10 +28,13 @@ export type RecoveryRequest = {
 }
 
 export type RecoveryDecision =
-  /** No ticket: a dry run, the shardmasters themselves, or a cluster below version 3. */
+  /**
+   * The recovery may proceed. The ticket is the shardmasters' record of that decision. It is null
+   * for a dry run, for a recovery of the shardmasters, and below cluster version 3.
+   */
   | { readonly type: 'granted'; readonly ticket: RecoveryTicket | null }
   | { readonly type: 'refused'; readonly detail: string }
-  /** `isDefinite`: nothing was decided. */
+  /** The shardmasters did not reply. If `isDefinite`, they certainly decided nothing. */
   | { readonly type: 'unreachable'; readonly isDefinite: boolean }
 
 /** A leader that was in contact within this time still counts as alive. */
@@ -68,7 +71,7 @@ export async function requestRecovery(
 function localObjection({ status, reached, formation }: RecoveryRequest): string | null {
   const { role, leader, leaderSilentMicros, replica, members, machine } = status
   if (formation !== status.formation) return 'the formation of its group has changed'
-  // An earlier decision has fenced this log: with or without a majority, it serves nothing.
+  // An earlier recovery decision has fenced off this log: it serves nothing even with a majority.
   if (isRecord(machine.recovery) && machine.recovery.isFenced === true) return null
   const reachable = new Set(role === 'stranger' ? reached : [replica, ...reached])
   if (members.filter(member => reachable.has(member.replica)).length * 2 > members.length) {
@@ -78,7 +81,10 @@ function localObjection({ status, reached, formation }: RecoveryRequest): string
   return isLed ? `its group has a leader: nothing is lost; ${RETRY_HINT}` : null
 }
 
-/** Where no shardmaster log can record the recovery, the operator's request alone authorizes it. */
+/**
+ * Decides a recovery that no shardmaster log can record. The operator's request alone authorizes
+ * it.
+ */
 function withoutShardmasters({ rules }: ReplicaStatus): RecoveryDecision {
   if (rules.current > 0) return WITHOUT_TICKET
   const detail = 'its group is at cluster version 0, which does not support membership changes'

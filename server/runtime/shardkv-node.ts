@@ -42,7 +42,7 @@ export async function startShardkv(
   })
   const config = () => machine.config()
   const shardCount = () => config()?.shards.length ?? 0
-  const places = new KeyLocations(config)
+  const locations = new KeyLocations(config)
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
@@ -87,8 +87,8 @@ export async function startShardkv(
             groups: () => machine.config()?.groups ?? {},
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
-          describe: key => places.of(key),
-          cluster: () => ({ ...places.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
+          describe: key => locations.of(key),
+          cluster: () => ({ ...locations.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
         }),
     },
     lifecycle,

@@ -125,7 +125,8 @@ function flagConflictOf(
 }
 
 /**
- * For use after each step: calls `onKnown` once, as a new replica learns its configuration late.
+ * Returns a function to call after each step. It calls `onKnown` once, as soon as there is a
+ * configuration, which a new replica learns only after its start.
  */
 function untilKnown(config: () => Config | null, onKnown: () => void): () => void {
   let isKnown = false

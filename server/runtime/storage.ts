@@ -26,13 +26,15 @@ import {
 export type Storage = {
   readonly incarnation: string
   readonly store: DurableStore
-  /** The same object as `store`. Null with storage in memory, as is `wal`. */
+  /** The same object as `store` if that is on disk; null with storage in memory. */
   readonly onDisk: LmdbStore | null
+  /** The write-ahead log; null with storage in memory. */
   readonly wal: Wal | null
   /** The log's records at startup, oldest first. */
   readonly records: readonly LogRecord[]
   /** Moves a diverged store aside, so that the next start is without it. */
   quarantineStore(): void
+  /** How often this replica and its peers have started, to detect a rolled-back directory. */
   readonly startCounts: StartCounts
   /** Whether this start is a forced recovery (forced-recovery.ts). */
   readonly isForcedRecovery: boolean
@@ -59,7 +61,10 @@ export type StorageOptions = {
   readonly onFailure: (error: Error) => void
 }
 
-/** Null with storage in memory. Rejects if the directory belongs to another node or is in use. */
+/**
+ * Opens and locks the data directory; null with storage in memory. Rejects if the directory belongs
+ * to another node or is in use.
+ */
 export async function openDirectory({
   node,
   kind,
@@ -71,7 +76,7 @@ export async function openDirectory({
   return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isNewIncarnation })
 }
 
-/** Rejects if the log or the store is damaged. */
+/** Opens the log and the store. Rejects if either is damaged. */
 export async function openStorage(
   directory: DataDirectory | null,
   { header, onDurable, onFailure, metrics, lines }: StorageOptions,

@@ -11,7 +11,7 @@ import { TLSSocket } from 'node:tls'
 /** With this variable set to `off`, only Node's documented interfaces are used. */
 export const SWITCH = 'SHARDGLASS_DIRECT_SOCKETS'
 
-/** Process-wide. A change applies to new connections. */
+/** Whether the fast path is enabled in this process. A change applies to new connections. */
 export const trust = { isGiven: false }
 
 /** Runs an inspection of Node's internals. Null if they are not as expected, or if it throws. */
@@ -24,8 +24,8 @@ function inspected<T>(inspect: () => T | null): T | null {
 }
 
 /**
- * After an exception it is unknown how much was read or written, so the connection is closed and
- * its client retries.
+ * Turns the fast path off after an exception. It is unknown how much was read or written, so the
+ * connection is closed and its client retries.
  */
 function disableFastPath(socket: Socket | Writable, error: unknown): void {
   if (trust.isGiven) process.emitWarning(`disabled the socket fast path: ${error}`)
@@ -51,7 +51,7 @@ type Handle = {
 const METHODS = ['writeLatin1String', 'onread', 'useUserBuffer']
 const NUMBERS = ['writeQueueSize', 'bytesRead']
 
-/** Null if the handle does not have the expected shape. */
+/** Returns the socket's libuv handle, or null if it does not have the expected shape. */
 function handleOf(socket: Writable): Handle | null {
   // A TLS handle has the same methods, but takes only one write at a time.
   if (socket instanceof TLSSocket) return null
@@ -66,8 +66,8 @@ function isHandle(handle: unknown): handle is Handle {
 }
 
 /**
- * Creates a write request, or returns null where Node creates its own. Itself null if Node does
- * neither.
+ * A function that returns the `request` argument for `writeLatin1String`: a new write request, or
+ * null on Node versions that create their own. The constant is null if Node behaves in neither way.
  */
 const makeWriteRequest = inspected(findWriteRequest)
 
@@ -95,12 +95,12 @@ export class DirectWriter {
   private readonly socket: Writable
   /** Null if only the stream can be used. */
   private readonly handle: Handle | null
-  /** Reused for all writes, until one is partial and Node keeps it. */
+  /** The write request. It is reused until a write is partial and Node keeps it. */
   private request: object | null = null
   /** Whether the last write was partial, so that bytes may still be queued. */
   private wasPartial = false
 
-  /** `isTrusted`: the self-test has passed, or is the caller. */
+  /** `isTrusted` enables direct writes. The self-test passes true, before it has a verdict. */
   constructor(socket: Writable, isTrusted = trust.isGiven) {
     this.socket = socket
     this.handle = isTrusted && makeWriteRequest !== null ? inspected(() => handleOf(socket)) : null
@@ -164,19 +164,19 @@ export class DirectWriter {
 }
 
 /** The size of Node's own reads. */
-const BYTES = 64 * 1024
+const READ_BUFFER_BYTES = 64 * 1024
 /** Views of the shared buffer are cached for lengths below this. */
-const VIEWS = 4 * 1024
-const shared = Buffer.allocUnsafeSlow(BYTES)
+const CACHED_VIEWS = 4 * 1024
+const shared = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES)
 
 /**
  * Length → the buffer's prefix of that length. Creating a view costs more than parsing a small
  * request.
  */
-const views: (Buffer | undefined)[] = new Array(VIEWS).fill(undefined)
+const views: (Buffer | undefined)[] = new Array(CACHED_VIEWS).fill(undefined)
 
-function upTo(length: number): Buffer {
-  if (length >= VIEWS) return shared.subarray(0, length)
+function sharedPrefix(length: number): Buffer {
+  if (length >= CACHED_VIEWS) return shared.subarray(0, length)
   const view = views[length] ?? shared.subarray(0, length)
   views[length] = view
   return view
@@ -235,7 +235,9 @@ function readHandle(
   if (Reflect.get(socket, buffer) !== shared) {
     Reflect.set(socket, buffer, shared)
     Reflect.set(socket, next, null)
-    Reflect.set(socket, callback, (length: number) => socket.push(Buffer.from(upTo(length))))
+    Reflect.set(socket, callback, (length: number) =>
+      socket.push(Buffer.from(sharedPrefix(length))),
+    )
     handle.useUserBuffer(shared)
   }
   const { onread } = handle
@@ -253,7 +255,7 @@ function readHandle(
     if (count === null) return
     if (count === 0) return onread.apply(handle, given)
     seen += count
-    onBytes(upTo(count))
+    onBytes(sharedPrefix(count))
   }
   return () => {
     handle.onread = onread

@@ -9,22 +9,22 @@ import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
 import { DirectWriter, readShared, SWITCH, trust } from './direct.ts'
 
 /**
- * `off`: disabled by the operator. `undecided`: timed out, which may be a fault or just a stalled
- * machine.
+ * The result of the self-test. `trusted`: it passed. `off`: the operator disabled the fast path.
+ * `undecided`: it timed out, which may be a fault or just a stalled machine.
  */
 export type Verdict =
   | { readonly type: 'trusted' | 'off' | 'undecided' }
   | { readonly type: 'failed'; why: string }
 
-/** The test takes 10 ms, but many processes that start at once may share a processor. */
+/** The test's timeout. It normally takes 10 ms, but many starting processes may share a CPU. */
 const TRIAL_MS = 5_000
-/** Doubles with each trial that times out. */
+/** The pause before a test that timed out is repeated. It doubles each time. */
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 3_600_000
 const LENGTHS = [1, 300, 5_000, 100_000]
 /**
- * Writes of this size are repeated until backpressure shows. No system buffers LARGE_WRITES_MAX of
- * them.
+ * Writes of this size are repeated until backpressure shows. No operating system buffers as many as
+ * LARGE_WRITES_MAX of them.
  */
 const LARGE_WRITE_BYTES = 1024 * 1024
 const LARGE_WRITES_MAX = 1_000
@@ -35,8 +35,8 @@ const PATTERN = Buffer.from(Array.from({ length: PERIOD }, (_, at) => at))
 let verdict: Promise<Verdict> | null = null
 
 /**
- * Resolves after the first trial of this process. An undecided one is repeated in the background.
- * Until one has passed, sockets are used as documented.
+ * Runs the self-test once per process, and resolves to its verdict. An undecided test is repeated
+ * in the background. Until a test has passed, only Node's documented interfaces are used.
  */
 export function trySockets(trialMs = TRIAL_MS): Promise<Verdict> {
   const attempt = async (retryMs: number): Promise<Verdict> => {
@@ -74,7 +74,10 @@ export async function testFastPath(trialMs = TRIAL_MS): Promise<Verdict> {
 
 type Fail = (why: Error) => void
 
-/** Listeners report errors through `fail`, because nothing would catch an exception. */
+/**
+ * Runs the test, and adds its sockets to `open`. Event listeners report errors through `fail`,
+ * because nothing would catch their exceptions.
+ */
 async function runTrial(open: Socket[], fail: Fail): Promise<void> {
   const near = new Client(fail)
   const far = await connected(near, open, fail)
@@ -91,8 +94,8 @@ async function runTrial(open: Socket[], fail: Fail): Promise<void> {
   near.socket.pause()
   for (let count = 0; writer.write(near.next(LARGE_WRITE_BYTES).toString('latin1')); count++) {
     if (count === LARGE_WRITES_MAX) throw new Error('backpressure is not detected')
-    // A writer that missed a partial write would reuse a pending write request, and Node would
-    // abort.
+    // Use a new writer each time. A writer that failed to notice a partial write would reuse a
+    // pending write request, and Node would abort.
     writer = new DirectWriter(far, true)
   }
   writer.write(near.next(1).toString('latin1'))

@@ -7,7 +7,7 @@ import { readTextFile } from '../process/text-file.ts'
 
 export type Certificates = readonly [X509Certificate, ...X509Certificate[]]
 
-/** `chain`: the process's own certificate, then any intermediate CAs. */
+/** A private key and its `chain`: the process's own certificate, then any intermediate CAs. */
 export type KeyPair = { readonly chain: Certificates; readonly key: string }
 
 const BLOCK = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
@@ -59,7 +59,8 @@ export function issuersOf(
   }
 }
 
-// Each of these completes "the certificate …", or is null if nothing is wrong.
+// The next two functions return a text that completes "the certificate …", or null if nothing is
+// wrong.
 
 export function validityFault(certificate: X509Certificate): string | null {
   const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)]

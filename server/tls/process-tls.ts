@@ -6,12 +6,15 @@ import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { TlsContext, type TlsRole } from './tls-context.ts'
 import { checkTlsFlags, type TlsOptions } from './tls-flags.ts'
 
-/** Polling also sees symbolic links that are swapped, as in Kubernetes. */
+/**
+ * How often the TLS files are polled. Unlike a file watch, polling also notices swapped symbolic
+ * links, as in Kubernetes.
+ */
 const RELOAD_MS = 5_000
 
 let current: TlsContext | null = null
 
-/** Null without TLS flags. */
+/** Returns the process's TLS context, or null if neither a certificate nor a CA was given. */
 export function processTls(): TlsContext | null {
   return current
 }
@@ -35,8 +38,8 @@ function restrictPlainHttp(options: TlsOptions & GivenUrls): void {
 }
 
 /**
- * Await it before the first connection. Rejects if the files cannot be used; later reloads only log
- * that.
+ * Loads the TLS files and keeps reloading them. Await it before the first connection. Rejects if
+ * the files cannot be used; a later reload that fails is only logged.
  */
 export async function startTls(
   options: TlsOptions & GivenUrls,

@@ -5,14 +5,17 @@ import { Duplex } from 'node:stream'
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
 import { serverNameError } from '../client/connect.ts'
 
-/** OpenSSL's verification code for each use of the certificate; null where it was accepted. */
+/** The result of the handshake. */
 export type Handshake = {
+  /** OpenSSL's error code for the certificate as a server's; null if it was accepted. */
   readonly asServer: string | null
+  /** OpenSSL's error code for the certificate as a client's; null if it was accepted. */
   readonly asClient: string | null
+  /** Whether the certificate is valid for the given host name. */
   readonly isForHost: boolean
 }
 
-/** Rejects if no handshake is possible at all, as with a key that is too weak. */
+/** Runs the handshake. Rejects if none is possible at all, as with a key that is too weak. */
 export async function handshakeWithSelf(
   pem: SecureContextOptions,
   host: string | undefined,

@@ -32,11 +32,13 @@ export type TlsRole = {
 
 type Loaded = {
   readonly pem: SecureContextOptions
+  /** The SHA-256 fingerprints of the trusted CAs. */
   readonly fingerprints: readonly string[]
-  /** Null without a certificate. */
+  /** The process's own certificate, or null if it has none. */
   readonly own: X509Certificate | null
   /**
-   * In ms since 1970, for the process's certificate and for the first CA in its chain to expire.
+   * When the process's certificate expires (`own`), and the earliest expiry among the CAs above it
+   * (`ca`), in ms since 1970.
    */
   readonly expiry: { readonly own?: number; readonly ca?: number }
 }
@@ -44,7 +46,7 @@ type Loaded = {
 export class TlsContext implements TlsConnector {
   readonly options: TlsOptions
   readonly isEnforced: boolean
-  /** Replaced as a whole by a reload. */
+  /** The contents of the TLS files. A reload replaces the whole object. */
   loaded: Loaded
   private readonly role: TlsRole
   private secureContext: SecureContext
@@ -69,7 +71,7 @@ export class TlsContext implements TlsConnector {
 
   /** Resolves to whether the files have changed. If it rejects, the previous ones stay in use. */
   reload(): Promise<boolean> {
-    // One at a time, so that an earlier reload cannot overwrite a later one.
+    // Reloads run one at a time, so that an earlier one cannot overwrite a later one.
     const result = this.reloading.then(() => this.replace())
     this.reloading = result.catch(() => undefined)
     return result
@@ -93,8 +95,8 @@ export class TlsContext implements TlsConnector {
   }
 
   /**
-   * Closes the connection when a CA is removed: a peer channel would otherwise stay trusted for
-   * ever.
+   * Registers a verified connection, to be closed if a reload removes a CA. A peer channel would
+   * otherwise stay trusted for ever.
    */
   track(socket: TLSSocket): void {
     this.verified.add(socket)

@@ -1,9 +1,9 @@
 // The fast path. It serves requests without Node's HTTP parser, request and response objects and
 // streams, which make up half the cost of a small request.
 //
-// Every connection starts here. As soon as a read is not exactly one plain request
-// (plain-exchange.ts) for a hot route, the connection moves to Node's handler for good. Anything
-// unusual, slow or malformed therefore meets Node's parser, timeouts and limits.
+// Every connection starts here. It stays as long as each read is exactly one plain request
+// (plain-exchange.ts) for a route marked `isHot`, and otherwise moves to Node's handler for good.
+// Anything unusual, slow or malformed therefore meets Node's parser, timeouts and limits.
 
 import type { Socket } from 'node:net'
 import { DirectWriter, readShared } from '../../sockets/direct.ts'
@@ -50,7 +50,8 @@ export class PlainConnections {
 }
 
 /**
- * The head of the last request on any connection. One program's connections mostly send the same.
+ * The head of the last request on any connection. A new connection tries it first to avoid parsing,
+ * since the connections of one client program mostly send the same headers.
  */
 let latestHead: PlainHead | null = null
 
@@ -62,7 +63,9 @@ class PlainConnection implements PlainChannel {
   private readonly writer: DirectWriter
   private readonly options: PlainOptions
   private readonly onRemoved: () => void
+  /** Switches the socket from the shared read buffer back to ordinary `data` events. */
   private readonly readByEvents: () => void
+  /** The head of this connection's last request; null before the first. */
   private head: PlainHead | null = null
   /** More bytes arrived before the response was sent, and wait in the socket. */
   private hasPipelined = false
@@ -122,7 +125,7 @@ class PlainConnection implements PlainChannel {
 
   sendSoon(text: string): void {
     this.text = text
-    const count = waiting.push(this)
+    const count = queuedConnections.push(this)
     if (count === WRITE_BATCH_MAX) sendAll()
     else if (count === 1) process.nextTick(sendAll)
   }
@@ -176,11 +179,12 @@ class PlainConnection implements PlainChannel {
  */
 const WRITE_BATCH_MAX = 8
 
-const waiting: PlainConnection[] = []
+/** The connections whose response `sendSoon` has queued. */
+const queuedConnections: PlainConnection[] = []
 
 /** Writes the queued responses. Runs before the current event-loop turn ends. */
 function sendAll(): void {
-  for (const connection of waiting.splice(0)) connection.sendNow()
+  for (const connection of queuedConnections.splice(0)) connection.sendNow()
 }
 
 /** A socket error needs no handling: `close` follows and cleans up. */

@@ -118,7 +118,10 @@ type Received = {
   readonly body: Buffer
 }
 
-/** Only for hot routes, whose response headers are known to contain no line breaks. */
+/**
+ * The exchange of a plain request. It does not validate response headers, so it may serve only
+ * routes marked `isHot`, whose headers are known to contain no line breaks.
+ */
 export class PlainExchange extends Exchange {
   readonly head: PlainHead
   private readonly channel: PlainChannel
@@ -179,7 +182,10 @@ function headOf(response: HttpResponse, length: number, isLast: boolean): string
 const LAST = 'Connection: close\r\n\r\n'
 const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_MS / 1000}\r\n\r\n`
 
-/** The final headers of every response. They include the date, so the cache lasts one second. */
+/**
+ * Caches the Date and Connection headers that end every response head. The cache is cleared when
+ * the second in the date changes.
+ */
 let closingHeaders: ReturnType<typeof newClosingHeaders> | null = null
 
 function newClosingHeaders() {

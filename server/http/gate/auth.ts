@@ -24,7 +24,10 @@ export interface Auth {
   peerProblem(caller: Caller): Problem | null
   /** Like `peerProblem`, for routes that clients also use: failures are not counted. */
   isPeer(caller: Caller): boolean
-  /** Also applies to open connections. `ended`: hash → why a former token is refused. */
+  /**
+   * Replaces the accepted tokens, also for open connections. `ended` maps the hash of each revoked
+   * or expired token to the reason that its client is given.
+   */
   replaceTokens(tokens: readonly TokenRecord[], ended?: ReadonlyMap<string, string>): void
   /** Calls the listener after each replacement, until the returned function is called. */
   onChange(listener: () => void): () => void
@@ -44,7 +47,7 @@ export type AuthOptions = {
   readonly nowMs?: () => number
 }
 
-/** 256 random bits, in characters that need no escaping anywhere. */
+/** Generates a token of 256 random bits, in characters that need no escaping anywhere. */
 export function newToken(): string {
   return randomBytes(32).toString('base64url')
 }
@@ -57,9 +60,9 @@ export function hashToken(token: string): string {
 export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', keyPrefix: '' }
 
 /**
- * The reader token with which the dashboard polls. Every node can derive it, so it needs no setup
- * and works while the shardmasters are down; it does not reveal the peer token, and changes with
- * it.
+ * Derives from the peer token the reader token with which the dashboard polls nodes. Every node can
+ * derive it, so it needs no setup and works while the shardmasters are down. It does not reveal the
+ * peer token, and changes whenever that does.
  */
 export function dashboardToken(peerToken: string): string {
   return createHmac('sha256', peerToken).update('shardglass: dashboard reader').digest('base64url')
@@ -79,7 +82,7 @@ export function createAuth(options: AuthOptions): Auth {
     const hash = token === null ? '' : hashToken(token)
     const grant = known.get(hash)
     if (grant === undefined) {
-      // Not remembered for the connection: it must end when the peer token is replaced.
+      // The dashboard's grant is not cached, because it must end when the peer token is replaced.
       if (options.peerTokens().some(peer => hashToken(dashboardToken(peer)) === hash))
         return DASHBOARD_GRANT
       // A revoked or expired token is not a guess, and a 429 would make its client retry.
@@ -113,13 +116,13 @@ export function createAuth(options: AuthOptions): Auth {
   return { authenticate, peerProblem, isPeer, replaceTokens, onChange }
 }
 
-/** Null when the grant includes the role. */
+/** Returns a `forbidden` problem, or null if the grant includes the role. */
 export function roleProblem(grant: Grant, role: Role): Problem | null {
   if (includesRole(grant.role, role)) return null
   return problem('forbidden', `this needs a token with the role ${role}, not ${grant.role}`)
 }
 
-/** Null when the grant includes the key. */
+/** Returns a `forbidden` problem, or null if the key has the grant's prefix. */
 export function keyProblem(grant: Grant, key: string): Problem | null {
   if (key.startsWith(grant.keyPrefix)) return null
   return problem('forbidden', 'the key is outside the prefix of this token')
@@ -156,7 +159,10 @@ class FailureLimiter {
     this.nowMs = nowMs
   }
 
-  /** `isAbsent`: the request had no token, which is not a guess and is not counted. */
+  /**
+   * Returns a 401, or a 429 if the address is over its limit. `isAbsent` means that the request had
+   * no token, which is not a guess and is not counted.
+   */
   reject(caller: Caller, isAbsent: boolean): Problem {
     const leftMs = isAbsent ? 0 : this.count(caller.remoteAddress)
     if (leftMs > 0) {

@@ -17,17 +17,18 @@ export const ROUND_CALLS_MAX = 8
 /** The longest deadline that a client may request (`Shardglass-Timeout-Ms`). */
 export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
- * How many request numbers may be outstanding in one lane, which is one of the node's own client
- * names (client/numbering.ts). Each lane costs a session in every shard that it writes to, so fewer
- * lanes are better. A session stores four times this many replies.
+ * How many request numbers may be outstanding in one lane. A lane is a client name under which the
+ * node numbers writes that arrive without an id (client/numbering.ts). Each lane costs a session in
+ * every shard that it writes to, so fewer lanes are better. A session stores four times this many
+ * replies.
  */
 export const LANE_OUTSTANDING_MAX = 256
-/** Writes in flight whose request numbers the node has assigned. */
+/** The limit on writes in flight whose request numbers the node has assigned. */
 export const NUMBERED_MAX = 65_536
 /** The largest number in a header. Its successor is still an exact integer. */
 export const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 1
 
-/** The body of a configuration change: a group's servers and a reason. */
+/** The size limit for the body of a configuration change, which holds servers and a reason. */
 export const CHANGE_BYTES_MAX = 64 * 1024
 /** Nesting depth of a JSON body. The API's own bodies need 4. */
 export const JSON_DEPTH_MAX = 32

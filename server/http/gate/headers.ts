@@ -14,7 +14,7 @@ import { type Problem, problem } from './problem.ts'
 /** Captures the version, the ids, the flags, and any fields that later versions append. */
 const TRACE_PARENT =
   /^(?!ff)([0-9a-f]{2})-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
-/** The standard requires propagating up to 512 characters. */
+/** Matches a valid `tracestate`. The W3C standard requires propagating up to 512 characters. */
 const TRACE_STATE = /^[\t -~]{1,512}$/
 
 /** The gateway options that a request's headers select. */
@@ -32,14 +32,14 @@ export function routingOf(exchange: Exchange): RoutingOptions | Problem {
   return { isDirect, deadlineMs }
 }
 
-/** `Shardglass-Direct: 1`. */
+/** Parses `Shardglass-Direct`, with which a client says that it does its own routing. */
 function isDirectOf(exchange: Exchange): boolean | Problem {
   const header = exchange.header('shardglass-direct')
   if (header === undefined || header === '0') return false
   return header === '1' ? true : problem('bad-request', 'Shardglass-Direct must be 0 or 1')
 }
 
-/** `Shardglass-Timeout-Ms`, or the default. */
+/** Parses `Shardglass-Timeout-Ms`. Returns the default timeout if the header is absent. */
 function deadlineOf(exchange: Exchange): number | Problem {
   const header = exchange.header('shardglass-timeout-ms')
   if (header === undefined) return REQUEST_TIMEOUT_MS
@@ -197,6 +197,7 @@ function tagsOf(header: string): readonly string[] {
 // a client name and an increasing number. Most proxies and libraries send a random key for each
 // request instead. Such a key is treated as a client that sends only one request.
 
+/** A key of the form client/number. */
 const NUMBERED = /^([A-Za-z0-9._-]{1,64})\/([1-9]\d{0,15})$/
 /** A quoted string of RFC 9651, as the IETF draft of this header specifies. */
 const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\]){1,255})"$/
@@ -204,9 +205,9 @@ const QUOTED = /^"((?:[ !#-[\]-~]|\\["\\]){1,255})"$/
 const BARE = /^(?!.*[/,"\\])[ -~]{1,255}$/
 
 /**
- * Returns the id that the client gave the request, or null if it gave none. For client/number,
- * `Shardglass-Acked` states which numbers will not be retried. The default is all but the last
- * CLIENT_OUTSTANDING_MAX.
+ * Returns the id that the client gave the request, or null if it gave none. With a key of the form
+ * client/number, `Shardglass-Acked` gives the number up to which the client will not retry. Without
+ * that header, only the last CLIENT_OUTSTANDING_MAX numbers may be retried.
  */
 export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
   const header = exchange.header('idempotency-key')

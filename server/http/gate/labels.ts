@@ -1,6 +1,7 @@
-// The labels (replica/session-label.ts) of requests that carry an `Idempotency-Key`. Every node
-// computes the same label for the same request, and shards store it, so these hashes must never
-// change.
+// Computes the labels of requests that carry an `Idempotency-Key`. A label adds context to a
+// request id: the token's key prefix, and the contents of a batch (replica/session-label.ts). Every
+// node computes the same label for the same request, and shards store it, so these hashes must
+// never change.
 
 import { createHash } from 'node:crypto'
 import { isGeneratedName } from '../../client/numbering.ts'
@@ -8,7 +9,7 @@ import type { RequestId } from '../../replica/session.ts'
 import { fingerprintOf } from '../../shardkv/kv/operation.ts'
 import type { BatchOp } from '../../shardkv/wire/batch-form.ts'
 
-/** The client name that stands for a UUID or a quoted string: see `requestNamed`. */
+/** Matches the client names that `requestNamed` derives from a one-off key, such as a UUID. */
 const ONE_REQUEST = /^k-[\w-]{43}$/
 
 /** Scopes a request id to the tokens of one key prefix. A Clerk's random name needs no scope. */
@@ -18,8 +19,9 @@ export function scoped(id: RequestId, keyPrefix: string): RequestId {
 }
 
 /**
- * Binds a UUID to all operations of its batch. A shard sees only its own operations, by position,
- * and could not otherwise tell a changed batch from the remainder of the original.
+ * Adds a hash of all the batch's operations to the label of a one-off key, such as a UUID. A shard
+ * sees only its own operations, so it could not otherwise tell a retry from a different batch that
+ * reuses the key.
  */
 export function boundTo(id: RequestId, ops: readonly BatchOp<string>[]): RequestId {
   if (id.label === undefined || ops.length === 1 || !ONE_REQUEST.test(id.client)) return id

@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import { unreachable } from '../../base/assert.ts'
 
+/** The HTTP status and the title of each error code. */
 const TITLES = {
   'bad-request': [400, 'The request is invalid'],
   unauthorized: [401, 'A valid token is needed'],
@@ -49,11 +50,11 @@ export type Problem = {
   readonly type: 'problem'
   readonly code: ProblemCode
   readonly detail: string
-  /** Null defaults to `not_applied`. */
+  /** Whether the request took effect. Null is reported as `not_applied`. */
   readonly outcome: Outcome | null
-  /** Further members, such as the `config` of a wrong-group. */
+  /** Further members of the JSON body, such as `config` in a `wrong-group` problem. */
   readonly members: Readonly<Record<string, unknown>>
-  /** Flat list of names and values. */
+  /** Further response headers, as a flat list of names and values. */
   readonly headers: readonly string[]
 }
 
@@ -75,7 +76,7 @@ const RETRY_AFTER: Readonly<Partial<Record<ProblemCode, string>>> = {
   restoring: '1',
 }
 
-/** `detail` is for people, and never repeats a value of the request. */
+/** Creates a problem. `detail` is for people, and must not repeat a value of the request. */
 export function problem(code: ProblemCode, detail: string, options: ProblemOptions = {}): Problem {
   const retryAfter = RETRY_AFTER[code]
   const headers = options.headers ?? (retryAfter === undefined ? [] : ['Retry-After', retryAfter])
@@ -84,16 +85,23 @@ export function problem(code: ProblemCode, detail: string, options: ProblemOptio
 }
 
 /** Results that a session stores: every attempt under the same key gets the same one. */
-const STORED: ReadonlySet<ProblemCode> = new Set(['no-such-key', 'condition-failed', 'given-up'])
+const STORED_RESULTS: ReadonlySet<ProblemCode> = new Set([
+  'no-such-key',
+  'condition-failed',
+  'given-up',
+])
 const ATTEMPT_ONLY = {
   outcomeScope: 'attempt',
   outcomeDetail:
     'this attempt had no effect; an earlier one with this Idempotency-Key may have been applied',
 } as const
 
-/** For a request with an Idempotency-Key, whose earlier attempts this node knows nothing about. */
+/**
+ * Adds a note that `not_applied` covers only this attempt. It is meant for requests with an
+ * Idempotency-Key, whose earlier attempts this node knows nothing about.
+ */
 export function forAttempt(failure: Problem): Problem {
-  if (failure.outcome === 'unknown' || STORED.has(failure.code)) return failure
+  if (failure.outcome === 'unknown' || STORED_RESULTS.has(failure.code)) return failure
   return { ...failure, members: { ...ATTEMPT_ONLY, ...failure.members } }
 }
 
@@ -119,7 +127,7 @@ export function problemResponse(failure: Problem, mayChange: boolean) {
   return { status: statusOf(failure), headers, body, problem: failure.code }
 }
 
-/** `silence`: the deadline passed without a reply. */
+/** A replica's rejection of a request, or `silence` if the deadline passed without a reply. */
 type Rejection = {
   readonly type:
     | 'silence'
@@ -132,11 +140,15 @@ type Rejection = {
 
 /** The `detail` texts of `rejectionProblem`, which differ for keys and configurations. */
 export type RejectionDetails = {
+  /** No leader could be reached. */
   readonly unreached: string
   /** Advice for a request that timed out. */
   readonly repeat: string
+  /** The Idempotency-Key was used for a different request. */
   readonly mismatch: string
+  /** The stored result for the Idempotency-Key has expired. */
   readonly expired: string
+  /** Leadership was lost while the request was in progress. */
   readonly lost: string
 }
 

@@ -77,8 +77,8 @@ function unknownProblem(name: string, allowed: readonly string[]): Problem {
 }
 
 /**
- * On routes that take a prefix, `after`, `from` and `to` are keys. Elsewhere they are numbers or
- * times.
+ * Whether a query parameter holds a key. The parameters `after`, `from` and `to` are keys on routes
+ * that take a `prefix`. Elsewhere they are numbers or times.
  */
 function isKeyName(name: string, allowed: readonly string[]): boolean {
   return name === 'key' || allowed.includes('prefix')

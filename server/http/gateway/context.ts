@@ -7,7 +7,7 @@ import type { GroupHints } from './group-hints.ts'
 import type { Groups } from './group-search.ts'
 import type { RetryDecision } from './retry-decision.ts'
 
-/** The parts that differ between shardkv nodes and shardmasters. */
+/** How the gateway interprets requests and replies. Shardkv nodes and shardmasters differ here. */
 export type GatewayRules<Request, Reply> = {
   decide(reply: Reply): RetryDecision
   /** Whether the request can change state, so that a lost attempt may have taken effect. */
@@ -40,12 +40,12 @@ export type GatewayOptions<Request, Reply> = Topology & {
 export type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
   readonly rules: GatewayRules<Request, Reply>
   readonly hints: GroupHints
-  /** The one timer of all `LocalCheck`s. */
+  /** The deadline list that all `LocalCheck`s (waiting.ts) share, so that they need one timer. */
   readonly localChecks: DeadlineList
 }
 
 export type ExecuteOptions = {
-  /** Relative to now. */
+  /** The request's timeout, counted from now. */
   readonly deadlineMs: number
   /** Return the local replica's rejection instead of forwarding the request. */
   readonly isDirect: boolean

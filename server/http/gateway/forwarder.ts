@@ -24,7 +24,7 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     const pending = new PendingRequest(this.context, request, options, onOutcome)
     deadlines.add(pending)
     pending.beginAttempt()
-    // A redirect that the local replica already knows saves waiting for its next step.
+    // If the local replica already knows where to redirect, do not wait for its next step.
     const redirect = pending.isDirect ? null : (backend.redirect?.(request) ?? null)
     if (redirect === null) this.submitLocally(pending)
     else this.onLocalReply(pending, redirect)
@@ -45,7 +45,7 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     }
   }
 
-  /** Follows the local replica's rejection. */
+  /** Starts a round of calls to other replicas after the local one has rejected the request. */
   private startRound(
     pending: PendingRequest<Request, Reply>,
     rejection: Reply,
@@ -57,7 +57,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     // During a leadership transfer, this group's requests wait until the new leader is known.
     const nextLeader = decision.type === 'group' ? null : backend.nextLeader
     if (nextLeader) return void nextLeader.then(() => this.retry(pending))
-    // A direct client that came to the shard's new owner chose correctly, so forward for it.
+    // A direct client routes by itself and gets the rejection. The exception is a shard that is
+    // still being copied here: the client rightly chose the new owner, so forward the request.
     const mayForward = !pending.isDirect || (decision.type === 'group' && decision.isComing)
     if (!mayForward) return pending.finish(rejection)
     pending.round = new Round(this.context, pending.round)

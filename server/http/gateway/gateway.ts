@@ -46,7 +46,7 @@ export type Outcome<Reply> = {
 
 export interface Gateway<Request, Reply> {
   execute(request: Request, options: ExecuteOptions, onOutcome: OnOutcome<Reply>): void
-  /** Like `execute`, for callers that can afford a promise. */
+  /** Like `execute`, but returns a promise, which costs more than a callback. */
   call(request: Request, options: ExecuteOptions): Promise<Outcome<Reply>>
 }
 

@@ -33,7 +33,10 @@ export class GroupSearch {
     return group
   }
 
-  /** A third group can have the shard only if a configuration lies between the cycle's. */
+  /**
+   * Picks a random unvisited group once the redirects have formed a cycle. Such a group can have
+   * the shard only if a configuration lies between the oldest and the newest one named.
+   */
   private anyOther(): Group | null {
     if (this.newestConfig - this.oldestConfig < 2) return null
     const others = Object.entries(this.groups())

@@ -11,7 +11,10 @@ import type { Round } from './round.ts'
 
 /** Shared by all requests that the local replica serves, which then allocate no list. */
 const NO_ATTEMPTS: readonly Attempt[] = []
-/** The first attempts show what went wrong, and the last one shows for how long. */
+/**
+ * The limit on attempts recorded for the trace. Beyond it each attempt overwrites the last entry:
+ * the first attempts show what went wrong, and the last one shows for how long.
+ */
 const ATTEMPTS_RECORDED_MAX = 32
 
 export class PendingRequest<Request, Reply extends { readonly type: string }> implements Timed {
@@ -35,11 +38,14 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   private isInFlight = true
   /** An attempt has ended without showing whether it had an effect. */
   private mayHaveRun: boolean
-  /** Copies in flight at the local replica during a call to another. Any of them may yet run. */
+  /**
+   * The number of copies of the request that were submitted to the local replica during a call to
+   * another replica, and have no reply yet. Any of them may still run.
+   */
   private localCopies = 0
   private lastRejection: Reply | null = null
 
-  // For the trace.
+  // The following fields are used for the trace.
   private readonly startedAt: number
   private attemptStartedAt: number
   private attempts: Attempt[] | null = null
@@ -61,7 +67,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.onOutcome = onOutcome
   }
 
-  /** The first attempt omits `nowMs`, which saves reading the clock again. */
+  /** Marks the start of an attempt. The first attempt omits `nowMs` to save reading the clock. */
   beginAttempt(nowMs = this.startedAt): void {
     this.attemptStartedAt = nowMs
     this.isInFlight = true
@@ -86,7 +92,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     if (decision.type === 'again' && !decision.isDefinite) this.mayHaveRun = true
   }
 
-  /** An attempt's effect is unknown. That matters only if the request can change state. */
+  /** Records that an attempt's effect is unknown, which matters only if it can change state. */
   onAttemptLost(): void {
     if (this.context.rules.mayChange(this.request)) this.mayHaveRun = true
   }

@@ -4,7 +4,7 @@
 export type RetryDecision =
   /** The request's result, which also settles all earlier attempts. */
   | { readonly type: 'final' }
-  /** The operations of a sub-batch got different replies. The caller retries them separately. */
+  /** The operations in one request got different replies. The caller retries them separately. */
   | { readonly type: 'partly' }
   /** Not worth retrying. Unlike `final`, it leaves the effect of earlier attempts open. */
   | { readonly type: 'rejected' }
@@ -21,7 +21,10 @@ export type RetryDecision =
       /** The shard's previous owner, which may still serve it if `gid` does not respond. */
       readonly source?: { readonly gid: number; readonly servers: readonly string[] } | undefined
     }
-  /** No effect: the shard has no owner in `config`. Final once a retry finds the same `config`. */
+  /**
+   * No effect: the shard has no owner in `config`. The gateway gives up if a retry finds the same
+   * `config`.
+   */
   | { readonly type: 'nowhere'; readonly config: number }
   /** Retry after a backoff. If `isDefinite` is false, the attempt may have taken effect. */
   | { readonly type: 'again'; readonly isDefinite: boolean }

@@ -29,7 +29,10 @@ export class Round {
   private calls = 0
   /** The newest configuration that any rejection of the request has named. */
   private newestConfig: number
-  /** An unresponsive owner and the shard's source take turns, since either may recover first. */
+  /**
+   * Whether to call the shard's previous owner (its source) next, in place of an unresponsive
+   * owner. The two take turns, since either may recover first.
+   */
   private isSourceNext: boolean
 
   /** `previous` is the same request's last round, if any. */
@@ -98,7 +101,10 @@ export class Round {
     return { gid: self.gid, servers: null, left }
   }
 
-  /** Starts at the probable leader, then at a random replica. '' marks a removed replica. */
+  /**
+   * Orders a group's replicas: the probable leader first, then the others from a random starting
+   * point. Skips removed replicas, whose URL is ''.
+   */
   private visitGroup(gid: number, servers: readonly string[]): Visit {
     const { hints, random } = this.context
     const start = Math.floor(random() * servers.length)

@@ -1,5 +1,6 @@
-// `POST /v1/config/recover`: lets a group whose data is reported missing continue with its current
-// directories (shardmaster/empty-start.ts).
+// `POST /v1/config/recover`. A group that finds its data missing, for example after its directories
+// were emptied, refuses to serve (shardmaster/empty-start.ts). With this route an operator lets it
+// continue with its current directories.
 
 import * as z from 'zod'
 import { GID_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'

@@ -1,4 +1,5 @@
-// The route by which `shardctl backup` talks to one replica: shardkv/backup/protocol.ts.
+// The route by which `shardctl backup` runs one step of a backup on one replica. The steps are
+// defined in shardkv/backup/protocol.ts.
 
 import { z } from 'zod'
 import { DecodeError } from '../../base/bytes.ts'

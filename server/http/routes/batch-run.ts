@@ -1,7 +1,7 @@
 // Runs the operations of a batch concurrently, except that those on one key keep their order. The
-// first operations of one group's keys go there as one sub-batch, which costs little more than a
-// single operation. An operation that gets no final reply that way is retried individually, under
-// the same request number.
+// first operation on each key is sent together with the others for the same group, as one
+// sub-batch, which costs little more than a single operation. An operation that gets no final reply
+// that way is retried individually, under the same request number.
 
 import { assert } from '../../base/assert.ts'
 import { BATCH_BYTES_MAX } from '../../base/limits.ts'
@@ -26,7 +26,7 @@ import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 export type BatchSettings = {
   readonly isDirect: boolean
-  /** ms of `performance.now()`. */
+  /** The deadline of the whole batch, in ms of `performance.now()`. */
   readonly deadlineAt: number
   /** The first operation's id; the others follow consecutively. Null if no id could be assigned. */
   readonly session: RequestId | null
@@ -43,15 +43,15 @@ type Chain = { readonly first: IndexedOp; readonly others: IndexedOp[] }
 /** Chains whose first operations go in one request to the group believed to own their keys. */
 type SubBatch = { readonly isRead: boolean; readonly chains: Chain[]; bytes: number }
 
-/** If `isDefinite` is false, the request may still take effect. */
+/** The outcome of one gateway call. If `isDefinite` is false, it may still take effect. */
 type CallResult<Reply> = { readonly reply: Reply | null; readonly isDefinite: boolean }
 
 export class BatchRun {
-  /** In the order of the operations. */
+  /** The results, in the order of the operations. */
   readonly results: BatchResult[] = []
   /** At least one operation failed with a 5xx problem other than `key-locked`. */
   isFailed = false
-  /** At least one write had run before. */
+  /** At least one write got the stored result of an earlier attempt. */
   isReplayed = false
   /** The operations' problem codes, in order of completion; undefined: ok. */
   readonly codes = new Set<ProblemCode | undefined>()
@@ -101,7 +101,10 @@ export class BatchRun {
     return subBatches
   }
 
-  /** `mayHaveRun`: an earlier attempt at these operations has an unknown outcome. */
+  /**
+   * Sends a sub-batch, then runs what remains of its chains. `mayHaveRun` means that an earlier
+   * attempt at these operations has an unknown outcome.
+   */
   private async runSubBatch({ isRead, chains }: SubBatch, mayHaveRun = false): Promise<void> {
     const { isDirect, deadlineAt, session } = this.settings
     const isAlone = chains.length === 1 || (!isRead && session === null)
@@ -118,7 +121,8 @@ export class BatchRun {
         incoming.push({ first, others })
         continue
       }
-      // A delete that was batched with writes for which there is no disk space: retry it alone.
+      // A delete gets `overloaded` if it was batched with writes for which there is no disk space.
+      // Retry it alone.
       const isLeftOver = reply?.type === 'each' && opReply?.type === 'overloaded'
       if (isLeftOver || (!isLast && (opReply === null || !isFinal(opReply)))) {
         running.push(this.runChain([first, ...others], !isDefinite))

@@ -8,6 +8,7 @@ import type { Outcome } from '../gateway/gateway.ts'
 import { KEYLESS, type RequestSummary } from '../request-trace.ts'
 import type { KeyLocation } from './kv-replies.ts'
 
+/** One gateway request of the batch. */
 type Part = {
   readonly request: ShardkvRequest
   readonly outcome: Outcome<ShardkvReply>
@@ -16,6 +17,7 @@ type Part = {
 }
 
 export class BatchTrace {
+  /** The key and error code of the first operation that was not served. */
   unserved: { readonly key: ByteString; readonly code: string } | null = null
   private readonly startedAt = performance.now()
   private slowest: Part | null = null

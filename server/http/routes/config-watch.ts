@@ -23,7 +23,7 @@ export type ConfigWatchOptions = {
 }
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
-/** Longer than an election. */
+/** A stream with pings ends after this many leaderless ticks, which outlast an election. */
 const LEADERLESS_TICKS_MAX = 3
 
 export function configWatch(
@@ -59,7 +59,9 @@ export function configWatch(
 }
 
 /**
- * A leaderless shardmaster may miss configurations, so it ends the streams that requested pings.
+ * Returns the callback for each tick, which gives the ping text, or null to end the stream. A
+ * shardmaster without a leader may miss configurations, so it ends the streams that requested
+ * pings.
  */
 function pingWhileLed({ backend }: ConfigWatchOptions, ping: string): () => string | null {
   let leaderless = 0
@@ -90,10 +92,13 @@ async function* configEvents(
   }
 }
 
-/** The configuration after `last`, or the latest; null when there was none within a poll. */
+/**
+ * Returns the configuration after `last`, or the latest if `last` is null. Returns null if none
+ * arrived during one long poll.
+ */
 async function next(options: ConfigWatchOptions, last: number | null): Promise<Config | null> {
   const sentAt = performance.now()
-  const reply = last === null ? await latest(options) : await following(options, last)
+  const reply = last === null ? await latest(options) : await configAfter(options, last)
   if (reply?.type === 'config' && (last === null || reply.isNew)) {
     return reply.config
   }
@@ -102,7 +107,7 @@ async function next(options: ConfigWatchOptions, last: number | null): Promise<C
   return null
 }
 
-function following(options: ConfigWatchOptions, last: number): Promise<ShardmasterReply> {
+function configAfter(options: ConfigWatchOptions, last: number): Promise<ShardmasterReply> {
   return new Promise(resolve => options.backend.submit({ type: 'watch', after: last }, resolve))
 }
 

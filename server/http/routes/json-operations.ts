@@ -109,8 +109,8 @@ function expiryOf(given: Options): Expiry {
 }
 
 /**
- * The result is part of the request's fingerprint: a retry at a node of another release must round
- * alike.
+ * Converts a TTL to ms. The rounding must never change: the result is part of the request's
+ * fingerprint, which must match when a retry goes to a node of another release.
  */
 function millisecondsOf(ttlSeconds: number): number {
   return Math.ceil(ttlSeconds * 1000)
@@ -135,7 +135,10 @@ const SINGLE_KEY_HEADERS = [
   ['Shardglass-TTL', '"ttl"'],
 ] as const
 
-/** Ignoring such a header would write unconditionally, or without expiry. Null if there is none. */
+/**
+ * Rejects a header that applies only to single-key writes, since ignoring it would write
+ * unconditionally or without expiry. Returns null if there is no such header.
+ */
 export function singleKeyHeaderProblem(exchange: Exchange): Problem | null {
   for (const [name, member] of SINGLE_KEY_HEADERS) {
     if (exchange.header(name.toLowerCase()) === undefined) continue

@@ -19,21 +19,22 @@ type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
   readonly skipsLost?: boolean
 }
 /**
- * `prefix` is already part of the range. It decides whether the entries of a lock's queue are
- * listed.
+ * A range and the prefix that the client asked for. The range already lies within the prefix, which
+ * only decides whether the normally hidden keys of a lock's queue are listed.
  */
 export type PageRequest = Range & { readonly prefix: ByteString }
 /** The shards from `first` up to but excluding `end`. */
 type Shards = Pick<ListRequest, 'first' | 'end'>
-/** `next`: the last key of the page; null: there are no more. */
+/** A page of keys. `next` is the key after which the next page starts, or null at the end. */
 export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
 
 /** Keys with `prefix`, greater than `after`, at least `from` and less than `to`. '': no bound. */
 export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
 
 /**
- * `step` is the number of shards per request. A group is asked for `spare` times its expected share
- * of the page: most of a full page from each group would be discarded.
+ * How a listing is split into requests. `step` is the number of shards per request. A group is
+ * asked for only `spare` times its expected share of the page, because most of a full page from
+ * each group would be discarded.
  */
 type ListStep = { readonly step: number; readonly spare: number }
 
@@ -42,7 +43,7 @@ const LOST_NAMED_MAX = 16
 
 const ONE_GROUP_STEP: ListStep = { step: 16, spare: 1.25 }
 
-/** Shards may be spread unevenly over several groups, so the margin is larger. */
+/** The step for several groups. Their shards may be spread unevenly, so `spare` is larger. */
 function severalGroupsStep(groups: number): ListStep {
   return { step: Math.min(LIST_SHARDS, 32 * groups), spare: 2 }
 }

@@ -156,7 +156,7 @@ function responseOf(
   return { ...found, headers: [...found.headers, ...headers] }
 }
 
-/** In the order of `ops`, which is that of the items that write. */
+/** Returns the result of each item that writes, in the order of the body's `ops`. */
 function resultsOf(items: readonly Item[], encoded: Uint8Array): readonly object[] {
   const results = new Map(decodeResults(encoded).map(result => [result.index, result]))
   return items

@@ -146,7 +146,7 @@ export const BATCH_SCHEMA = z.strictObject({
   ops: z.array(BATCH_OPERATION).min(1).max(BATCH_REQUEST_OPS_MAX),
 })
 
-/** One operation of a batch, named as the request names it. */
+/** One decoded operation of a batch. Its `name` is the one in the request, so it may be `cas`. */
 export type BatchOp = OpOf<BatchOpName>
 
 /** Decodes and validates a JSON batch. */

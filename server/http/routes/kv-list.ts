@@ -22,7 +22,7 @@ type Pages = (from: ByteString) => Promise<Page | Problem>
 /** The number of open streams of listings. */
 type Streams = { open: number }
 
-const LIMIT = 100
+const DEFAULT_LIMIT = 100
 const ACCEPTS_LINES = /\bapplication\/(?:x-ndjson|ndjson|jsonl)\b/i
 const LINES_HEADERS = [...contentHeaders(LINES_TYPE), 'X-Accel-Buffering', 'no']
 
@@ -54,7 +54,7 @@ async function handleList(
       'limit applies only to pages: a stream continues to the last key, or to ?to=',
     )
   }
-  const request = pageRequestOf(exchange, isLines ? LIST_KEYS_MAX : LIMIT)
+  const request = pageRequestOf(exchange, isLines ? LIST_KEYS_MAX : DEFAULT_LIMIT)
   if (isProblem(request)) return request
   const { deadlineMs } = routing
   const pages: Pages = from =>

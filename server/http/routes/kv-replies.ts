@@ -51,10 +51,11 @@ export type ClusterLayout = {
    */
   readonly sourceOf?: (shard: number) => number | null
   /**
-   * Versions of different epochs cannot be compared: a change resets all watches and cursors.
-   * Default 0.
+   * Rises with each recovery and restore; default 0. Versions from different epochs cannot be
+   * compared, so a new epoch resets all watches and cursors.
    */
   readonly epoch?: number
+  /** Tells this cluster from others of the same name. */
   readonly identity?: Config['identity']
 }
 
@@ -67,10 +68,9 @@ export type KeyLocation = {
   readonly servers: readonly string[]
   /** `config`, `shard` and `group` as response headers. */
   readonly headers: readonly string[]
-  /**
-   * The fixed headers of a response without a value (`withoutValue`) and with one (`withValue`).
-   */
+  /** The precomputed headers of a response without a value. */
   readonly withoutValue: HeaderBlock
+  /** The precomputed headers of a response with a value. */
   readonly withValue: HeaderBlock
 }
 
@@ -176,8 +176,9 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
 }
 
 /**
- * Marks a stored result, which may no longer describe the key. Without an Idempotency-Key only this
- * node can have repeated the write, within the same request.
+ * Adds `Idempotent-Replayed` if the reply is the stored result of an earlier attempt, which may no
+ * longer describe the key. Without an Idempotency-Key the header is omitted: only this node can
+ * have repeated the write, within the same request.
  */
 export function withReplayHeader(
   exchange: Exchange,

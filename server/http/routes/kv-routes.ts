@@ -172,7 +172,7 @@ function execute(keyCall: KeyCall, submission: Submission): void {
       const location = options.describe(request.key)
       const isRead = request.type === 'get'
       if (exchange.op === 'other') {
-        // A probe is not client traffic.
+        // A read of a probe key (base/probe-key.ts) is not counted or traced as client traffic.
         return exchange.respond(
           kvResponse(exchange, reply, isDefinite, {
             request,

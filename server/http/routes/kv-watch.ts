@@ -21,9 +21,12 @@ import type { KvRoutesOptions } from './kv-replies.ts'
 import { RESUME_DOC, WATCH_DOC } from './kv-watch-docs.ts'
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
-/** Pages of listings in memory at once; each has a few MiB. */
+/** How many pages of listings may be in memory at once. Each has a few MiB. */
 const PAGES_MAX = 4
-/** Reads of single watched keys at once, for each shard. They never queue behind listings. */
+/**
+ * How many single-key watches per shard may read their key at once. They have their own permits, so
+ * that they never queue behind listings.
+ */
 const KEY_READS_MAX = 16
 /** From this cluster version on, every node accepts cursors that name cluster and epoch. */
 const CURSOR_CLUSTER_VERSION = 3
@@ -98,7 +101,10 @@ class Watches {
     }
   }
 
-  /** Called for every event, so the cluster version is cached: building the status is costly. */
+  /**
+   * Whether the cluster may have nodes that accept only the old cursor format. This is called for
+   * every event and building the status is costly, so the cluster version is cached.
+   */
   private hasOldNodes(): boolean {
     if (
       this.clusterVersion < CURSOR_CLUSTER_VERSION &&
@@ -160,7 +166,7 @@ async function pageOfPrefix(
   return isProblem(page) ? `the keys cannot be listed: ${page.detail}` : page
 }
 
-/** An ordinary read, which needs only the key's own group. */
+/** Lists a single key by an ordinary read, which needs only the key's own group. */
 async function pageOfKey(
   { gateway }: KvRoutesOptions,
   key: ByteString,

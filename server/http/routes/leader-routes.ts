@@ -9,11 +9,13 @@ import { jsonOf, jsonResponse, jsonWith, type Route } from '../route.ts'
 
 export type LeaderRoutesOptions = {
   readonly status: () => NodeStatus
+  /** Transfers leadership to replica `to`, or by default to a follower of the leader's choice. */
   readonly handOver: (to?: number) => void
+  /** A draining replica gives leadership away whenever it wins an election. */
   readonly setDraining: (isDraining: boolean) => void
 }
 
-/** Before this cluster version a follower may not understand a transfer that names its target. */
+/** The first cluster version at which all followers understand a transfer to a named replica. */
 export const TRANSFER_VERSION = 3
 const LAG_SLOTS_MAX = 1_000
 

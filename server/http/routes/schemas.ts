@@ -8,9 +8,10 @@ import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
 import { FINISH_SCHEMA } from './upgrade-routes.ts'
 
 /**
- * Called lazily, through getters: at startup the conversion would add a tenth to the start time.
+ * Converts a request's validator to a JSON schema. It is called lazily, through getters, because
+ * converting at startup would add a tenth to the start time.
  */
-const input = (schema: z.ZodType) => {
+const requestSchema = (schema: z.ZodType) => {
   const { $schema: _, ...json } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' })
   return json
 }
@@ -19,7 +20,7 @@ const natural = { type: 'integer', minimum: 0 }
 const naturals = { type: 'array', items: natural }
 const text = { type: 'string' }
 const texts = { type: 'array', items: text }
-const orNull = { type: ['integer', 'null'], minimum: 0 }
+const naturalOrNull = { type: ['integer', 'null'], minimum: 0 }
 
 /** An object schema whose properties are all required, except those in `optional`. */
 function object(properties: Readonly<Record<string, object>>, optional: readonly string[] = []) {
@@ -46,7 +47,7 @@ const OPTIONAL_PROBLEM_FIELDS = {
   config: { ...natural, description: 'configuration in which another group serves the key' },
   gid: natural,
   servers: { ...texts, description: 'base URLs of its replicas' },
-  leader: { ...orNull, description: 'replica id of the leader, where it is known' },
+  leader: { ...naturalOrNull, description: 'replica id of the leader, where it is known' },
   shards: { ...naturals, description: 'the lost shards that a list covers' },
 }
 
@@ -131,7 +132,7 @@ const STATUS_MEMBERS = {
   replica: natural,
   incarnation: text,
   role: { type: 'string', enum: ['forming', 'stranger', 'follower', 'candidate', 'leader'] },
-  leader: orNull,
+  leader: naturalOrNull,
   leaderSilentMicros: { type: ['number', 'null'] },
   ballot: text,
   formation: { type: ['string', 'null'] },
@@ -145,7 +146,7 @@ const STATUS_MEMBERS = {
     items: object({
       replica: natural,
       incarnation: text,
-      lagSlots: orNull,
+      lagSlots: naturalOrNull,
       silentMicros: { type: ['number', 'null'] },
     }),
   },
@@ -206,7 +207,7 @@ export const SHARDKV_SCHEMAS = {
     },
   }),
   get Atomic() {
-    return input(ATOMIC_SCHEMA)
+    return requestSchema(ATOMIC_SCHEMA)
   },
   Applied: object(
     {
@@ -221,7 +222,7 @@ export const SHARDKV_SCHEMAS = {
     ['results'],
   ),
   get Batch() {
-    return input(BATCH_SCHEMA)
+    return requestSchema(BATCH_SCHEMA)
   },
   BatchResults: object({
     results: {
@@ -310,7 +311,13 @@ const PLAN_MEMBERS = {
   shards: { ...naturals, description: 'shard to owning gid afterwards' },
   moves: {
     type: 'array',
-    items: object({ shard: natural, from: natural, to: natural, keys: orNull, bytes: orNull }),
+    items: object({
+      shard: natural,
+      from: natural,
+      to: natural,
+      keys: naturalOrNull,
+      bytes: naturalOrNull,
+    }),
   },
   groups: { type: 'array', items: object({ gid: natural, before: natural, after: natural }) },
   movesMin: natural,
@@ -345,12 +352,15 @@ const UPGRADE = object({
     description: 'group 0 is the shardmasters',
     items: object({
       gid: natural,
-      rules: { ...orNull, description: 'null: the group has not reported it' },
+      rules: { ...naturalOrNull, description: 'null: the group has not reported it' },
       members: {
         type: 'array',
         items: object({
           replica: natural,
-          knows: { ...orNull, description: 'null: it is unreachable, or runs the first release' },
+          knows: {
+            ...naturalOrNull,
+            description: 'null: it is unreachable, or runs the first release',
+          },
           marked: {
             ...natural,
             description: 'cluster version that a release must support to open its data',
@@ -365,36 +375,39 @@ const UPGRADE = object({
   },
   without: { ...texts, description: 'replicas declared lost' },
   isHeld: { type: 'boolean', description: 'the upgrade starts only on request' },
-  startsInMs: { ...orNull, description: 'time until the automatic upgrade; null: not scheduled' },
+  startsInMs: {
+    ...naturalOrNull,
+    description: 'time until the automatic upgrade; null: not scheduled',
+  },
 })
 
 export const SHARDMASTER_SCHEMAS = {
   get Join() {
-    return input(CHANGE_SCHEMAS.join)
+    return requestSchema(CHANGE_SCHEMAS.join)
   },
   get Leave() {
-    return input(CHANGE_SCHEMAS.leave)
+    return requestSchema(CHANGE_SCHEMAS.leave)
   },
   get Move() {
-    return input(CHANGE_SCHEMAS.move)
+    return requestSchema(CHANGE_SCHEMAS.move)
   },
   get Moves() {
-    return input(CHANGE_SCHEMAS.moves)
+    return requestSchema(CHANGE_SCHEMAS.moves)
   },
   get Address() {
-    return input(CHANGE_SCHEMAS.address)
+    return requestSchema(CHANGE_SCHEMAS.address)
   },
   get Restore() {
-    return input(CHANGE_SCHEMAS.restore)
+    return requestSchema(CHANGE_SCHEMAS.restore)
   },
   get Reopen() {
-    return input(CHANGE_SCHEMAS.reopen)
+    return requestSchema(CHANGE_SCHEMAS.reopen)
   },
   get Abandon() {
-    return input(CHANGE_SCHEMAS.abandon)
+    return requestSchema(CHANGE_SCHEMAS.abandon)
   },
   get Cancel() {
-    return input(CHANGE_SCHEMAS.cancel)
+    return requestSchema(CHANGE_SCHEMAS.cancel)
   },
   Handoffs: object({
     handoffs: {
@@ -406,7 +419,7 @@ export const SHARDMASTER_SCHEMAS = {
   Plan: PLAN,
   Upgrade: UPGRADE,
   get FinishUpgrade() {
-    return input(FINISH_SCHEMA)
+    return requestSchema(FINISH_SCHEMA)
   },
   History: object({
     configs: { type: 'array', items: { $ref: '#/components/schemas/Config' } },

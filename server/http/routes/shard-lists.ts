@@ -23,24 +23,31 @@ export class ShardLists {
   private readonly deadlineAt: number
   private readonly replies: ListedReply[] = []
   private readonly covered = new Set<number>()
+  /** The groups with a request in flight. */
   private readonly pending = new Set<number>()
   /** Sources of unfinished handoffs; they may have left the configuration. */
   private readonly handoffSources = new Set<number>()
-  /** Groups whose last response met a lock: gid → `asOf` for the retry. */
+  /**
+   * gid → slot, for each group whose last response met a transaction's lock. The retry sends the
+   * slot as `asOf`, so that it does not wait for later locks.
+   */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
   /** The error text for a group whose data is missing. */
   private missing: string | null = null
   private endRound: () => void = () => undefined
 
-  /** `deadlineAt`: ms of `performance.now()`. */
+  /** `deadlineAt` is in ms of `performance.now()`. */
   constructor(sources: Sources, query: Query, deadlineAt: number) {
     this.sources = sources
     this.query = query
     this.deadlineAt = deadlineAt
   }
 
-  /** A shard that moved meanwhile may be in two of the responses. */
+  /**
+   * Queries the groups until their replies cover all shards. A shard that moved meanwhile may be in
+   * two replies.
+   */
   async read(): Promise<readonly ListedReply[] | Problem> {
     const { first, end } = this.query
     const { gids, owners } = this.sources.cluster()
@@ -61,7 +68,8 @@ export class ShardLists {
   }
 
   /**
-   * The previous owners of uncovered shards. An owner that never started cannot name its sources.
+   * Yields the previous owners of uncovered shards. They may still hold the data, and a new owner
+   * that never started cannot name them in a reply.
    */
   private *previousOwners(): Generator<number> {
     const { sourceOf } = this.sources.cluster()

@@ -22,7 +22,10 @@ export type ApiDescription = {
 
 const GET = { method: 'GET' } as const
 
-/** Health checks reveal no data and the API description is open source, so both are public. */
+/**
+ * Returns the routes. The health checks and the API description need no token: the former reveal no
+ * data, and the latter is open source.
+ */
 export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription): readonly Route[] {
   const unready = 'the leader is unreachable or unknown, or this replica is not caught up'
   return [
@@ -47,12 +50,12 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
   ]
 }
 
-/** The description of all routes, as JSON and as a page. */
+/** Returns the routes that serve the API description, as JSON and as an HTML page. */
 export function apiRoutes(version: string, api: ApiDescription): readonly Route[] {
-  let made: ApiDocument | null = null
+  let cached: ApiDocument | null = null
   const document = (): ApiDocument => {
-    made ??= openApiDocument({ title: api.title, version }, api.routes(), api.schemas)
-    return made
+    cached ??= openApiDocument({ title: api.title, version }, api.routes(), api.schemas)
+    return cached
   }
   return [
     {

@@ -20,7 +20,7 @@ import { type Auth, createAuth } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
 const COPY = z.object({ format: z.literal(1), cluster: z.string(), tokens: TOKEN_LIST })
-/** Expiry follows the wall clock, which may be set at any time. */
+/** Expiry is checked at this interval, not by one timer, because the wall clock may be set. */
 const EXPIRY_CHECK_MS = 1_000
 
 export class AcceptedTokens {
@@ -29,6 +29,7 @@ export class AcceptedTokens {
   fromCluster: TokenList = NO_TOKENS
   /** The cluster that the copy came from; null without a copy. */
   cluster: string | null = null
+  /** False while the latest copy could not be written to disk. */
   isSaved = true
   onFileChange: (() => void) | null = null
   private folder: string | null = null
@@ -64,7 +65,7 @@ export class AcceptedTokens {
     this.apply()
   }
 
-  /** Also retries a save that has failed. */
+  /** Merges a shardmaster's tokens into the copy and saves it. Also retries a failed save. */
   merge(cluster: string, tokens: TokenList | null): void {
     const merged = tokens === null ? null : mergeTokens(this.fromCluster, tokens)
     if (merged !== null && JSON.stringify(merged) !== JSON.stringify(this.fromCluster)) {
@@ -111,7 +112,10 @@ export class AcceptedTokens {
   }
 }
 
-/** A damaged copy stops the start, because running without it would accept revoked tokens. */
+/**
+ * Reads the saved copy. A damaged one stops the start, because running without it would accept
+ * revoked tokens.
+ */
 function readCopy(path: string): z.infer<typeof COPY> {
   const text = readFileSync(path, 'utf8')
   try {

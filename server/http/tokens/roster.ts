@@ -10,18 +10,20 @@ import type { TokenTable } from '../../shardmaster/tokens.ts'
 
 type Report = SyncRequest & { readonly receivedAt: number }
 
-/** A silent process that is not in the configuration is assumed retired after this long. */
+/** A process that is not in the configuration is forgotten after this long without a report. */
 const RETIRED_MS = 3_600_000
 
 export class Roster {
   readonly table: Pick<TokenTable, 'revision' | 'list'>
   private readonly members: () => Config['groups']
+  /** Identifies this run of the shardmaster. Revisions can be compared only within one run. */
   private readonly run = randomBytes(8).toString('hex')
   private readonly reports = new Map<string, Report>()
   private readonly waiters = new Set<() => void>()
+  /** The revision at which `onStep` last woke the waiters. */
   private announced = 0
 
-  /** `members`: base URLs of all replicas by gid, including the shardmasters. */
+  /** `members` returns the base URLs of all replicas by gid, including the shardmasters. */
   constructor(table: Roster['table'], members: () => Config['groups']) {
     this.table = table
     this.members = members
@@ -31,7 +33,7 @@ export class Roster {
     return { run: this.run, revision: this.table.revision }
   }
 
-  /** To be called after each step of the replica. */
+  /** Wakes the waiters if the tokens have changed. Call it after each step of the replica. */
   onStep(): void {
     if (this.announced === this.table.revision) return
     this.announced = this.table.revision
@@ -43,6 +45,7 @@ export class Roster {
     this.wake()
   }
 
+  /** Whether a process at `position` has received this revision of the tokens. */
   includes(position: SyncPosition | null, revision: number): boolean {
     return position?.run === this.run && position.revision >= revision
   }
@@ -57,7 +60,7 @@ export class Roster {
     return withFileTokens(this.table.list().entries, fromFiles)
   }
 
-  /** Which processes have this revision on disk. */
+  /** Lists the processes that have saved this revision to disk, and those that have not. */
   delivery(revision: number): { confirmed: string[]; unconfirmed: string[] } {
     const labels = new Map<string, string>()
     for (const { process, usesArchive } of this.recentReports()) {
@@ -80,7 +83,7 @@ export class Roster {
     return { confirmed: confirmed.sort(), unconfirmed: unconfirmed.sort() }
   }
 
-  /** Resolves to false if the time passes or the signal is aborted first. */
+  /** Waits until the condition holds. Resolves to false after a timeout or an abort. */
   until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
     return new Promise(resolve => {
       const end = (): void => {

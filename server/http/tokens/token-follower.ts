@@ -20,7 +20,7 @@ export type FollowerOptions = Pick<SyncRequest, 'process' | 'cluster' | 'usesArc
   readonly tokens: AcceptedTokens
   /** Base URLs; '' for a removed replica. */
   readonly shardmasters: () => readonly string[]
-  /** The peer token or an admin's; null while there is none. */
+  /** Returns the bearer token to send: the peer token or an admin's; null while there is none. */
   readonly credential: () => string | null
   readonly log: Log
 }

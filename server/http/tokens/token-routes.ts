@@ -41,7 +41,10 @@ export type TokenRoutesOptions = {
 type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<HttpResponse | Problem>
 
 const DELIVERY_MS = 2_000
-/** Entries that a process reports as missing have usually just not been applied here yet. */
+/**
+ * How long to wait before merging entries that a process has and this replica lacks. Usually this
+ * replica has just not applied them yet.
+ */
 const LAG_MS = 1_000
 const IMPORT_BYTES_MAX = 1024 * 1024
 const SYNC_BYTES_MAX = 16 * 1024 * 1024
@@ -197,7 +200,10 @@ async function catchUp(options: TokenRoutesOptions, exchange: Exchange): Promise
   return isCurrent ? null : problem('not-ready', 'this shardmaster is catching up')
 }
 
-/** Resolves to the table's revision after the action. */
+/**
+ * Runs the action at the leader, and resolves to the token table's revision afterwards. A null
+ * action only reads the revision.
+ */
 async function callLeader(
   { gateway }: TokenRoutesOptions,
   exchange: Exchange,
@@ -212,7 +218,10 @@ async function callLeader(
   return problem('no-leader', 'no leader of the shardmasters could be reached', { outcome })
 }
 
-/** Checked before a request goes to the leader, which may be of a release that cannot decode it. */
+/**
+ * Whether the cluster version allows the roles `monitor` and `backup`. This is checked before a
+ * request goes to the leader, whose release may be unable to decode them.
+ */
 function hasJobRoles({ clusterVersion }: TokenRoutesOptions): boolean {
   return RULES[clusterVersion()]?.hasJobRoles === true
 }

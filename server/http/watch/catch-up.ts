@@ -1,6 +1,6 @@
-// Advances one watch from its cursor to the position of the node's feed, using the groups' recent
-// changes. Each shard switches to the feed as soon as it has caught up, so a group that is down
-// delays only its own shards.
+// Catches up a resumed watch. It fetches from the groups the changes between the watch's cursor and
+// the position of the node's shared feed of changes (cluster-feed.ts). Each shard switches to the
+// feed as soon as it has caught up, so a group that is down delays only its own shards.
 
 import { setMaxListeners } from 'node:events'
 import type { Change } from '../../shardkv/watch/recent.ts'
@@ -14,12 +14,13 @@ export type CatchUpClient = {
   /** Backpressure: nothing is fetched while this is false. */
   hasCapacity(): boolean
   onMissed(changes: readonly Change[]): void
-  /** The feed delivers this shard's changes after this version. */
+  /** The shard has caught up to this version. The feed delivers its later changes. */
   onCaughtUp(shard: number, version: number): void
+  /** The missed changes are no longer available, so the watch must start over. */
   onLost(reason: ResetReason): void
 }
 
-/** The pause after a step without progress doubles up to this. */
+/** The longest pause between two fetches. The pause doubles while there is no progress. */
 const PAUSE_MS_MAX = 250
 
 export class CatchUp {
@@ -56,7 +57,10 @@ export class CatchUp {
     await sleep(ms)
   }
 
-  /** Skips unavailable groups. The feed detects the end of an outage on behalf of all watches. */
+  /**
+   * Whether to fetch from the group now. Unavailable groups and shards are skipped: the feed
+   * detects the end of an outage on behalf of all watches.
+   */
   private shouldFetch(gid: number): boolean {
     const { sources, stalled } = this.feed
     if (!this.client.hasCapacity() || sources.isUnresponsive(gid)) return false

@@ -10,8 +10,8 @@ import { CHECK_MS, type FeedOptions, Sources, sleep } from './sources.ts'
 import { EventThrottle } from './throttle.ts'
 
 /**
- * Polling state, from the first listener to the last within one epoch. Replies to an earlier run
- * are dropped.
+ * The state of one polling run. A run starts with the first listener, and ends when the last one
+ * leaves or the epoch changes (after a recovery or restore). Replies to an earlier run are dropped.
  */
 type Run = {
   readonly controller: AbortController
@@ -25,7 +25,10 @@ type Run = {
 
 /** The pause after a failed poll, or while a shard's next version is still at another group. */
 const RETRY_MS = 50
-/** Catch-up requests in flight to one group. A reply has up to 2 MiB. */
+/**
+ * The limit on requests in flight to one group for resumed watches (catch-up.ts). A reply has up to
+ * 2 MiB.
+ */
 const CATCH_UPS_MAX = 8
 
 export class ClusterFeed {
@@ -36,6 +39,7 @@ export class ClusterFeed {
   stalled: ReadonlySet<number> = new Set()
   private readonly options: FeedOptions
   private readonly listeners = new ListenerIndex()
+  /** The cached value of `vector`; null after the positions have changed. */
   private cached: VersionVector | null = null
   private lastReplyAt = 0
   private run: Run | null = null
@@ -45,7 +49,10 @@ export class ClusterFeed {
     this.sources = new Sources(options)
   }
 
-  /** The listener gets every change after `vector`. An UNKNOWN shard starts once it is reported. */
+  /**
+   * Adds a listener, which gets every change after `this.vector`. A shard whose version is still
+   * UNKNOWN starts at the version that its group first reports.
+   */
   join(listener: Listener): void {
     this.followEpoch()
     this.listeners.add(listener)

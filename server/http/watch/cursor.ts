@@ -12,20 +12,21 @@ import type { ClusterIdentity } from '../../shardmaster/identity.ts'
 
 /** The history that versions belong to. Versions of different origins cannot be compared. */
 export type Origin = {
-  /** See `clusterTag`. */
+  /** The cluster's tag: see `clusterTag`. */
   readonly cluster: string
+  /** Rises with each recovery and restore of the cluster. */
   readonly epoch: number
 }
 
 export type Cursor = {
-  /** Null in the old format. */
+  /** Null for a cursor in the old format, which does not record its origin. */
   readonly origin: Origin | null
   readonly vector: VersionVector
   /** The last key of an unfinished listing; null once the listing is complete. */
   readonly listedTo: ByteString | null
 }
 
-/** The id of `reset`: a client that resumes with it starts over. */
+/** The event id of a `reset` event. A client that resumes with it starts over. */
 export const START = 'start'
 /** The version of a shard that no group has reported yet. */
 export const UNKNOWN = -1
@@ -37,7 +38,7 @@ const FORMAT = /^b([\w-]{8})\.(\d{1,16})\.(\d{1,7})\.([pz][\w-]+)(?:\.([\w-]+))?
 /** Shorter lists of versions are not worth a call into zlib. */
 const COMPRESS_BYTES_MIN = 1_024
 
-/** Versions of consecutive shards. Many watches share one, so it is encoded once. */
+/** The versions of consecutive shards. Many watches share a vector, so it caches its encodings. */
 export class VersionVector {
   readonly first: number
   readonly versions: readonly number[]
@@ -49,7 +50,7 @@ export class VersionVector {
     this.versions = versions
   }
 
-  /** Null if the shard is not part of it. */
+  /** Returns the shard's version, or null if the vector does not cover the shard. */
   versionOf(shard: number): number | null {
     return this.versions[shard - this.first] ?? null
   }
@@ -60,7 +61,7 @@ export class VersionVector {
     return `b${cluster}.${epoch}.${this.first}.${this.packed}${key}`
   }
 
-  /** Valid only for a vector that covers all shards. */
+  /** Formats a cursor in the old format, which is valid only if the vector covers all shards. */
   oldCursor(): string {
     this.old ??= `a${this.versions.map(version => Math.max(0, version).toString(36)).join('.')}`
     return this.old
@@ -94,7 +95,10 @@ export function parseCursor(text: string): Cursor | null {
   return { origin, vector: new VersionVector(versions, Number(first)), listedTo }
 }
 
-/** Hashed shards have similar versions, so only their distance from the lowest is stored. */
+/**
+ * Encodes versions as text. With hash partitioning all shards have similar versions, so each is
+ * stored as its distance from the lowest.
+ */
 function pack(versions: readonly number[]): string {
   const lowest = Math.min(...versions)
   const writer = new ByteWriter()

@@ -47,7 +47,9 @@ export function listEventOf(
 const PLAIN = /^[ !#-[\]-~]*$/
 
 /**
- * A fast path for JSON.stringify, whose result is a rope that every event would have to flatten.
+ * Builds the JSON of a put whose key and value need no escaping; null for any other change. This
+ * avoids JSON.stringify, whose result is a rope (an unflattened V8 string) that every event would
+ * have to flatten.
  */
 function plainText({ key, version, value }: Change): string | null {
   if (!Buffer.isBuffer(value) || !PLAIN.test(key)) return null

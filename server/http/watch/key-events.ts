@@ -1,6 +1,7 @@
-// Produces the events of one watch: the listing, then each change exactly once. The id of any event
-// lets a client resume at any node. `current` is sent only while all watched shards are available;
-// otherwise the client gets `stalled`.
+// Produces the events of one watch: the listing of the existing keys, then each change exactly
+// once. The id of any event is a cursor, with which a client can resume at any node. The event
+// `current` says that the watch has caught up, and is sent only while all watched shards are
+// available; otherwise the client gets `stalled`.
 //
 //   groups ─▶ cluster-feed ─▶ listener-index ─▶ subscription ─▶ key-events ─▶ client
 //   groups ─▶ catch-up (after a resume) ────────────▲              ▲
@@ -18,7 +19,7 @@ import { TICK_MS, withTicks } from './ticks.ts'
 
 export type WatchSources = ListingSources & {
   readonly feed: ClusterFeed
-  /** See `clusterTag`. */
+  /** The cluster's tag in cursors: see `clusterTag`. */
   readonly cluster: string
   /** The cluster may still have nodes that accept only the old format of cursors. */
   readonly hasOldNodes: () => boolean
@@ -34,10 +35,11 @@ export type Watched = {
   readonly prefix: ByteString
   /** The watch is on the single key `prefix`. */
   readonly isExact: boolean
+  /** The cursor to resume from; null for a new watch. */
   readonly after: Cursor | null
-  /** False: only changes, at the start and after a reset. */
+  /** Whether to send the existing keys at the start and after a reset, or only changes. */
   readonly hasListing: boolean
-  /** Sent with every tick. */
+  /** The text to send with every tick (ticks.ts); '' if the client wants no pings. */
   readonly ping: string
 }
 
@@ -48,7 +50,7 @@ const CUT_OFF_MS = 10_000
 /** `stalled` is repeated at this interval, in ticks. */
 const STALLED_TICKS = 5
 
-/** Server-sent events, until the signal is aborted. */
+/** Yields the watch's server-sent events until the signal is aborted. */
 export function keyEvents(
   sources: WatchSources,
   watched: Watched,
@@ -92,7 +94,8 @@ class Watch {
         const origin = this.begin(subscription, reason === null ? after : null)
         if (reason !== null) {
           onReset(reason)
-          // With an id, or a browser would resume from its previous one and miss the listing.
+          // The event needs an id, or a browser would resume from the previous id and miss the
+          // listing.
           yield eventOf('reset', { reason, detail: RESET_DETAILS[reason] }, START)
         }
         const cursorNow = (): CursorAt => this.cursorNow(subscription, origin)
@@ -124,11 +127,11 @@ class Watch {
     this.stalledTicks = 0
     if (!this.isCurrentDue) return ping
     this.subscription.interrupt()
-    // A listing may queue for longer than proxies keep a silent connection.
+    // While the listing waits for its turn, send a comment so that proxies keep the connection.
     return ++this.listingTicks % STALLED_TICKS === 0 ? ': waiting\n\n' : ping
   }
 
-  /** Throws Lost if the cursor cannot be used. */
+  /** Joins the feed and resumes from the cursor, if any. Throws Lost if it cannot be used. */
   private begin(subscription: Subscription, after: Cursor | null): Origin {
     const { feed, cluster } = this.sources
     const { hasListing } = this.watched
@@ -142,7 +145,7 @@ class Watch {
     return origin
   }
 
-  /** Ends only by throwing. */
+  /** Yields the changes as they arrive. Ends only by throwing, once the subscription is over. */
   private async *changes(
     subscription: Subscription,
     cursorNow: () => CursorAt,
@@ -164,10 +167,13 @@ class Watch {
     }
   }
 
-  /** To be called right after `subscription.take()`. */
+  /**
+   * Returns a function that formats cursors for the subscription's current position. Call it right
+   * after `subscription.take()`, so that the position covers no change that is still buffered.
+   */
   private cursorNow(subscription: Subscription, origin: Origin): CursorAt {
-    // A resumed listing needs new-format cursors, and its own cursor proves that the upgrade is
-    // over.
+    // Only the new cursor format can express an unfinished listing. A client that resumed with such
+    // a cursor proves that the cluster has been upgraded.
     const isUpgraded = this.watched.after?.origin?.cluster === origin.cluster
     if (!isUpgraded && this.sources.hasOldNodes()) {
       const { vector } = subscription

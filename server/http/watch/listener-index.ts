@@ -48,8 +48,8 @@ export class ListenerIndex {
     const known = this.byPrefix.get(prefix)?.listeners
     if (known?.delete(listener) !== true || known.size > 0) return
     this.byPrefix.delete(prefix)
-    const left = (this.lengths.get(prefix.length) ?? 0) - 1
-    if (left > 0) this.lengths.set(prefix.length, left)
+    const remaining = (this.lengths.get(prefix.length) ?? 0) - 1
+    if (remaining > 0) this.lengths.set(prefix.length, remaining)
     else this.lengths.delete(prefix.length)
   }
 

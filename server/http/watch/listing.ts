@@ -1,7 +1,8 @@
-// The listing with which a watch begins. Each page is merged with the changes that arrived while it
-// was read. After every event the client therefore has all keys up to some key, as of one version
-// vector. That key and vector form the cursor, so a listing can resume at any node, and the rest of
-// a page can be dropped when a slow client would keep it in memory.
+// Sends the existing keys at the start of a watch. Each page is merged with the changes that
+// arrived while it was read. After every event the client therefore has all keys up to some key, as
+// of one version vector (a version for each shard). That key and vector form the cursor, so a
+// listing can resume at any node. For the same reason, the unsent rest of a page can be dropped and
+// read again if a slow client would keep it in memory.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
@@ -33,7 +34,7 @@ type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
 /** An entry of a page, or a newer change of the same key. */
 type Entry = Change | EncodedChange
 
-/** An event ends with the key that reaches either limit. */
+/** The size limits of one event, in bytes and in keys. The key that reaches one is the last. */
 const EVENT_BYTES = 32 * 1024
 const EVENT_KEYS = 100
 /** How long a client may hold a page while other watches wait for a permit. */
@@ -48,7 +49,8 @@ export class Listing {
   private readonly subscription: Subscription
   private readonly cursorNow: () => CursorAt
   /**
-   * The rest of the page. Texts are built lazily, or they would survive into the old GC generation.
+   * The unsent events of the current page. Their texts are built lazily, because texts that wait
+   * here would be promoted to the garbage collector's old generation.
    */
   private unsent: (() => Unsent)[] = []
 
@@ -58,7 +60,10 @@ export class Listing {
     this.cursorNow = cursorNow
   }
 
-  /** The keys after `subscription.lastKey`, and the changes of those before. Throws Lost. */
+  /**
+   * Yields events with the keys after `subscription.lastKey`, and with the changes of keys that
+   * were already listed. Throws Lost if the watch must start over.
+   */
   async *events(signal: AbortSignal): AsyncGenerator<string> {
     const { subscription } = this
     while (subscription.lastKey !== null) {
@@ -102,7 +107,8 @@ export class Listing {
     this.problem = typeof page === 'string' ? page : null
     if (typeof page === 'string') return
     const listed = page.entries.map(entry => ({ ...entry, shard: sources.shardOf(entry.key) }))
-    // A cursor behind the page would deliver some of its versions a second time.
+    // Wait until the subscription has reached the page's versions. An earlier cursor would deliver
+    // some of them a second time.
     const isCaughtUp = () =>
       listed.every(({ shard, version }) => subscription.versionOf(shard) >= version)
     const deadline = performance.now() + CATCH_UP_MS_MAX

@@ -43,8 +43,8 @@ export class Permits {
 }
 
 /**
- * One semaphore for each group or shard, so that a dead one cannot use up the permits of the
- * others.
+ * Returns a lookup of one semaphore per group or shard number, so that an unavailable group or
+ * shard cannot use up the permits of the others.
  */
 export function permitsByNumber(count: number): (id: number) => Permits {
   const all = new Map<number, Permits>()

@@ -11,7 +11,7 @@ import type { ChangesReply, Sources } from './sources.ts'
 export type Progress = {
   /** The changes that were next in their shards. */
   readonly changes: readonly Change[]
-  /** Shards whose position has jumped to the owner's version. */
+  /** The shards whose changes were missed. Their position has jumped to the owner's version. */
   readonly lost: readonly { readonly shard: number; readonly reason: ResetReason }[]
 }
 
@@ -24,7 +24,10 @@ export class Positions {
   /** shard → version. An UNKNOWN shard starts at the version that its owner reports. */
   readonly versions: Map<number, number>
   private readonly sources: Sources
-  /** shard → since when its owner has reported another version without the changes up to it, ms. */
+  /**
+   * shard → the time (ms) at which a gap appeared: its owner reported a version other than the
+   * position, without the changes in between.
+   */
   private readonly gaps = new Map<number, number>()
   /** gid → when the last request that got an untruncated reply was sent, ms. */
   private readonly drainedAt = new Map<number, number>()
@@ -34,7 +37,7 @@ export class Positions {
     this.versions = new Map(versions)
   }
 
-  /** The `after` of a request. */
+  /** Returns the pairs of shard and known version, for the `after` of a request for changes. */
   known(): readonly (readonly [number, number])[] {
     return [...this.versions].filter(([, version]) => version !== UNKNOWN)
   }
@@ -64,7 +67,10 @@ export class Positions {
     return true
   }
 
-  /** Any group may have owned the shard, so every responsive group must have been polled first. */
+  /**
+   * Whether the changes in a shard's gap are lost for good. Any group may have owned the shard and
+   * still have them, so every responsive group must have been polled since the gap appeared.
+   */
   private isGapFinal(shard: number): boolean {
     const { sources, drainedAt } = this
     const now = performance.now()
@@ -77,7 +83,7 @@ export class Positions {
   }
 }
 
-/** A reply that has reached its size limit says nothing about the shards that it leaves out. */
+/** Whether the reply reached its size limit, so that the group may have further changes. */
 function isTruncated({ changes }: ChangesReply): boolean {
   let bytes = 0
   for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)

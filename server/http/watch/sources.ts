@@ -1,5 +1,6 @@
-// The groups that are polled for changes: those of the configuration, and those that have left it
-// but serve on until their shards have moved, which may take hours.
+// Tracks the groups that watches poll for changes: those in the configuration, and departed groups.
+// A departed group has left the configuration but serves its shards until they have moved, which
+// may take hours.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { LIST_SHARDS } from '../../base/limits.ts'
@@ -22,10 +23,11 @@ export type ChangesReply = Extract<ShardkvReply, { type: 'changes' }>
 
 const ROUTING = { deadlineMs: 2_000, isDirect: false }
 const DEPARTED_MS = 30_000
-/** Longer than an election plus one attempt at the frozen leader. */
+/** The default of `stallMs`. It exceeds an election plus one attempt at a frozen leader. */
 const STALL_MS = 3_000
-/** The pause between two searches at one group for the sources of its shards. */
+/** The pause before a group is asked again which groups it awaits shards from (see `search`). */
 const SEARCH_MS = 500
+/** A list request for an empty range of keys. */
 const NO_KEYS = { type: 'list', from: '\0', to: '\0', limit: 1, hasValues: false } as const
 
 export class Sources {
@@ -49,7 +51,10 @@ export class Sources {
     return [...this.seenAt].filter(([, at]) => now - at < departedMs).map(([gid]) => gid)
   }
 
-  /** A group that has left has probably been stopped for good, so its timeout is shorter. */
+  /**
+   * Whether the group has not replied for too long. A departed group has probably been stopped for
+   * good, so its timeout is shorter.
+   */
   isUnresponsive(gid: number): boolean {
     const since = this.awaitedSince.get(gid)
     if (since === undefined) return false
@@ -57,7 +62,7 @@ export class Sources {
     return performance.now() - since > (isMember ? this.stallMs : this.stallMs / 2)
   }
 
-  /** Resolves to null if the group did not reply. */
+  /** Requests changes from a group. Resolves to null if the group did not reply. */
   async changes(request: ChangesRequest): Promise<ChangesReply | null> {
     const { gid } = request
     if (!this.awaitedSince.has(gid)) this.awaitedSince.set(gid, performance.now())
@@ -73,7 +78,10 @@ export class Sources {
     for (const gid of this.gids()) if (!this.searching.has(gid)) void this.search(gid)
   }
 
-  /** The reply to a list, even an empty one, names the groups from which shards are awaited. */
+  /**
+   * Adds the groups from which this group awaits shards. The reply to any list request names them,
+   * even if it lists no keys.
+   */
   private async search(gid: number): Promise<void> {
     const { gateway, cluster } = this.options
     const { shards } = cluster()

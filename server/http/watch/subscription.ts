@@ -1,6 +1,6 @@
-// One watch's subscription to the feed. It buffers the changes of the watched keys until the client
-// reads them. The feed never waits, so a client that falls too far behind loses its buffer and is
-// reset.
+// One watch's subscription to the node's feed of changes (cluster-feed.ts). It buffers the changes
+// of the watched keys until the client reads them. The feed never waits, so a client that falls too
+// far behind loses its buffer and is reset.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
@@ -22,7 +22,10 @@ export class Subscription implements Listener, CatchUpClient {
   readonly prefix: ByteString
   /** The key's shard if the watch is on a single key, otherwise null. */
   readonly shard: number | null
-  /** During the listing: changes of later keys are dropped, since their page will have them. */
+  /**
+   * The last key listed so far, or null for no limit. Changes of later keys are dropped, since the
+   * page that lists those keys will include them.
+   */
   lastKey: ByteString | null = null
   private readonly feed: ClusterFeed
   /** Buffered changes. The inner lists are shared by all subscriptions with this prefix. */
@@ -58,7 +61,8 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   /**
-   * Sets `lastKey` and drops buffered changes beyond it: a put could outlive its dropped delete.
+   * Sets `lastKey` and drops the buffered changes of later keys. Otherwise a buffered put could be
+   * delivered although the delete that follows it was dropped.
    */
   limitTo(lastKey: ByteString | null): void {
     this.lastKey = lastKey
@@ -95,7 +99,7 @@ export class Subscription implements Listener, CatchUpClient {
     return this.shard === null ? stalled.size : Number(stalled.has(this.shard))
   }
 
-  /** The shard's changes up to this version have been taken, or are waiting. */
+  /** Returns the version up to which the shard's changes have been taken or are buffered. */
   versionOf(shard: number): number {
     const live = Math.max(this.feed.versionOf(shard), this.ahead.get(shard) ?? UNKNOWN)
     return this.catchUp?.behind.get(shard) ?? live
@@ -164,7 +168,10 @@ export class Subscription implements Listener, CatchUpClient {
     return this.feed.throttle.pause(ms => this.sleep(ms, FLUSH_BYTES))
   }
 
-  /** Polls a condition, which mostly holds within a round trip. Throws Lost. */
+  /**
+   * Waits until the condition holds, by polling. It usually holds within a round trip. Throws Lost
+   * if the watch must start over.
+   */
   async until(holds: () => boolean): Promise<void> {
     for (let ms = 1; this.failure === null; ms = Math.min(CHECK_MS, 2 * ms)) {
       if (holds()) return
@@ -188,7 +195,7 @@ export class Subscription implements Listener, CatchUpClient {
     return version > (this.ahead.get(shard) ?? 0) && this.concerns(key)
   }
 
-  /** Returns the bytes that were added. */
+  /** Appends changes to the buffer, and returns their size in bytes. */
   private buffer(changes: readonly EncodedChange[]): number {
     if (this.failure !== null || changes.length === 0) return 0
     const before = this.bytes

@@ -7,9 +7,12 @@ import type { Change } from '../../shardkv/watch/recent.ts'
 /** The target rate for all streams together. It is exceeded only once pauses reach PAUSE_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000
 const PAUSE_MS_MAX = 1_000
-/** Long pauses end at multiples of this, so that one wakeup of node and client serves many. */
+/** Long pauses end at multiples of this many ms, so that one wakeup serves many streams. */
 const ALIGN_MS = 32
-/** The pause between polls of a group, as a fraction of a stream's pause. Batches cost less. */
+/**
+ * The pause between polls of a group, as a fraction of a stream's pause. Pausing lets changes
+ * arrive in batches, which cost less.
+ */
 const POLL_SHARE = 1 / 50
 /** After a reply of this size, poll again at once: the group may have a backlog. */
 const LARGE_REPLY_BYTES = 256 * 1024

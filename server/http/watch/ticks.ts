@@ -23,7 +23,7 @@ export function pingFor(exchange: Exchange): string | Problem {
 }
 
 export type Ticking = {
-  /** Must end soon after its signal is aborted. */
+  /** Yields the stream's events. Must end soon after its signal is aborted. */
   readonly events: (signal: AbortSignal) => AsyncGenerator<string>
   /** The text to send, perhaps ''; null ends the stream. */
   readonly onTick: () => string | null
@@ -54,7 +54,7 @@ export async function* withTicks(
     push(() => {
       throw error
     })
-  // The consumer may never pull again, and then `finally` does not run.
+  // Clean up on abort too: the consumer may never pull again, and then `finally` does not run.
   const onAbort = (): void => {
     clearInterval(timer)
     controller.abort()

@@ -16,6 +16,7 @@ export type PollerOptions = {
   readonly caller: Caller
   readonly addresses: Addresses
   readonly status: () => Pick<ReplicaStatus, 'isReady'>
+  /** Whether this node's group has unfinished shard handoffs. */
   readonly hasMoves?: () => boolean
 }
 
@@ -71,7 +72,8 @@ export class AddressPoller {
   }
 
   /**
-   * Round robin: a shardmaster that is cut off from the others responds, but with old addresses.
+   * Polls one shardmaster. They take turns, because a shardmaster that is cut off from the others
+   * still responds, but with old addresses.
    */
   private fetchFromOne(): Promise<MemberAddresses | null> {
     const { addresses, caller } = this.options

@@ -33,7 +33,8 @@ export type AddressSources = {
 }
 
 /**
- * The addresses of all groups as of configuration `config`. At −1 they come from a node's flags.
+ * The addresses of all groups as of configuration number `config`. If that is −1, the node has no
+ * configuration yet and the addresses come from its flags.
  */
 export type MemberAddresses = {
   readonly config: number
@@ -50,7 +51,9 @@ export type MemberAddresses = {
 /** A shardmaster whose base URL in the configuration differs from the one in this node's flags. */
 export type MovedShardmaster = {
   readonly id: number
+  /** The base URL in the configuration. */
   readonly configured: string
+  /** The base URL in the flags. */
   readonly given: string
 }
 
@@ -103,8 +106,9 @@ export class Addresses {
   }
 
   /**
-   * The address in the flags of a shardmaster that is being removed. It keeps voting until its
-   * successors do, which may be never.
+   * Returns the address that the flags give for a shardmaster, for use after the configuration has
+   * dropped it. A shardmaster that is being removed keeps voting until its successors vote, which
+   * may be never.
    */
   removedShardmasterUrl({ gid, replica }: Address): string | null {
     const isOtherGroup = gid === 0 && this.sources.gid !== 0
@@ -117,8 +121,8 @@ export class Addresses {
   }
 
   /**
-   * All groups, by this replica's own configuration. Reports are not passed on: the requester can
-   * poll their sources itself.
+   * Returns the addresses of all groups according to this replica's own configuration. Other nodes'
+   * reports are left out, since a requester can poll those nodes itself.
    */
   all(): MemberAddresses {
     const { gid, config } = this.sources
@@ -131,7 +135,10 @@ export class Addresses {
     return { config: this.config, groups, moved: known?.addresses ?? {} }
   }
 
-  /** Serves other nodes (fetch-members.ts), and clients whose shardmasters have all moved. */
+  /**
+   * Returns the route `GET /v1/members`. It serves other nodes (fetch-members.ts), and clients
+   * whose shardmasters have all moved.
+   */
   route(): Route {
     const texts = { type: 'array', items: { type: 'string' } }
     const properties = {

@@ -15,8 +15,9 @@ export type AutoJoinOptions = {
   readonly masters: Pick<ShardmasterTransport, 'call'>
   readonly log: Log
   /**
-   * Whether the group is already in a configuration. It then only queries the shardmasters: if they
-   * have lost their data, a join would start a second history of configurations.
+   * Whether the group is already in a configuration. If so, the replica only queries the
+   * shardmasters: if they have lost their data, a join would start a second history of
+   * configurations.
    */
   readonly hasJoined: boolean
 }
@@ -24,7 +25,7 @@ export type AutoJoinOptions = {
 const RETRY_MS = 500
 const ATTEMPT_MS = 2_000
 
-/** Retries until a shardmaster gives a final response. */
+/** Starts sending the join request, and retries until a shardmaster gives a final response. */
 export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
   const { gid, peers, name } = join.options
   const change: ShardmasterRequest = {
@@ -42,7 +43,7 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
     isStopped = true
     if (timer !== null) clearTimeout(timer)
   }
-  // Read for each attempt: shardmasters are added and removed, which leaves gaps in their ids.
+  // Read the ids anew for each attempt: shardmasters are added and removed, which leaves gaps.
   const ids = () => idsIn(join.addresses.of(0))
   const startRound = (): void => void attempt(ids()[0] ?? 0)
   const attempt = async (master: number): Promise<void> => {
@@ -62,7 +63,7 @@ export function startAutoJoin(join: AutoJoinOptions): { stop(): void } {
   return { stop }
 }
 
-/** Null while another attempt is due. */
+/** Returns the text to log for a final reply, or null if the request must be retried. */
 function outcomeOf(reply: { readonly type: string; readonly [field: string]: unknown }) {
   switch (reply.type) {
     case 'config':

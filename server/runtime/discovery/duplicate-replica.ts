@@ -19,10 +19,16 @@ export type Claim = {
 
 const PROBE_MS = 3_000
 const PAUSE_MS = 1_000
-/** Consecutive failed probes, so that a replica that is only restarting keeps its id. */
+/**
+ * The other replica counts as gone after this many consecutive failed probes. A replica that is
+ * only restarting thus keeps its id.
+ */
 const MISSED_PROBES = 5
 
-/** Must be called before this node listens: `url` may be another name of its own address. */
+/**
+ * Waits until no replica with this id responds at `claim.url`. Call it before this node listens,
+ * because that URL may be another name for the node's own address.
+ */
 export async function untilIdIsFree(claim: Claim): Promise<void> {
   if (!(await isTaken(claim))) return
   const {
@@ -42,7 +48,10 @@ export async function untilIdIsFree(claim: Claim): Promise<void> {
   log('info', 'the other replica has stopped: taking its place', { url })
 }
 
-/** Every release refuses a peer that has its own id with 409, and logs it. */
+/**
+ * Probes by sending a peer handshake with the claimed id. A replica of any release that has this id
+ * itself responds with 409, and logs the attempt.
+ */
 async function isTaken({ identity, url, token }: Claim): Promise<boolean> {
   const headers = {
     authorization: `Bearer ${token()}`,

@@ -1,5 +1,6 @@
-// Wrong addresses are corrected through the shardmasters, so a wrong address of a shardmaster must
-// not cut it off. One that is not at its configured address is tried at the address in the flags.
+// Falls back to the address in the flags for a shardmaster that does not respond at its address in
+// the configuration. Wrong addresses are corrected through the shardmasters, so a wrong address
+// must never make a shardmaster unreachable.
 
 import type { Addresses, MovedShardmaster } from './addresses.ts'
 import { type Caller, fetchMembers } from './fetch-members.ts'
@@ -7,6 +8,7 @@ import { type Caller, fetchMembers } from './fetch-members.ts'
 export class FallbackAddresses {
   private readonly addresses: Addresses
   private readonly caller: Caller
+  /** The moved shardmasters at the last probe, as JSON. */
   private checked = ''
 
   constructor(addresses: Addresses, caller: Caller) {
@@ -14,7 +16,10 @@ export class FallbackAddresses {
     this.caller = caller
   }
 
-  /** Unless `isDue`, probes only after a change of addresses, and while a fallback is in use. */
+  /**
+   * Probes the moved shardmasters and updates `addresses.fallbacks`. If `isDue` is false, it probes
+   * only after a change of addresses or while a fallback is in use.
+   */
   async check(isDue: boolean): Promise<void> {
     const moved = this.addresses.movedShardmasters()
     const current = JSON.stringify(moved)

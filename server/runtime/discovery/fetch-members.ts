@@ -13,7 +13,10 @@ import type { MemberAddresses } from './addresses.ts'
 export type Caller = { readonly cluster: string; readonly peerTokenFile: string }
 
 const ATTEMPT_MS = 2_000
-/** Several nodes are queried because one may lag, but not all nodes of a large cluster. */
+/**
+ * How many nodes are queried at once. A single node may lag, and a large cluster has too many to
+ * query all.
+ */
 const BATCH_SIZE = 8
 
 /**

@@ -16,7 +16,10 @@ type Sources = {
   readonly config: () => Config | null
 }
 
-/** Throws a Refusal if the file cannot be read now. A failed reload keeps the previous hosts. */
+/**
+ * Returns a function that gives the allowed hosts; SIGHUP reloads the file. Throws a Refusal if the
+ * file cannot be read now. A failed reload keeps the previous hosts.
+ */
 export function followHosts(
   { given, masters, config }: Sources,
   { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
@@ -43,7 +46,10 @@ export function followHosts(
   }
 }
 
-/** In a file, white space or commas separate hosts, and `#` starts a comment. */
+/**
+ * Expands each `@FILE` item. In a file, white space or commas separate hosts, and `#` starts a
+ * comment.
+ */
 function readHosts(given: readonly string[], log: Log): readonly string[] {
   const hosts = given
     .map(item => (item.startsWith('@') ? readTextFile(item.slice(1)).replace(/#.*/g, '') : item))

@@ -18,7 +18,7 @@ import { fetchMembers } from './fetch-members.ts'
 
 type Groups = Config['groups']
 
-/** In the data directory. */
+/** The file in the data directory that holds the saved addresses. */
 const FILE = 'members.json'
 const FORMAT = 1
 const PAUSE_MS = 500
@@ -113,7 +113,10 @@ export function saveMembers(data: string | undefined, groups: Groups): void {
   renameSync(`${file}.new`, file)
 }
 
-/** Null if the file is missing or unreadable. It is needed only when no node responds. */
+/**
+ * Reads the saved addresses. Returns null if the file is missing or unreadable: it is needed only
+ * when no node responds.
+ */
 function readSaved(data: string): Groups | null {
   try {
     const value: unknown = JSON.parse(readFileSync(join(data, FILE), 'utf8'))
@@ -125,12 +128,15 @@ function readSaved(data: string): Groups | null {
 
 type Wait = {
   readonly fetchGroups: () => Promise<Groups | null>
-  /** 0 for a single attempt, when saved addresses can be used instead. */
+  /** How long to keep trying. 0 means a single attempt, and is used if addresses were saved. */
   readonly timeoutMs: number
   readonly isEnough: (groups: Groups) => boolean
 }
 
-/** Calls `onWait` once when no node responds, and once when a response is not sufficient. */
+/**
+ * Fetches the addresses until they satisfy `isEnough` or the timeout passes. Calls `onWait` the
+ * first time that no node responds, and the first time that a response is not sufficient.
+ */
 async function untilKnown(
   { fetchGroups, timeoutMs, isEnough }: Wait,
   onWait: (isKnown: boolean) => void,

@@ -1,6 +1,6 @@
-// A replica that was started with `--join` may be at an address that no other node knows, so it has
-// the shardmasters record that address in a configuration. It waits until it is a voter: the group
-// does not depend on a learner, which may also have been started by mistake.
+// Has the shardmasters record this replica's address in a configuration. A replica that was started
+// with `--join` may be at an address that no other node knows. Registration waits until the replica
+// is a voter: the group does not depend on a learner, which may also have been started by mistake.
 
 import type { PeerCaller } from '../../base/backend.ts'
 import type { ReplicaStatus } from '../../base/contract.ts'
@@ -67,9 +67,13 @@ function isVoter({ role }: Pick<ReplicaStatus, 'role'>): boolean {
   return role !== 'forming' && role !== 'stranger'
 }
 
+/** The shardmasters' reply, or `known` if the address needs no change. */
 type Outcome = ShardmasterReply | GroupReply | { readonly type: 'known' }
 
-/** Null if no leader responded. `acked`: how many earlier requests have had a response. */
+/**
+ * Makes one attempt to register the address. Returns null if no leader responded. `acked` is the
+ * number of earlier requests that have had a response.
+ */
 async function register(registration: RegistrationOptions, acked: number): Promise<Outcome | null> {
   const { gid, node, found, options } = registration
   const { replica, advertise: url } = options

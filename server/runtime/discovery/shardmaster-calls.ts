@@ -15,12 +15,13 @@ export type TransportOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'replica' | 'cluster'>
   readonly incarnation: string
   readonly peerTokens: PeerTokens
+  /** Logs changes in the state of peers. */
   readonly peerLines: PeerLines
   /** Base URL of a shardmaster. */
   readonly urlOf: (replica: number) => string | null
 }
 
-/** Enough for an election. */
+/** How long `callLeader` keeps trying, which is long enough for an election. */
 const LEADER_MS = 4_000
 const RETRY_MS = 100
 const RETRIED: ReadonlySet<string> = new Set(['notLeader', 'overloaded', 'unknown'])

@@ -29,7 +29,7 @@ export class Defrag {
     return { ...this.last, copiedBytes: this.parts.store.defragmentedBytes ?? 0 }
   }
 
-  /** Returns null if a run has started or was already in progress. */
+  /** Starts a run unless one is in progress. Returns a problem if space is lacking, else null. */
   start(): Problem | null {
     const { store, monitor } = this.parts
     if (this.last?.state === 'running') return null
@@ -65,7 +65,7 @@ export class Defrag {
   }
 }
 
-/** `defrag` is null with storage in memory. */
+/** Returns the route. `defrag` is null if the replica keeps its data in memory. */
 export function defragRoute(defrag: Defrag | null): Route {
   return {
     method: 'POST',

@@ -1,5 +1,6 @@
-// Watches a replica's disk, tells the core when it is full, and spends the reserve so that the log
-// and the store can still record elections and deletes.
+// Watches a replica's disk and tells the core when it is full, which means that only the reserve is
+// left. The reserve is space kept back so that the log and the store can still record elections and
+// deletes. Part of it is held in a reserve file, which is shrunk when that space is needed.
 
 import { statfsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
@@ -14,7 +15,8 @@ import { SpaceGauge } from './space-gauge.ts'
 
 const MIB = 1024 * 1024
 /**
- * The default, or a quarter of a smaller file system. Covers what is in flight when writes stop.
+ * The default reserve, which covers the writes in flight when new ones stop. On a small file system
+ * the default is a quarter of its size instead.
  */
 const RESERVE_BYTES = 256 * MIB
 /**
@@ -22,23 +24,29 @@ const RESERVE_BYTES = 256 * MIB
  */
 const FILE_BYTES = { whole: 48 * MIB, segment: 17 * MIB, restarts: MIB }
 /**
- * With ample free space, the file is at most this many times the size of the log, which starts
- * small.
+ * While free space is ample, the reserve file grows only to this multiple of the log's size, so
+ * that a new replica takes little space.
  */
 const FILE_PER_LOG = 1.5
 const GROW_BYTES = 2 * MIB
-/** With less free space, the disk is measured often and the reserve file is written at once. */
+/**
+ * Free space from this size on is ample. With less, the disk is measured often and the reserve file
+ * is written at once.
+ */
 const AMPLE_BYTES = 2048 * MIB
 const INTERVAL_MS = { ample: 2_000, scarce: 100 }
-/** The reserve file waits this long after a start on an ample disk, and after a failed write. */
+/**
+ * How long growing the reserve file is delayed after a start with ample space, and after a failed
+ * write.
+ */
 const GROW_DELAY_MS = 60_000
-/** Unflushed changes that a blocked store may hold in memory. */
+/** How many bytes of unflushed changes a store that cannot write may hold in memory. */
 const BACKLOG_BYTES = 64 * MIB
 const REPLICATION: ReadonlySet<Message['type']> = new Set(['accept', 'entries', 'snapshotChunk'])
 
 export type DiskMonitorOptions = {
   readonly dir: string
-  /** Undefined for the default. */
+  /** The size of the reserve from --disk-reserve; undefined for the default. */
   readonly reserveMib: number | undefined
   readonly store: LmdbStore
   readonly wal: Wal
@@ -59,9 +67,12 @@ export class DiskMonitor {
   private timer: NodeJS.Timeout | undefined
   private reserveBytes = 0
   private reclaimableBytes = 0
+  /** The log's write count at the last check, or -1 if no record was waiting then. */
   private walWrites = -1
+  /** The replica can neither write nor buffer more, so it drops replication messages. */
   private isExhausted = false
   private isGrowing = false
+  /** The earliest time at which the reserve file may grow again. */
   private growAt = 0
 
   constructor(options: DiskMonitorOptions) {
@@ -81,8 +92,8 @@ export class DiskMonitor {
   }
 
   /**
-   * A replica that cannot store what it is sent drops it, like a lossy network, to bound its
-   * memory.
+   * Whether to drop an incoming message. A replica that cannot store replicated data drops it, as a
+   * lossy network would, to bound its memory.
    */
   drops({ type }: Message): boolean {
     return this.isExhausted && REPLICATION.has(type)
@@ -126,18 +137,21 @@ export class DiskMonitor {
     return isAmple ? INTERVAL_MS.ample : INTERVAL_MS.scarce
   }
 
-  /** True if the log is blocked. */
+  /**
+   * Trims the log if it is out of space. Returns whether the log is blocked: it has written nothing
+   * since the last check although records are waiting.
+   */
   private checkWal(): boolean {
     const { wal, flushedSlot } = this.options
     const { isFull, waiting, writes } = wal.stats()
-    // Without the slots that are kept for lagging peers, two segments are enough to continue.
+    // Drop the slots that are kept only for lagging peers. Two segments then suffice to continue.
     if (isFull) wal.trimBelow(flushedSlot() + 1)
     const isBlocked = isFull && waiting > 0 && writes === this.walWrites
     this.walWrites = waiting > 0 ? writes : -1
     return isBlocked
   }
 
-  /** True if the gauge has changed its state. */
+  /** Updates the gauge, and reports a change of `isFull`. Returns whether its state changed. */
   private measure(freeBytes: number, isBlocked: boolean): boolean {
     const { gauge, reserveBytes } = this
     const { store, log, onChange } = this.options
@@ -154,7 +168,7 @@ export class DiskMonitor {
     return true
   }
 
-  /** True if space was released. */
+  /** Shrinks or grows the reserve file. Returns true if it released space. */
   private adjustReserve(freeBytes: number, isBlocked: boolean): boolean {
     const { dir, store, wal } = this.options
     const now = performance.now()

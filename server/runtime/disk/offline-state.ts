@@ -1,5 +1,5 @@
-// Reads the keys in the data directory of a stopped replica: its store, with the rest of its log
-// applied in memory. Neither is changed.
+// Reads the keys in the data directory of a stopped replica. The result is its store with the rest
+// of its log applied in memory. Neither the store nor the log is changed on disk.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -38,12 +38,14 @@ export class OfflineState {
   private constructor(store: ReadOnlyStore, undecidedSlots: number) {
     this.store = store
     this.undecidedSlots = undecidedSlots
-    // Makes the state machine write what it still holds in memory.
+    // Taking a snapshot makes the state machine write what it still holds in memory to the store.
     store.snapshot().close()
     this.state.load(store)
   }
 
-  /** `dir`: a data directory, a quarantined one, or a quarantined store inside one. */
+  /**
+   * Opens `dir`: a data directory, or a directory or store that was moved aside (quarantine.ts).
+   */
   static async open(dir: string): Promise<OfflineState> {
     const isStore = existsSync(join(dir, DATA_FILE))
     const storeDir = isStore ? dir : join(dir, 'store')
@@ -58,7 +60,7 @@ export class OfflineState {
     return new OfflineState(store, replay(store, Number(gid), payloads.map(decodeRecord)))
   }
 
-  /** Shard by shard, each in key order. */
+  /** Yields the unexpired keys with this prefix: shard by shard, and in key order within each. */
   *keys(prefix: ByteString): Generator<OfflineKey> {
     for (const shard of this.completeShards()) {
       const { length } = dataKey(shard, '')

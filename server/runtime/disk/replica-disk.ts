@@ -1,5 +1,5 @@
-// What a running replica does about its data directory: watches its space, defragments it, and
-// keeps the evidence of rolled-back peers.
+// Combines what a running replica does about its disk: it watches the free space, defragments the
+// store, and records its group's votes to detect peers whose disk was rolled back.
 
 import { existsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
@@ -43,7 +43,10 @@ export class ReplicaDisk {
     }
   }
 
-  /** True if the message is not for the core. */
+  /**
+   * Handles `voted` messages, and drops those that a full disk cannot store. Returns true if the
+   * message must not reach the core.
+   */
   intercepts(from: Sender, message: Message): boolean {
     if (message.type !== 'voted') return this.monitor.drops(message)
     this.witness.onMessage(from, message)

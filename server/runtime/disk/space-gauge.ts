@@ -6,19 +6,20 @@ import type { StoreSpace } from '../../storage/lmdb/lmdb-store.ts'
 export type Measurement = StoreSpace & {
   /** Free space in the file system, plus the size of the reserve file. */
   readonly freeBytes: number
+  /** The space that is kept back for elections and deletes; 0 keeps none. */
   readonly reserveBytes: number
   /** The log or the store cannot write. */
   readonly isBlocked: boolean
 }
 
-/** A change may take twice its size once it is in the tree, where pages are split in halves. */
+/** A change may take twice its size in the store's B-tree, where a split leaves half-full pages. */
 const EXPANSION = 2
 /** Writes resume with this share of the reserve to spare, so that the state does not flap. */
 const HYSTERESIS = 1 / 8
 
 export class SpaceGauge {
   isFull = false
-  /** Full, or nearly: the store should compact eagerly. */
+  /** Whether the disk is full or nearly full, so that the store should compact eagerly. */
   isLow = false
   /** How much can be written before the disk counts as full. */
   availableBytes = 0
@@ -35,7 +36,8 @@ export class SpaceGauge {
     const unusedBytes = freeBytes + tailBytes
     const owedBytes = EXPANSION * (layerBytes + runBytes)
     const spareBytes = unusedBytes + this.reusable(now, unusedBytes) - owedBytes - reserveBytes
-    // A flush reserves its worst case behind the last page, even if it then uses only free pages.
+    // A flush needs room for its worst case after the store's last page, even if it then uses only
+    // free pages.
     const isFlushAtRisk = EXPANSION * layerBytes > unusedBytes
     const isShort = spareBytes < (this.isFull ? HYSTERESIS * reserveBytes : 0) || isFlushAtRisk
     this.isFull = now.isBlocked || (reserveBytes > 0 && isShort)
@@ -43,6 +45,10 @@ export class SpaceGauge {
     this.availableBytes = this.isFull ? 0 : Math.max(0, spareBytes)
   }
 
+  /**
+   * Returns the bytes of free pages that the store can reuse. If its file keeps growing into the
+   * reserve although it has free pages, those pages are written off as useless.
+   */
   private reusable({ fileBytes, usedBytes, reserveBytes }: Measurement, unused: number): number {
     const freePageBytes = Math.max(0, fileBytes - usedBytes)
     const isInReserve = unused < reserveBytes / 2

@@ -1,9 +1,11 @@
-// Keeps the vote histories of a replica's group (network/vote-history.ts), and checks at each
-// handshake whether the peer's disk was rolled back. A rolled-back peer that has not voted since is
-// rejected. If the group has already continued with its votes, two logs exist. This replica's log
-// is then the one to be given up, although it may hold acknowledged writes that the other lacks.
-// Handshakes carry all known histories, so a returning replica learns this from whichever peer it
-// meets first.
+// Detects peers whose disk was rolled back to an old copy. Each replica keeps a vote history
+// (network/vote-history.ts) of itself and of its peers: their recent process starts, and how much
+// they have logged. A handshake that contradicts the known history reveals a rollback.
+//
+// A rolled-back peer that has not voted since is rejected. If the group has already continued with
+// that peer's votes, two logs exist. The local log must then be given up, although it may hold
+// acknowledged writes that the other lacks. Handshakes carry all known histories, so a returning
+// replica learns this from whichever peer it meets first.
 
 import { randomInt } from 'node:crypto'
 import type { Sender } from '../../base/contract.ts'
@@ -22,7 +24,7 @@ const REPORT_MS = 100
 
 export type VoteWitnessOptions = {
   readonly self: Pick<Sender, 'replica' | 'incarnation'>
-  /** The start count of this run. */
+  /** How often this replica has started, including this start. */
   readonly count: number
   /** The number of records in the log at this start. */
   readonly records: number
@@ -39,10 +41,12 @@ export type VoteWitnessOptions = {
 
 export class VoteWitness {
   private readonly options: VoteWitnessOptions
+  /** The random id of this start. */
   private readonly start = randomInt(2 ** 32)
   private readonly peers = new Map<number, VoteHistory>()
   /**
-   * Ids of rolled-back starts that were seen from a working group, which they cannot have split.
+   * The ids of rolled-back starts that this replica saw while it was up to date in a group with a
+   * leader. Such a start cannot have split the group.
    */
   private readonly harmless = new Set<number>()
   private own: VoteHistory
@@ -64,12 +68,12 @@ export class VoteWitness {
     this.save()
   }
 
-  /** For a handshake: this replica's history, then those of its peers. */
+  /** Returns the JSON for a handshake: this replica's history, then those of its peers. */
   histories(): string {
     return JSON.stringify([this.own, ...this.peers.values()])
   }
 
-  /** False if the sender was rolled back. */
+  /** Checks the histories in a peer's handshake. Returns false to reject it as rolled back. */
   admits(from: Sender, histories: string | undefined): boolean {
     const { isReady, onLostWrites } = this.options
     const all = parseHistories(histories)
@@ -77,7 +81,8 @@ export class VoteWitness {
       const known = this.peers.get(reported.replica)
       const start = known === undefined ? null : rolledBackStart(known, reported)
       if (known === undefined || start === null) continue
-      // Of two versions of one start, only the replica itself shows which is the current one.
+      // If two histories disagree about the same start, only the replica that they describe can
+      // show which is current. Ignore a third party's report.
       if (reported.replica !== from.replica && start.count <= latestCount(known)) continue
       if (isReady()) this.harmless.add(start.id)
       if (reported.votedIn >= start.count && !this.harmless.has(start.id)) {
@@ -96,13 +101,13 @@ export class VoteWitness {
     if (known?.starts.at(-1)?.id === start) this.remember({ ...known, records, votedIn })
   }
 
-  /** This many records are durable in the local log. */
+  /** Records that this many records of the local log are durable, and tells the peers. */
   onDurable(records: number): void {
     this.own = { ...this.own, records }
     if (this.timer === null) this.report()
   }
 
-  /** This replica has accepted a value or won an election. */
+  /** Records that this replica has accepted a value or won an election since it started. */
   onVoted(): void {
     if (this.own.votedIn === this.options.count) return
     this.own = { ...this.own, votedIn: this.options.count }

@@ -1,5 +1,6 @@
-// The new replica's side of a store copy (protocol.ts). Before anything is opened in its directory,
-// it fetches another replica's store file. After any failure it starts with an empty store.
+// The new replica's side of a store copy (protocol.ts). Before its log and store are opened, the
+// replica fetches the store file of a peer, the donor. If the copy fails, the replica starts anyway
+// and catches up from a snapshot. Only a Refusal, such as a port in use, stops the start.
 
 import { statfsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -26,13 +27,17 @@ export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly onProgress: (progress: Progress) => Promise<void> | void
 }
 
-/** `from`: the donor's replica id. `total`: the size of the whole file. */
+/** The progress of a copy: `bytes` of the `total` file size have arrived from replica `from`. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
-const COLLECT_CHUNKS = 4
+/** The garbage collector is run after this many chunks (young-garbage.ts). */
+const CHUNKS_PER_GC = 4
 const FALLBACK_TEXT = 'cannot copy the store of another replica: falling back to a snapshot'
 
-/** Returns null if nothing was copied, in which case the store is unchanged. */
+/**
+ * Copies a donor's store into an unused directory. Returns null if no copy was attempted, or if the
+ * copy did not complete.
+ */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
   const { cluster, gid, replica, folders, log } = options
   if (!isUnused(folders)) return null
@@ -99,7 +104,8 @@ async function copyFrom(
       const [next] = await Promise.all([chunkAt(part.bytes + bytes.length), part.append(bytes)])
       chunk = next
       chunks += 1
-      if (chunks % COLLECT_CHUNKS === 0) collect()
+      if (chunks % CHUNKS_PER_GC === 0) collect()
+      // If the donor is serving clients, pause in proportion to the time that the chunk took.
       if (isBusy) await sleep(COPY_REST * (performance.now() - requestedAt))
     }
     await part.install(grant.records.map(record => Buffer.from(record, 'base64')))
@@ -110,7 +116,10 @@ async function copyFrom(
   }
 }
 
-/** The fallback, a snapshot, contains no free pages and may still fit. */
+/**
+ * Throws if the donor's file does not fit on the disk. The fallback, a snapshot, contains no free
+ * pages and may still fit.
+ */
 function requireFreeSpace({ storeDir }: Folders, { bytes }: CopyGrant): void {
   const { bavail, bsize } = statfsSync(storeDir)
   if (bavail * bsize < bytes) throw new Error(`not enough free disk space for ${bytes} bytes`)

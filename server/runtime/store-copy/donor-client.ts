@@ -1,4 +1,5 @@
-// The client with which a new replica chooses a donor and fetches its store (protocol.ts).
+// The client with which a new replica chooses a peer, the donor, and fetches its store file
+// (protocol.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../base/json.ts'
@@ -32,7 +33,10 @@ export class DonorError extends Error {
 }
 
 const OFFER_MS = 2_000
-/** Time for an election: the replica that is being replaced may have been the leader. */
+/**
+ * How long to look for a donor. It allows for an election, since the replica that is being replaced
+ * may have been the leader.
+ */
 const ELECTION_MS = 2_000
 /** A chunk is requested again after this long without a byte of the response. */
 const SILENCE_MS = 10_000
@@ -40,7 +44,7 @@ const SILENCE_MS = 10_000
 const CHUNK_TRIES = 3
 const PAUSE_MS = 200
 const CHUNK_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
-/** Another release may send larger chunks. */
+/** The size limit of a response. It has a margin, since another release may send larger chunks. */
 const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
 
 export class DonorClient {
@@ -54,7 +58,8 @@ export class DonorClient {
   }
 
   /**
-   * `urls` is indexed by replica id. Skips this replica and unused ids. Null if no peer is ready.
+   * Asks the other replicas for offers and picks one. `urls` is indexed by replica id, with '' for
+   * unused ids. Returns null if no peer is ready.
    */
   async chooseDonor(urls: readonly string[]): Promise<DonorOffer | null> {
     const giveUpAt = performance.now() + ELECTION_MS
@@ -81,17 +86,17 @@ export class DonorClient {
       if (offer === null) throw new DonorError('its offer is malformed')
       return { replica, url, offer }
     })
-    const final = offers.map(async offered => {
+    const preferred = offers.map(async offered => {
       const donor = await offered
       if (donor.offer.isLarge && !donor.offer.isLeader) throw new DonorError('it is not the leader')
       return donor
     })
-    return await Promise.any(final)
+    return await Promise.any(preferred)
       .catch(() => Promise.any(offers))
       .catch(() => null)
   }
 
-  /** Rejects with DonorError. */
+  /** Starts a copy session at the donor. Rejects with DonorError. */
   async begin({ url }: DonorOffer): Promise<CopyGrant> {
     const loan = parsed(
       grantSchema,
@@ -101,7 +106,10 @@ export class DonorClient {
     return loan
   }
 
-  /** Returns at least one byte, and none beyond the end. Rejects with DonorError. */
+  /**
+   * Fetches the chunk at offset `at`. It has at least one byte, and none beyond the end of the
+   * file. Rejects with DonorError.
+   */
   async chunk({ url }: DonorOffer, { loan, bytes }: CopyGrant, at: number): Promise<Chunk> {
     for (let tries = 1; ; tries++) {
       const answer = await this.post(url, CHUNK, { loan, at }, CHUNK_LIMITS)
@@ -146,7 +154,7 @@ function bodyOf(answer: Answer): Buffer {
   throw new DonorError(faultOf(answer) ?? '')
 }
 
-/** Null for a successful response. */
+/** Describes why a request failed, or returns null if it succeeded. */
 function faultOf(answer: Answer): string | null {
   if (answer.type === 'failed') return `it is unreachable: ${answer.cause.message}`
   if (answer.status === 200) return null

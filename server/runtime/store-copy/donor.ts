@@ -1,5 +1,6 @@
-// The donor's side of a store copy (protocol.ts). For each copying replica it pins the store file
-// at one commit, and has the core retain the log from there on, until the copy ends or falls idle.
+// The side of a store copy (protocol.ts) that sends its store file to a new replica. For each
+// copying replica, this donor pins the file at one commit and has the core retain the log from
+// there on, until the copy ends or falls idle.
 
 import { randomUUID } from 'node:crypto'
 import type { Copied, Replica, ReplicaStatus } from '../../base/contract.ts'
@@ -49,24 +50,28 @@ type CopySession = {
   readonly id: string
   readonly startedAt: number
   /**
-   * Reused for all chunks: a buffer per chunk would cause two full garbage collections a second.
+   * The read buffer for all chunks. A new buffer per chunk would cause two full garbage collections
+   * a second.
    */
   readonly buffer: Buffer
+  /** Periodically renews the core's retention of the log. */
   readonly renewal: NodeJS.Timeout
+  /** Ends the session if no chunk is requested in time. */
   readonly idle: NodeJS.Timeout
-  /** Null until the store has pinned its file. */
+  /** The store file as of the pinned commit; null until the store has pinned it. */
   image: FileImage | null
   /** The operation in progress on the image. Never rejects. */
   work: Promise<unknown> | null
   chunks: number
-  /** The value of `served` at the previous chunk. */
+  /** The value of `Donor.served` at the previous chunk. */
   served: number
 }
 
 export class Donor {
   private readonly options: DonorOptions
-  /** By the id of the copying replica. */
+  /** The copies in progress, by the id of the copying replica. */
   private readonly sessions = new Map<number, CopySession>()
+  /** Resolves once the images of all ended sessions are closed. */
   private ending: Promise<unknown> = Promise.resolve()
   private isClosed = false
 
@@ -74,14 +79,14 @@ export class Donor {
     this.options = options
   }
 
-  /** Null if the request is not part of a store copy. */
+  /** Serves a peer's request. Returns null if the request is not part of a store copy. */
   respond(type: string, body: Buffer): Promise<PeerResponse> | null {
     return [OFFER, BEGIN, CHUNK, END].includes(type)
       ? this.serve(type, parsed(copyRequestSchema, body))
       : null
   }
 
-  /** Call it before the store is closed. */
+  /** Ends all copy sessions. Call it before the store is closed. */
   async close(): Promise<void> {
     this.isClosed = true
     for (const replica of [...this.sessions.keys()]) this.end(replica)
@@ -137,7 +142,7 @@ export class Donor {
       if (this.sessions.get(replica) === session) this.end(replica)
       return rejection(409, unfit)
     }
-    // A promise belongs to this acceptor alone, and is not copied.
+    // Leave out the Paxos promise, which belongs to this acceptor alone.
     const records = core.durableState().filter(({ type }) => type !== 'promise')
     const encoded = records.map(record => Buffer.from(encodeRecord(record)).toString('base64'))
     return json({ loan: session.id, bytes: image.bytes, records: encoded })
@@ -182,7 +187,10 @@ export class Donor {
     return { decided: host.status().slots.decided }
   }
 
-  /** Grows while clients are active. A follower sees their activity only as log records. */
+  /**
+   * A counter that grows while clients are active. It includes log records, because a follower sees
+   * client activity only through them.
+   */
   private get served(): number {
     const { requests, records } = this.options.host.counters
     return requests + records

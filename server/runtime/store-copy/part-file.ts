@@ -1,6 +1,6 @@
-// The store file during a copy. It has a temporary name until all of it, and the log that goes with
-// it, is durable. The directory then looks as it would after a crash that directly follows a
-// snapshot.
+// The store file that a new replica is copying from a peer. The file has a temporary name until all
+// of it, and the log that goes with it, is durable. The directory then looks as it would after a
+// crash that directly follows a snapshot.
 
 import fs from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -14,7 +14,10 @@ import { openWal } from '../../storage/log/log-writer.ts'
 export type Folders = Pick<DataDirectory, 'logDir' | 'storeDir'>
 
 const PART = 'copy.part'
-/** Enough for two small records. A segment of the usual size takes seconds to create. */
+/**
+ * The size of the first log segment, enough for two small records. A segment of the usual size
+ * takes seconds to create.
+ */
 const SEGMENT_BYTES = 64 * 1024
 
 /** Removes the file of an unfinished copy. */
@@ -43,7 +46,8 @@ export class PartFile {
   }
 
   /**
-   * Syncs each chunk: other logs on the same disk would have to wait for a large unsynced backlog.
+   * Appends a chunk and syncs it at once. A large unsynced backlog would delay the syncs of other
+   * logs on the same disk.
    */
   async append(chunk: Buffer): Promise<void> {
     for (let done = 0; done < chunk.length; ) {
@@ -55,8 +59,9 @@ export class PartFile {
   }
 
   /**
-   * Writes the log first: its records keep out a release that does not know the store's cluster
-   * version (paxos/version-marker.ts).
+   * Starts the log with these records, then renames the file into place. The log comes first
+   * because its records stop a release that does not know the store's cluster version from opening
+   * the store (paxos/version-marker.ts).
    */
   async install(records: readonly Uint8Array[]): Promise<void> {
     const { logDir, storeDir } = this.folders

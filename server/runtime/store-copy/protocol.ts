@@ -30,29 +30,36 @@ export const copyRequestSchema = z.object({
   cluster: z.string(),
   gid: count,
   replica: count.lt(GROUP_SERVERS_MAX),
-  /** The file format that the requester can open, and the newest cluster version that it knows. */
+  /** The format of store files that the requester can open. */
   form: z.string(),
+  /** The newest cluster version that the requester knows. */
   rules: count,
   /** The id of the copy session, in CHUNK and END. */
   loan: z.string().optional(),
+  /** The offset of the requested chunk, in CHUNK. */
   at: count.optional(),
 })
 
-/** `unfit`: why a snapshot is better than a copy, or null. */
+/** A replica's response to OFFER. */
 export const offerSchema = z.object({
+  /** Why a snapshot is better than a copy of this replica's file, or null. */
   unfit: z.string().nullable(),
+  /** Whether the store is large enough for a copy to be worthwhile. */
   isLarge: z.boolean(),
   isLeader: z.boolean(),
 })
 
-/** `loan`: the id of the copy session. `records`: the start of the new replica's log, in base64. */
+/** The donor's response to BEGIN. */
 export const grantSchema = z.object({
+  /** The id of the copy session. */
   loan: z.string(),
+  /** The size of the file. */
   bytes: count,
+  /** The records with which the new replica's log starts, in base64. */
   records: z.array(z.string()),
 })
 
-/** `decided`: the last slot of the retained log. */
+/** The donor's response to END. `decided` is the last decided slot in its log. */
 export const endSchema = z.object({ decided: count })
 
 export type End = z.infer<typeof endSchema>
@@ -60,7 +67,7 @@ export type CopyRequest = z.infer<typeof copyRequestSchema>
 export type Offer = z.infer<typeof offerSchema>
 export type CopyGrant = z.infer<typeof grantSchema>
 
-/** Null if the body does not match the schema. */
+/** Parses a JSON body. Returns null if it does not match the schema. */
 export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
   try {
     return schema.parse(JSON.parse(body.toString()))
@@ -69,7 +76,7 @@ export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
   }
 }
 
-/** Covers the offset too, so that a chunk from the wrong position is detected. */
+/** Computes a chunk's checksum. It covers the offset too, to detect a misplaced chunk. */
 export function checksumOf(chunk: Uint8Array, at: number): string {
   return String(crc32(chunk, crc32(String(at))))
 }

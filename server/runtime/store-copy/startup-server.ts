@@ -1,6 +1,6 @@
-// The HTTP server of a node that has no replica yet, because it is copying a store or waiting for
-// its id. It serves health, status and metrics. All other requests get `not-ready`, since a client
-// would take a 404 for a missing key.
+// The HTTP server of a node that has no replica yet, because it is copying a store or another
+// process still runs under its replica id. It serves health, status and metrics. All other requests
+// get `not-ready`, since a client would take a 404 for a missing key.
 
 import type { NodeStatus } from '../../base/backend.ts'
 import { RULES } from '../../base/rules.ts'
@@ -42,7 +42,7 @@ export class StartupServer {
     this.options = options
   }
 
-  /** Rejects with a Refusal if it cannot listen. */
+  /** Publishes the progress of the store copy. Rejects with a Refusal if it cannot listen. */
   async show(progress: Progress): Promise<void> {
     this.progress = progress
     this.running ??= await open(this.options, WHY, () => ({ snapshot: this.progress }))
