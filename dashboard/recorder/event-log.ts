@@ -32,7 +32,10 @@ const EVENT = z.object({
   gids: z.array(z.number()),
   /** The base URL of the node involved. */
   node: z.string().optional(),
-  /** Identifies an ongoing state from poll to poll. */
+  /**
+   * Identifies an ongoing state, such as an outage, so that the recorder's next poll updates this
+   * event instead of adding one.
+   */
   key: z.string().optional(),
   /** The name of the alert, if the event is a finding. */
   condition: z.string().optional(),

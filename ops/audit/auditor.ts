@@ -42,7 +42,7 @@ export class Auditor {
   /** Handoff → whether its checksum has arrived. */
   private readonly handoffs = new RecentMap<string, boolean>(RECENT_MAX)
   private uncheckedHandoffs: number
-  /** The id of this process run, which is part of each stamp. */
+  /** The id of this process run. It is part of the logical time that nodes get (see `stamp`). */
   private readonly run: string
   /** The logical clock: the number of batches observed in this run. */
   private clock = 0

@@ -33,7 +33,7 @@ export class RestoreError extends Error {
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
 /**
- * How long to wait for a group's moves to end. Empty shards move quickly, so longer means stuck.
+ * How long to wait for a group's handoffs. Empty shards move quickly, so a slower handoff is stuck.
  */
 const SETTLE_MS = 60_000
 

@@ -1,5 +1,6 @@
-// Puts TLS in front of an HTTP server. The first byte of a connection tells TLS from plain HTTP, so
-// one port serves both during a migration, and otherwise tells a plain client what is wrong.
+// Puts TLS in front of an HTTP server. The first byte distinguishes TLS from plain HTTP, so one
+// port can serve both during a migration. When TLS is required, a plain client gets an error that
+// says so.
 
 import type { Server, Socket } from 'node:net'
 import { createServer, type TLSSocket } from 'node:tls'
@@ -22,7 +23,10 @@ const HANDSHAKE = 0x16
 /** TLS connections without a valid client certificate → what is wrong with it. */
 const uncertified = new WeakMap<object, string>()
 
-/** Returns why the peer token is not accepted on this connection, or null if it is. */
+/**
+ * Over TLS, the peer token also needs a valid client certificate. Returns what is wrong with this
+ * connection's certificate, or null.
+ */
 export function peerCertificateProblem(connection: object | null): Problem | null {
   const fault = connection === null ? undefined : uncertified.get(connection)
   if (fault === undefined) return null

@@ -20,8 +20,8 @@ export function tickBootstrap(state: PeerState): void {
 }
 
 /**
- * Pings the leader periodically. Replies use the connection of their request, so replies alone do
- * not prove to a leader that others can still connect to it.
+ * Pings the leader periodically, to show it that followers can still connect to it. Heartbeat
+ * replies do not show that, because they use the connection that the leader opened.
  */
 export function pingLeader(state: PeerState): void {
   if (state.now >= state.nextHelloAt) sendPing(state)

@@ -23,8 +23,8 @@ export class Subscription implements Listener, CatchUpClient {
   /** The key's shard if the watch is on a single key, otherwise null. */
   readonly shard: number | null
   /**
-   * The last key listed so far, or null for no limit. Changes of later keys are dropped, since the
-   * page that lists those keys will include them.
+   * While the watch sends its initial listing page by page, the last key sent; otherwise null.
+   * Changes of later keys are dropped, since a later page includes them.
    */
   lastKey: ByteString | null = null
   private readonly feed: ClusterFeed
@@ -32,7 +32,8 @@ export class Subscription implements Listener, CatchUpClient {
   private buffered: (readonly EncodedChange[])[] = []
   private bytes = 0
   /**
-   * The part of `bytes` that came from the feed. Catching up is bounded by `hasCapacity` instead.
+   * The part of `bytes` that came from the feed, which BUFFERED_BYTES_MAX limits. The rest came
+   * from catching up, which `hasCapacity` limits.
    */
   private fedBytes = 0
   /** When the oldest waiting change was buffered, ms. */
@@ -52,7 +53,8 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   /**
-   * Starts after `vector` instead of the feed's position. Null: after the groups' current versions.
+   * Delivers the changes after `vector`. If it is null, starts at each shard's current version in
+   * its group.
    */
   resume(vector: VersionVector | null): void {
     const shards = this.shard === null ? [...this.feed.vector.versions.keys()] : [this.shard]

@@ -15,9 +15,8 @@ export type AutoJoinOptions = {
   readonly masters: Pick<ShardmasterTransport, 'call'>
   readonly log: Log
   /**
-   * Whether the group is already in a configuration. If so, the replica only queries the
-   * shardmasters: if they have lost their data, a join would start a second history of
-   * configurations.
+   * Whether the group has joined before. It then sends a query instead of a join, because a join
+   * sent to shardmasters that lost their data would start a second history of configurations.
    */
   readonly hasJoined: boolean
 }

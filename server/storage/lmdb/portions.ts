@@ -1,6 +1,7 @@
 // Splits the flush of an incoming snapshot into several LMDB transactions. Such a flush reaches 32
 // MB if the network is faster than the disk, and as one transaction it would delay the log's syncs
-// by up to a second. Splitting is safe because the tree is not yet the current state.
+// by up to a second. Splitting is safe because a snapshot fills a separate B-tree, which becomes
+// the current state only when it is complete.
 
 import { type PackedChanges, unpacked } from './piece.ts'
 

@@ -1,4 +1,4 @@
-// Counts a replica's Paxos events. This runs for every instance, so it avoids allocations.
+// Counts a replica's Paxos events. This runs for every slot, so it must stay cheap.
 
 import { unreachable } from '../../base/assert.ts'
 import {
