@@ -29,8 +29,8 @@ export type Snapshot = {
   readonly bytes: number
   readonly records: number
   /**
-   * Whether the backup has no keys: no shard has a put record since its last scan began. Meaningful
-   * only if the records could be decrypted.
+   * Whether the backup has no keys: no shard has a put record since its last scan began. Without
+   * the key of an encrypted backup, any put counts.
    */
   readonly isEmpty: boolean
   /** The tokens as of the cut. */
@@ -171,6 +171,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const totals = { files: files.length, bytes: 0, records: 0 }
   const filledShards = new Set<number>()
   let filledAt: number | null = null
+  let hasUnreadPuts = false
   let tokens = NO_TOKENS
   let origin: Origin | null = null
   let last: { readonly id: string; readonly cut: Cut } | null = null
@@ -180,6 +181,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
         totals.bytes += part.bytes
         onRead?.(part.bytes)
         if (part.type === 'cut') totals.records += part.unreadRecords ?? 0
+        if (part.type === 'cut' && part.unreadRecords) hasUnreadPuts ||= part.cut.puts !== 0
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
           index.ids.push(part.header.id)
@@ -206,7 +208,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
   const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
   const laterTokens = () => Promise.resolve(NO_TOKENS)
-  const isEmpty = filledShards.size === 0
+  const isEmpty = filledShards.size === 0 && !hasUnreadPuts
   return {
     snapshot: { ...last, ...totals, origin, isEmpty, tokens, laterTokens, writes },
     filledAt,
