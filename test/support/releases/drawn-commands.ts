@@ -96,7 +96,8 @@ export class DrawnCommands {
   /** Into the empty cluster: a restore that is abandoned, and one that is finished. */
   restore(): void {
     const { cluster, random } = this
-    this.change(this.joinOf(1))
+    // A drawn change may be rejected for its condition or its request number.
+    while (!cluster.groups.has(1)) this.change(this.joinOf(1))
     for (const step of ['abandon', 'finish']) {
       const backup = { op: 'restore', backup: this.hash(), version: 500 }
       this.change({ ...backup, step: 'begin' })
