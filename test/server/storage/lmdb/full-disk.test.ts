@@ -141,7 +141,7 @@ for (const kind of ['tree', 'runs']) {
 test('a shard is deleted where the disk has no space to copy its pages', () => {
   const folder = makeFolder()
   const mount = `mount -t tmpfs -o size=24m tmpfs ${folder} || exit 77`
-  const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'short-room') : null
+  const ran = process.getuid?.() === 0 ? runOnSmallDisk(folder, mount, 'low-space') : null
   fs.rmSync(folder, { recursive: true })
   if (ran === null || ran.error !== undefined || ran.status === 77) {
     return console.log('\nSKIPPED: nearly full disk: needs root, unshare and mount')
