@@ -374,8 +374,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 
   /**
    * The identity to give the cluster with the next change; null if it has one already. Also null
-   * while a group lags in the upgrade: that group could not adopt a configuration with an identity,
-   * not even one that repairs the group.
+   * while a group lags in the upgrade, since that group could not store it.
    */
   private identityToPropose(latest: Config, context: Context): ClusterIdentity | null {
     if (latest.identity !== undefined || context.life === null) return null

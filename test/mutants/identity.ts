@@ -29,6 +29,16 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     by: { file: CORE, test: 'lags in the upgrade' },
   },
   {
+    name: 'identity-blocks-new-group',
+    file: 'server/shardkv/config/tracker.ts',
+    find: 'cannotStoreIdentity(context) ? withoutIdentity(next) : next',
+    replace: 'next',
+    by: {
+      file: 'test/cluster/course/shardkv.test.ts',
+      test: 'before it learns the cluster version',
+    },
+  },
+  {
     name: 'identity-not-in-cursor',
     file: 'server/http/watch/cursor.ts',
     find: 'identity?.bornAt ? identity.id : name',

@@ -10,6 +10,7 @@ import type { Rules } from '../../base/rules.ts'
 import { withHolders } from '../../shardmaster/cancel.ts'
 import { isPresent } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
+import { withoutIdentity } from '../../shardmaster/identity.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
@@ -171,11 +172,12 @@ export class ConfigTracker {
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
-    if (!canAdopt(this.state, next, rules, skipped)) return
+    const config = cannotStoreIdentity(context) ? withoutIdentity(next) : next
+    if (!canAdopt(this.state, config, rules, skipped)) return
     const command: Command =
       skipped.size === 0
-        ? { type: 'config', config: next }
-        : { type: 'configExcept', config: next, skipped: [...skipped] }
+        ? { type: 'config', config }
+        : { type: 'configExcept', config, skipped: [...skipped] }
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
 
@@ -288,6 +290,15 @@ export class ConfigTracker {
     }
     this.tick(context)
   }
+}
+
+/**
+ * Whether a silent or outdated member keeps the group below the cluster version that stores the
+ * cluster's identity. A majority must still serve, so the group adopts configurations without it.
+ */
+function cannotStoreIdentity({ rules }: MachineContext<ShardkvReply>): boolean {
+  if (rules.current.hasIdentity) return false
+  return rules.members().some(({ knows }) => (knows ?? -1) < rules.newest)
 }
 
 /**

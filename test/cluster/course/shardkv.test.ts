@@ -101,6 +101,19 @@ test('with one replica of each group dead, a leave is complete within 2 s', () =
   })
 })
 
+test('a group that loses a replica before it learns the cluster version joins and serves', () => {
+  overSeeds(2, seed => {
+    const scenario = cluster(seed)
+    scenario.cluster.node(1, seed % 3).crash()
+    scenario.join(1)
+    const client = scenario.client()
+    writeAll(client, 'limping')
+    scenario.join(2)
+    readAll(client, 'limping')
+    scenario.finish()
+  })
+})
+
 /** 11 clients at once, and moves, for 8 s. */
 function concurrently(seed: number, weather: NetworkWeather | undefined): void {
   const scenario = cluster(seed, weather)
