@@ -47,8 +47,9 @@ async function printed(world: DirectedShards, command): Promise<string> {
       token: TOKENS.admin,
       timeoutMs: 60_000,
     })
-    mock.method(process.stdout, 'write', chunk => {
+    mock.method(process.stdout, 'write', (chunk, done) => {
       text += chunk
+      done?.()
       return true
     })
     try {
