@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs'
 import { rmdir } from 'node:fs/promises'
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
+import { isCode } from '../../server/credentials/secrets.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
 import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
@@ -336,7 +337,12 @@ class Chains {
       () => {
         this.pruning = null
       },
-      error => this.fail(error),
+      error => {
+        if (!isCode(error, 'ENOENT')) return this.fail(error)
+        // Another program is deleting files in the folder, which is no reason to stop the backup.
+        this.options.onWarning(`pruning is postponed: ${error.message}`)
+        this.pruning = null
+      },
     )
     return this.pruning
   }

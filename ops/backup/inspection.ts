@@ -2,6 +2,7 @@
 // to restore. An encrypted file needs no key for this: its header and cut are in clear text.
 
 import { createReadStream, statSync } from 'node:fs'
+import { isCode } from '../../server/credentials/secrets.ts'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
 import type { Chain } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
@@ -75,7 +76,7 @@ export async function hasKeys({ files }: Chain): Promise<boolean | null> {
   }
 }
 
-/** What `read` gives for the first file that is not damaged; null if all are. */
+/** What `read` gives for the first file that is neither damaged nor deleted; null if none is. */
 export async function firstReadable<T>(
   files: Chain['files'],
   read: (path: string) => Promise<T>,
@@ -84,7 +85,7 @@ export async function firstReadable<T>(
     try {
       return await read(path)
     } catch (error) {
-      if (!(error instanceof BackupError)) throw error
+      if (!(error instanceof BackupError || isCode(error, 'ENOENT'))) throw error
     }
   }
   return null

@@ -8,6 +8,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { ChainWriter } from '../../../ops/backup/folder.ts'
+import { inspectChains } from '../../../ops/backup/inspection.ts'
 import { pruneFolder, removeAbandonedFiles } from '../../../ops/backup/pruning.ts'
 import { keepIfIrreplaceable, keptFilesOf } from '../../../ops/backup/replacement.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
@@ -205,6 +206,14 @@ test('pruning keeps an outdated chain as long as another process is writing it',
   assert.equal(await prune(), 0)
   fs.utimesSync(partial, 0, 0)
   assert.equal(await prune(), 1)
+})
+
+test('a file that is deleted after the folder was listed counts as unreadable', async () => {
+  const path = fs.mkdtempSync(join(tmpdir(), 'chain-'))
+  fs.rmdirSync(path)
+  const files = [{ path: join(path, 'deleted.backup'), sequence: 0, at: 1 }]
+  const [{ origin }] = await inspectChains([{ path, files }])
+  assert.equal(origin, null)
 })
 
 test('unfinished files are removed unless their writer may be running', async () => {
