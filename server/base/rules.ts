@@ -97,6 +97,8 @@ export type Rules = {
    * log's format.
    */
   readonly marksReplays: boolean
+  /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
+  readonly machinesMax: number
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -137,6 +139,7 @@ const VERSION_0 = {
   backupJobsMax: 0,
   addsExactly: false,
   marksReplays: false,
+  machinesMax: 0,
 } as const
 
 const VERSION_1 = {
@@ -178,6 +181,7 @@ const VERSION_4 = {
   backupJobsMax: 32,
   addsExactly: true,
   marksReplays: true,
+  machinesMax: 1_000,
 } as const
 
 /**

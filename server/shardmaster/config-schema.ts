@@ -81,6 +81,7 @@ const placementFields = {
   partitioner,
   pinned: optional(list(uint, SHARDS_MAX)),
   addresses: optional(addresses),
+  seats: optional(mapping(ANY_GID_KEY, list(text(16), SERVERS_MAX))),
   restore: optional(restoreSchema),
   epoch: optional(uint),
   abandoned: optional(abandoned),

@@ -78,6 +78,12 @@ export type Config = {
    * expect ''.) Missing if no group has changed.
    */
   readonly addresses?: Readonly<Record<string, readonly string[]>>
+  /**
+   * Gid → machine ids by replica id, for groups that run under agents (fleet/); '' for an unused id
+   * or an unmanaged seat. Only a learner on that machine is promoted to the seat. Missing before
+   * cluster version 4, and in a cluster without agents.
+   */
+  readonly seats?: Readonly<Record<string, readonly string[]>>
   /** A floor for key versions (epoch.ts). Missing until the first recovery or restore raises it. */
   readonly epoch?: number
   /**

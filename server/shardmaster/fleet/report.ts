@@ -1,0 +1,101 @@
+// What an agent reports to the shardmasters, and the orders that it gets in response.
+
+import type { ReplicaStatus } from '../../base/contract.ts'
+import type { MachineAddress, MachineRecord, Service } from './registry.ts'
+
+export const REPORT_EVERY_MS = 1_000
+
+/** The part of a replica's status that the controller needs. */
+export type ReplicaObservation = Pick<
+  ReplicaStatus,
+  'incarnation' | 'role' | 'formation' | 'members'
+> & {
+  /** The number of its newest configuration; null before the first. */
+  readonly config: number | null
+  readonly decided: number
+  /** The last slot that is flushed to its store. */
+  readonly durable: number
+  /** The size of its shards. */
+  readonly bytes: number
+  /** The bytes of a snapshot or a copy of a store that it has received so far. */
+  readonly receivedBytes: number
+  /** It holds no shard, no frozen or kept copy, and no undecided transaction. */
+  readonly isEmpty: boolean
+  /** It serves nothing until an operator has recovered its group. */
+  readonly needsRecovery: boolean
+}
+
+/** A replica that has a process or a directory on the machine. */
+export type ReportedReplica = {
+  readonly gid: number
+  readonly replica: number
+  readonly since: number
+  readonly state: 'running' | 'stopped' | 'set-aside'
+  /** Since the agent started. */
+  readonly uncleanExits: number
+  /** Null unless the process has responded since the previous report. */
+  readonly observed: ReplicaObservation | null
+}
+
+export type ReportedService = {
+  readonly service: Service
+  readonly isRunning: boolean
+  readonly uncleanExits: number
+}
+
+/** The one-time orders in a folder from `init`, `add`, `replace` or `convert`. */
+export type FirstStart = {
+  /** Started without admission. `founders`: the group's base URLs by replica id. */
+  readonly replicas: readonly {
+    readonly gid: number
+    readonly replica: number
+    readonly founders: readonly string[]
+  }[]
+  readonly services: readonly Service[]
+  /** The name of the machine that this one replaces, which may be its own. */
+  readonly replaces: string | null
+}
+
+export type MachineReport = MachineAddress & {
+  readonly id: string
+  /** Random for each start of the agent, which tells it from a copy of its folder. */
+  readonly boot: string
+  readonly isFilled: boolean
+  /** Sent until the machine is admitted. */
+  readonly firstStart: FirstStart | null
+  /** The record in its last orders, from which shardmasters that have lost data learn it back. */
+  readonly record: MachineRecord | null
+  /** The retired ids in its last orders, for the same purpose. */
+  readonly retired: readonly string[]
+  readonly replicas: readonly ReportedReplica[]
+  readonly services: readonly ReportedService[]
+  readonly freeBytes: number
+  readonly totalBytes: number
+  readonly wallMs: number
+  /** When its certificate expires, in ms since 1970. */
+  readonly certificateEnd: number
+  readonly version: string
+}
+
+/** All that an agent needs to run its machine. It keeps the last one on disk. */
+export type Assignment = {
+  readonly record: MachineRecord
+  /** Base URLs by replica id of the shardmasters and of each group in `record`, by gid. */
+  readonly groups: Readonly<Record<string, readonly string[]>>
+  readonly services: Readonly<Record<Service, string | null>>
+  /** The most recently retired ids. */
+  readonly retired: readonly string[]
+}
+
+/** `reason` is one sentence, which names what to do. */
+export type Orders =
+  | { readonly type: 'assigned'; readonly assignment: Assignment }
+  /** The shardmaster must reach this very agent at its address, and repeat the request. */
+  | { readonly type: 'unverified' }
+  /** Not admitted yet. The agent goes on as if no shardmaster had responded. */
+  | { readonly type: 'waiting'; readonly reason: string }
+  /** Retired, or another agent responds at its address. The agent stops all and deletes nothing. */
+  | { readonly type: 'refused'; readonly reason: string }
+
+/** The leader's soft state about a machine. Times are µs of its monotonic clock. */
+export type Contact = { readonly report: MachineReport; readonly at: number }

@@ -1,0 +1,58 @@
+// The fleet as `GET /v1/machines` shows it, for shardctl, the dashboard and the metrics.
+
+import type { MachineRecord } from './registry.ts'
+import type { MachineReport } from './report.ts'
+import type { HistoryEntry, Purpose } from './step.ts'
+
+/** A machine that has not reported for this long counts as silent. */
+export const MACHINE_SILENT_MS = 5_000
+
+export type MachineView = MachineRecord & {
+  /** ms since its last report, or since the leader's election if there was none. */
+  readonly silentMs: number
+  /** Null if it has not reported to this leader. */
+  readonly last:
+    | (Pick<
+        MachineReport,
+        'replicas' | 'services' | 'freeBytes' | 'totalBytes' | 'certificateEnd' | 'version'
+      > & {
+        /** How far its clock is ahead of the leader's. */
+        readonly clockOffsetMs: number
+      })
+    | null
+}
+
+/** An agent that reports and is not admitted: a new disk, a stray copy, or a retired machine. */
+export type Applicant = {
+  readonly name: string
+  readonly id: string
+  readonly state: 'waiting' | 'refused'
+  readonly reason: string
+}
+
+/** Work that the controller has begun, waits for, or cannot do. `reason` is one sentence. */
+export type Work = {
+  readonly purpose: Purpose
+  /** `blocked` needs an operator. */
+  readonly state: 'running' | 'waiting' | 'blocked'
+  readonly gid: number | null
+  readonly reason: string
+}
+
+export type ControllerStatus = {
+  /** Why it moves nothing at all; null while it runs. */
+  readonly standstill: string | null
+  /** Empty when it is at rest. */
+  readonly work: readonly Work[]
+}
+
+export type FleetView = ControllerStatus & {
+  readonly revision: number
+  readonly repairAfterMs: number
+  readonly pausedBy: string | null
+  /** Ordered by name. Empty in a cluster without agents. */
+  readonly machines: readonly MachineView[]
+  readonly applicants: readonly Applicant[]
+  /** Newest first. */
+  readonly history: readonly HistoryEntry[]
+}
