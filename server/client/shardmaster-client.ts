@@ -3,6 +3,10 @@
 
 import { isRecord } from '../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import { FLEET_HISTORY_DEFAULT } from '../shardmaster/fleet/limits.ts'
+import { actionResult, fleetView } from '../shardmaster/fleet/schema.ts'
+import type { ActionResult, FleetAction } from '../shardmaster/fleet/step.ts'
+import type { FleetView } from '../shardmaster/fleet/view.ts'
 import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Change } from '../shardmaster/operation.ts'
 import {
@@ -28,6 +32,7 @@ import {
   decodeConfig,
   decodeHandoffs,
   decodeMembers,
+  decodeOrNull,
   decodePlan,
   type PlanView,
   withPins,
@@ -67,6 +72,8 @@ const UPGRADE_PATH = '/v1/upgrade'
 const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
 const WATCH_OPTIONS = new Map([['onStalled', isFunction]])
 const BALANCE_PATH = '/v1/config/balance'
+const MACHINES_PATH = '/v1/machines'
+const ACTION_OPTIONS = new Map([...CALL_OPTIONS, ['isPreview', isBoolean]])
 const MEMBERS_PATH = '/v1/members'
 /** Routes that shardmasters of the first release lack. */
 const NEW_PATHS = [UPGRADE_PATH, BALANCE_PATH, MEMBERS_PATH]
@@ -236,6 +243,38 @@ export class ShardmasterClient {
     return this.call({ ...request, body: JSON.stringify({ without }) }, options, decodeUpgrade)
   }
 
+  /**
+   * The machines that run under agents, the controller's work, and the newest `historyLimit` steps.
+   * A cluster without agents has no machines.
+   */
+  async machines(
+    historyLimit = FLEET_HISTORY_DEFAULT,
+    options: CallOptions = NO_OPTIONS,
+  ): Promise<FleetView> {
+    checkArgument('historyLimit', historyLimit, isCount)
+    checkOptions(options, CALL_OPTIONS)
+    const path = `${MACHINES_PATH}?history=${historyLimit}`
+    return this.call({ method: 'GET', path, headers: {} }, options, value =>
+      decodeOrNull(fleetView, value),
+    )
+  }
+
+  /**
+   * Pauses or resumes the controller, drains or decommissions a machine, or adds a group. With
+   * `isPreview`, only says what would happen.
+   */
+  async changeMachines(
+    action: FleetAction,
+    options: CallOptions & { readonly isPreview?: boolean } = NO_OPTIONS,
+  ): Promise<ActionResult> {
+    if (!isObject(action)) throw new ArgumentError('an action is an object with an op')
+    checkOptions(options, ACTION_OPTIONS)
+    const path = options.isPreview === true ? `${MACHINES_PATH}?preview=true` : MACHINES_PATH
+    const headers = { 'content-type': 'application/json' }
+    const request = { method: 'POST', path, headers, body: JSON.stringify(action) } as const
+    return this.call(request, options, value => decodeOrNull(actionResult, value))
+  }
+
   /** Yields every configuration after number `after` in order, until an abort or `close`. */
   async *watch(
     after: number,
@@ -305,7 +344,7 @@ export class ShardmasterClient {
     options: CallOptions & { readonly attemptMs?: number },
     decode: (value: unknown) => T | null,
   ): Promise<T> {
-    const isWrite = request.method !== 'GET' && !request.path.includes('dryRun=true')
+    const isWrite = request.method !== 'GET' && !/(dryRun|preview)=true/.test(request.path)
     const headers = { ...request.headers, ...this.headers }
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
     const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS

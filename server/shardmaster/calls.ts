@@ -26,6 +26,15 @@ import {
   shardMoves,
   words,
 } from './config-schema.ts'
+import { NO_FLEET_YET } from './fleet/limits.ts'
+import {
+  actionResult,
+  fleetAction,
+  fleetView,
+  machineReport,
+  orders,
+  verification,
+} from './fleet/schema.ts'
 import { JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
@@ -100,6 +109,14 @@ const upgrade = object<UpgradeView>({
   startsInMs: nullable(uint),
 })
 
+/** The requests that need cluster version 4, with their rejections. */
+const SINCE_VERSION_4: Partial<Record<ShardmasterRequest['type'], string>> = {
+  backupJob: NO_JOBS_YET,
+  machineReport: NO_FLEET_YET,
+  fleet: NO_FLEET_YET,
+  fleetAction: NO_FLEET_YET,
+}
+
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
   // These requests exist from wire version 4 on, and are never sent to the first release.
   since4: [
@@ -112,12 +129,15 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'rebuild',
     'handoffs',
     'tokens',
+    'machineReport',
+    'fleet',
+    'fleetAction',
   ] satisfies ShardmasterRequest['type'][],
-  // Reject a backup job locally if the leader is of an older release, which would not respond.
-  refusalAt: (version, { type }) =>
-    type === 'backupJob' && version < 4
-      ? { type: 'refused', kind: 'conflict', detail: NO_JOBS_YET, latest: 0 }
-      : null,
+  // Reject a request locally if the leader is of an older release, which would not respond.
+  refusalAt: (version, { type }) => {
+    const detail = version < 4 ? SINCE_VERSION_4[type] : undefined
+    return detail === undefined ? null : { type: 'refused', kind: 'conflict', detail, latest: 0 }
+  },
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),
     plan: variant({ change }),
@@ -131,6 +151,9 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     rebuild: variant({ without: list(gid, GROUPS_MAX), servers, actor: words, reason: words }),
     backupMade: variant({ alertAfterMs: uint }),
     backupJob: variant({ job: text(JOB_NAME_CHARS_MAX), alertAfterMs: nullable(uint) }),
+    machineReport: variant({ report: machineReport, verification: nullable(verification) }),
+    fleet: variant({ historyLimit: uint }),
+    fleetAction: variant({ action: fleetAction, actor: words, isPreview: flag }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),
   }),
@@ -143,6 +166,9 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     handoffs: variant({ handoffs: pendingHandoffs }),
     tokens: variant({ revision: uint }),
     upgrade: variant({ upgrade }),
+    orders: variant({ orders }),
+    fleet: variant({ view: fleetView }),
+    actionResult: variant({ result: actionResult }),
     refused: variant({
       kind: oneOf('unknown-group', 'conflict', 'bad-request'),
       detail: words,

@@ -135,6 +135,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'finishUpgrade':
         this.onUpgrade(id, request, context)
         break
+      case 'machineReport':
+      case 'fleet':
+      case 'fleetAction':
+        refuseAsFollower(id, context)
+        break
       default:
         unreachable(request)
     }

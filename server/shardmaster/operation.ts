@@ -6,6 +6,9 @@ import type { MemberRules } from '../base/machine.ts'
 import type { RequestId } from '../replica/session.ts'
 import type { CancelChange } from './cancel.ts'
 import type { Config, ShardMove } from './config.ts'
+import type { MachineReport, Orders, Verification } from './fleet/report.ts'
+import type { ActionResult, FleetAction } from './fleet/step.ts'
+import type { FleetView } from './fleet/view.ts'
 import type { PendingHandoff } from './holdings.ts'
 import type { JobReport } from './last-backup.ts'
 import type { RebuildPlan } from './rebuild/messages.ts'
@@ -34,7 +37,24 @@ export type AnyChange = Change | RecoveryChange | RestoreChange
 /** What a balancing plan evens out: requests a second, or stored bytes. */
 export type Weight = 'load' | 'bytes'
 
+export type FleetRequest =
+  /** An agent's report. `verification` is null, unless the last response was `unverified`. */
+  | {
+      readonly type: 'machineReport'
+      readonly report: MachineReport
+      readonly verification: Verification | null
+    }
+  /** The machines, with the newest `historyLimit` history entries. Linearizable. */
+  | { readonly type: 'fleet'; readonly historyLimit: number }
+  | {
+      readonly type: 'fleetAction'
+      readonly action: FleetAction
+      readonly actor: string
+      readonly isPreview: boolean
+    }
+
 export type ShardmasterRequest =
+  | FleetRequest
   | {
       readonly type: 'change'
       readonly change: AnyChange
@@ -158,6 +178,9 @@ export type UpgradeView = {
 }
 
 export type ShardmasterReply =
+  | { readonly type: 'orders'; readonly orders: Orders }
+  | { readonly type: 'fleet'; readonly view: FleetView }
+  | { readonly type: 'actionResult'; readonly result: ActionResult }
   | { readonly type: 'backupRecorded'; readonly at: number }
   | { readonly type: 'rebuildPlan'; readonly plan: RebuildPlan }
   | { readonly type: 'tokens'; readonly revision: number }

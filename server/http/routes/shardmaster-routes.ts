@@ -364,6 +364,12 @@ function responseOf(
       return jsonResponse({ at: reply.at }, trace)
     case 'upgrade':
       return jsonResponse(upgradeJson(reply.upgrade), trace)
+    case 'orders':
+      return jsonResponse(reply.orders, trace)
+    case 'fleet':
+      return jsonResponse(reply.view, trace)
+    case 'actionResult':
+      return jsonResponse(reply.result, trace)
     default:
       return replyProblem(reply ?? null, isDefinite)
   }
@@ -387,6 +393,9 @@ type FailureReply = Exclude<
       | 'rebuildPlan'
       | 'upgrade'
       | 'tokens'
+      | 'orders'
+      | 'fleet'
+      | 'actionResult'
   }
 >
 
@@ -456,7 +465,9 @@ export function createShardmasterGateway(
   })
 }
 
-function mayChange({ type }: ShardmasterRequest): boolean {
+function mayChange(request: ShardmasterRequest): boolean {
+  const { type } = request
+  if (type === 'fleetAction') return !request.isPreview
   return (
     type === 'change' ||
     type === 'finishUpgrade' ||
@@ -477,6 +488,9 @@ function decideShardmasterRetry(reply: ShardmasterReply): RetryDecision {
     case 'upgrade':
     case 'tokens':
     case 'backupRecorded':
+    case 'orders':
+    case 'fleet':
+    case 'actionResult':
     case 'refused':
     case 'conditionFailed':
     case 'requestMismatch':

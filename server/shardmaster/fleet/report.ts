@@ -97,5 +97,13 @@ export type Orders =
   /** Retired, or another agent responds at its address. The agent stops all and deletes nothing. */
   | { readonly type: 'refused'; readonly reason: string }
 
+/** What an agent responds to `GET /v1/agent`. */
+export type AgentIdentity = Pick<MachineReport, 'name' | 'id' | 'boot'>
+
+/** What a shardmaster has found at the address in a report, after the response `unverified`. */
+export type Verification =
+  | ({ readonly type: 'reached' } & AgentIdentity)
+  | { readonly type: 'failed'; readonly cause: string }
+
 /** The leader's soft state about a machine. Times are µs of its monotonic clock. */
 export type Contact = { readonly report: MachineReport; readonly at: number }

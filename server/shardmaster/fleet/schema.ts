@@ -1,0 +1,275 @@
+// The schemas of the fleet's types, for peer messages, the log, the store, HTTP and clients.
+
+import { DecodeError } from '../../base/bytes.ts'
+import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import {
+  flag,
+  integer,
+  list,
+  mapping,
+  nullable,
+  object,
+  oneOf,
+  type Schema,
+  text,
+  uint,
+  union,
+  variant,
+} from '../../base/schema.ts'
+import { gid, servers, words } from '../config-schema.ts'
+import {
+  APPLICANTS_MAX,
+  FLEET_HISTORY_MAX,
+  MACHINE_NAME_CHARS_MAX,
+  MACHINE_REPLICAS_MAX,
+  RETIRED_IDS_MAX,
+  ZONE_CHARS_MAX,
+} from './limits.ts'
+import { MANAGED_GID_MAX } from './ports.ts'
+import { type AssignedReplica, type MachineRecord, SERVICES } from './registry.ts'
+import type {
+  AgentIdentity,
+  Assignment,
+  FirstStart,
+  MachineReport,
+  Orders,
+  ReplicaObservation,
+  ReportedReplica,
+  ReportedService,
+  Verification,
+} from './report.ts'
+import {
+  type ActionResult,
+  type FleetAction,
+  type HistoryEntry,
+  PURPOSES,
+  type ReasonedStep,
+  type Step,
+} from './step.ts'
+import type { Applicant, FleetView, MachineView, Work } from './view.ts'
+
+/** Bounds the lists of a view, which hold a few entries for each machine or group. */
+const LISTED_MAX = 100_000
+
+/** A measurement, which may be fractional or negative. */
+const measured: Schema<number> = {
+  ...uint,
+  decode(raw) {
+    if (typeof raw === 'number' && Number.isFinite(raw)) return raw
+    throw new DecodeError('not a number')
+  },
+}
+
+export const machineId = text(16, /^[\da-f]{16}$/)
+const name = text(MACHINE_NAME_CHARS_MAX, /^[^\s\p{Cc}]+$/u)
+const boot = text(64)
+const service = oneOf(...SERVICES)
+const services = list(service, SERVICES.length)
+const purpose = oneOf(...PURPOSES)
+const managedGid = integer(0, MANAGED_GID_MAX)
+const replicaId = integer(0, GROUP_SERVERS_MAX - 1)
+const seats = list(text(16), GROUP_SERVERS_MAX)
+export const retiredIds = list(machineId, RETIRED_IDS_MAX)
+
+const addressFields = {
+  name,
+  host: text(253),
+  basePort: integer(1, 65_535),
+  zone: text(ZONE_CHARS_MAX, /^\P{Cc}*$/u),
+}
+
+const assignedReplica = object<AssignedReplica>({
+  gid: managedGid,
+  replica: replicaId,
+  since: uint,
+  order: oneOf('run', 'stop', 'delete'),
+  founders: nullable(servers),
+})
+
+const recordFields = {
+  ...addressFields,
+  id: machineId,
+  state: oneOf('active', 'decommissioning', 'retired'),
+  isFilled: flag,
+  successor: nullable(machineId),
+  drainedUntil: uint,
+  replicas: list(assignedReplica, MACHINE_REPLICAS_MAX),
+  services,
+  epoch: uint,
+  revision: uint,
+}
+export const machineRecord = object<MachineRecord>(recordFields)
+
+const observation = object<ReplicaObservation>({
+  incarnation: text(200),
+  role: oneOf('forming', 'stranger', 'follower', 'candidate', 'leader'),
+  formation: nullable(text(1_000)),
+  members: list(
+    object<ReplicaObservation['members'][number]>({
+      replica: uint,
+      incarnation: text(200),
+      lagSlots: nullable(measured),
+      silentMicros: nullable(measured),
+    }),
+    2 * GROUP_SERVERS_MAX,
+  ),
+  config: nullable(measured),
+  decided: uint,
+  durable: uint,
+  bytes: measured,
+  receivedBytes: measured,
+  isEmpty: flag,
+  needsRecovery: flag,
+})
+
+export const firstStart = object<FirstStart>({
+  replicas: list(
+    object<FirstStart['replicas'][number]>({
+      gid: managedGid,
+      replica: replicaId,
+      founders: servers,
+    }),
+    MANAGED_GID_MAX + 1,
+  ),
+  services,
+  replaces: nullable(name),
+})
+
+const conditionFields = {
+  replicas: list(
+    object<ReportedReplica>({
+      gid: managedGid,
+      replica: replicaId,
+      since: uint,
+      state: oneOf('running', 'stopped', 'set-aside'),
+      uncleanExits: uint,
+      observed: nullable(observation),
+    }),
+    MACHINE_REPLICAS_MAX,
+  ),
+  services: list(
+    object<ReportedService>({ service, isRunning: flag, uncleanExits: uint }),
+    SERVICES.length,
+  ),
+  freeBytes: measured,
+  totalBytes: measured,
+  certificateEnd: measured,
+  version: text(100),
+}
+
+/** The fields of a report that a new record is made from. */
+export const applicationFields = {
+  ...addressFields,
+  id: machineId,
+  isFilled: flag,
+  firstStart: nullable(firstStart),
+}
+
+export const machineReport = object<MachineReport>({
+  ...applicationFields,
+  ...conditionFields,
+  boot,
+  record: nullable(machineRecord),
+  retired: retiredIds,
+  wallMs: measured,
+})
+
+const identityFields = { name, id: machineId, boot }
+export const agentIdentity = object<AgentIdentity>(identityFields)
+export const verification = union<Verification, 'type'>('type', {
+  reached: variant(identityFields),
+  failed: variant({ cause: words }),
+})
+
+export const assignment = object<Assignment>({
+  record: machineRecord,
+  groups: mapping(/^\d{1,10}$/, servers),
+  services: object<Assignment['services']>({
+    archive: nullable(words),
+    dashboard: nullable(words),
+  }),
+  retired: retiredIds,
+})
+
+export const orders = union<Orders, 'type'>('type', {
+  assigned: variant({ assignment }),
+  unverified: variant({}),
+  waiting: variant({ reason: words }),
+  refused: variant({ reason: words }),
+})
+
+const entry = variant({ machine: machineId, gid, since: uint })
+const step = union<Step, 'op'>('op', {
+  place: variant({ gid, servers, seats }),
+  found: variant({ gid, seats }),
+  join: variant({ gid, servers, seats }),
+  stop: entry,
+  delete: entry,
+  forget: entry,
+  serve: variant({ service, machine: machineId }),
+  retire: variant({ machine: machineId }),
+  note: variant({}),
+} as never)
+export const reasonedSteps = list(
+  object<ReasonedStep>({ step, purpose, reason: words }),
+  LISTED_MAX,
+)
+
+export const fleetAction = union<FleetAction, 'op'>('op', {
+  pause: variant({}),
+  resume: variant({}),
+  repairAfter: variant({ ms: uint }),
+  drain: variant({ name: words, forMs: uint }),
+  decommission: variant({ name: words }),
+  recommission: variant({ name: words }),
+  readmit: variant({ name: words }),
+  addGroup: variant({ gid: nullable(uint), size: nullable(uint) }),
+})
+
+export const actionResult = object<ActionResult>({
+  effects: list(words, LISTED_MAX),
+  warnings: list(words, LISTED_MAX),
+  gid: nullable(gid),
+})
+
+export const historyEntry = object<HistoryEntry>({
+  revision: uint,
+  slot: uint,
+  at: uint,
+  // Any word: a client must be able to show the steps of a later release.
+  op: text(40) as Schema<HistoryEntry['op']>,
+  purpose: nullable(purpose),
+  actor: words,
+  reason: words,
+})
+
+export const fleetView = object<FleetView>({
+  standstill: nullable(words),
+  work: list(
+    object<Work>({
+      purpose,
+      state: oneOf('running', 'waiting', 'blocked'),
+      gid: nullable(gid),
+      reason: words,
+    }),
+    LISTED_MAX,
+  ),
+  revision: uint,
+  repairAfterMs: uint,
+  pausedBy: nullable(words),
+  machines: list(
+    object<MachineView>({
+      ...recordFields,
+      silentMs: measured,
+      last: nullable(
+        object<NonNullable<MachineView['last']>>({ ...conditionFields, clockOffsetMs: measured }),
+      ),
+    }),
+    LISTED_MAX,
+  ),
+  applicants: list(
+    object<Applicant>({ name, id: machineId, state: oneOf('waiting', 'refused'), reason: words }),
+    APPLICANTS_MAX,
+  ),
+  history: list(historyEntry, FLEET_HISTORY_MAX),
+})
