@@ -327,6 +327,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       groups: latest === null ? 0 : Object.keys(latest.groups).length,
       shards: latest?.shards.length ?? 0,
       partitioner: latest?.partitioner ?? null,
+      ...(latest?.epoch && { epoch: latest.epoch }),
       sessions: this.state.sessionCount,
       ...(this.state.lastBackup && { lastBackup: this.state.lastBackup }),
       isDataMissing: this.rebuild.problem !== null,
