@@ -184,6 +184,11 @@ export interface Machine<Request, Reply> {
    * stays as it is.
    */
   replicas?(): readonly number[] | null
+  /**
+   * By replica id, the machine on which a learner must run to be promoted; '' for a seat outside
+   * the agents' control. With null, or without this method, any learner may be promoted.
+   */
+  seats?(): readonly string[] | null
   /** Base URL of a replica of another group, as far as known; null otherwise. */
   urlOf(address: Address): string | null
   /**

@@ -180,11 +180,11 @@ type Compact = Extract<Message, { readonly type: (typeof FORMS)[number][0] }>
 const FIELDS_BYTES_MAX = 160
 const INCARNATION = /^[0-9a-f]{0,64}$/
 
-/** Encodes a frame in the compact form. Returns null for a message type that has none. */
+/** Encodes a frame in the compact form. Returns null for a message that has none. */
 export function encodeCompact(message: { readonly type: string }): Buffer | null {
   const index = FORMS.findIndex(([type]) => type === message.type)
   const form = FORMS[index]
-  if (form === undefined) return null
+  if (form === undefined || 'machine' in message) return null
   const compact = message as Compact
   const { round, replica, incarnation } = compact.ballot
   const value = compact.type === 'accept' ? compact.value : null

@@ -5,6 +5,9 @@
 // replica that returns with an emptied disk has a new incarnation and may have forgotten its
 // promises; one such acceptor is enough to decide a slot twice. So it joins as a learner, without a
 // vote, until a membership change promotes it (promotion.ts).
+//
+// Replicas that were added to an existing group may at first reach only each other. They are started
+// with `isLearner`, so that they do not bootstrap a second group.
 
 import type { Sender } from '../base/contract.ts'
 import { isOutdated } from './forced-recovery.ts'
@@ -15,8 +18,12 @@ import { delayElection, includesSelf, isMember, type PeerState } from './state.t
 export function tickBootstrap(state: PeerState): void {
   if (state.membership !== null || state.now < state.nextHelloAt) return
   state.nextHelloAt = state.now + state.settings.hello
-  state.effects.broadcast(state.others, { type: 'hello', formation: null })
+  state.effects.broadcast(state.others, { type: 'hello', ...greeting(state) })
   tryBootstrap(state)
+}
+
+function greeting({ membership, isLearner }: PeerState) {
+  return { formation: membership, ...(membership === null && isLearner && { isLearner }) }
 }
 
 /**
@@ -52,20 +59,21 @@ export function onHello(
   const isBehind = changeCountOf(message.formation) < changeCountOf(state.membership)
   const isPing = message.formation !== null && state.membership !== null && !isBehind
   if (message.type === 'hello' && !isPing) {
-    state.effects.send(from.replica, { type: 'helloReply', formation: state.membership })
+    state.effects.send(from.replica, { type: 'helloReply', ...greeting(state) })
   }
   if (isOutdated(state, message.formation)) return state.effects.event({ type: 'outdated' })
   const follower = state.leadership?.followers.get(from.replica)
   if (follower !== undefined && isMember(state, from)) follower.lastPingAt = state.now
   if (state.membership !== null) return noteReportedMembership(state, message.formation)
   if (message.formation !== null) return adoptMembership(state, message.formation)
+  if (message.isLearner === true) return
   state.bootstrapIncarnations.set(from.replica, from.incarnation)
   tryBootstrap(state)
 }
 
 /** The replica with the lowest id bootstraps the group once it knows every incarnation. */
 function tryBootstrap(state: PeerState): void {
-  if (state.self.replica !== Math.min(...state.peers)) return
+  if (state.isLearner || state.self.replica !== Math.min(...state.peers)) return
   const members = [state.self]
   for (const replica of state.others) {
     const incarnation = state.bootstrapIncarnations.get(replica)

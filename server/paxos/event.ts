@@ -90,6 +90,14 @@ export type PaxosEvent =
   | { readonly type: 'formed'; readonly formation: Membership }
   /** A forced recovery has superseded this replica's log: see forced-recovery.ts. */
   | { readonly type: 'outdated' }
+  /** The leader does not promote a learner on `machine`, since its seat is on machine `seat`. */
+  | {
+      readonly type: 'learnerRefused'
+      readonly replica: number
+      readonly incarnation: string
+      readonly machine: string
+      readonly seat: string
+    }
   /** This replica's log has reached `slot`, from which a new membership is in effect. */
   | {
       readonly type: 'membersChanged'

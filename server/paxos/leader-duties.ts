@@ -35,6 +35,7 @@ export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat):
     // The leader promotes by this slot, so a learner reports a snapshot only once it is flushed.
     decided: isFlushed ? state.log.decided : state.flushed,
     applied: state.applied,
+    ...(state.role === 'stranger' && state.machineId !== '' && { machine: state.machineId }),
   })
   pingLeaderEarly(state)
 }

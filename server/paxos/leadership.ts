@@ -56,6 +56,10 @@ type OwnVote = {
 /** A non-voting replica, which is promoted once it has caught up (promotion.ts). */
 export type Learner = {
   readonly incarnation: string
+  /** The id of its machine; '' if it runs without an agent. */
+  machine: string
+  /** Whether `learnerRefused` was emitted for it. */
+  isReported: boolean
   /** The last slot in which an earlier incarnation of the learner may have voted. */
   readonly mustReach: Slot
   /** Since when the learner has stayed caught up, µs; Infinity while it lags. */

@@ -55,6 +55,22 @@ export type AcceptedEntry = {
 
 export type DecidedEntry = { readonly slot: Slot; readonly value: Uint8Array }
 
+type Hello = {
+  readonly formation: Membership | null
+  /** The sender belongs to an existing group, and must not be counted for a bootstrap. */
+  readonly isLearner?: boolean
+}
+
+type HeartbeatReply = {
+  readonly ballot: Ballot
+  readonly confirm: number
+  readonly sentAt: number
+  readonly decided: Slot
+  readonly applied: Slot
+  /** The id of the sender's machine. Sent only by a learner that runs under an agent. */
+  readonly machine?: string
+}
+
 /**
  * Requests the keys after `cursor` in the snapshot taken at `slot`. Slot 0 requests the start of
  * any snapshot.
@@ -100,8 +116,10 @@ export const storeEntries = list<StoreEntry>(pair(storeKey, bytes), ENTRIES_MAX)
 
 export const PAXOS_MESSAGES = {
   // Bootstrap: replicas exchange incarnations before anyone votes. Later, `hello` is a ping.
-  hello: message({ formation: nullable(formation) }, ['helloReply']),
-  helloReply: message({ formation: nullable(formation) }),
+  hello: message<Hello>({ formation: nullable(formation), isLearner: optional(flag) }, [
+    'helloReply',
+  ]),
+  helloReply: message<Hello>({ formation: nullable(formation), isLearner: optional(flag) }),
 
   // Asks whether the receiver would promise this ballot. Changes no durable state.
   preVote: message({ ballot, decided: slot }, ['preVoteReply']),
@@ -147,7 +165,14 @@ export const PAXOS_MESSAGES = {
     'heartbeatReply',
     'reject',
   ]),
-  heartbeatReply: message({ ballot, confirm: uint, sentAt: uint, decided: slot, applied: slot }),
+  heartbeatReply: message<HeartbeatReply>({
+    ballot,
+    confirm: uint,
+    sentAt: uint,
+    decided: slot,
+    applied: slot,
+    machine: optional(text(16)),
+  }),
 
   // Rejects a request: a higher ballot was promised, a lease still holds, or the candidate's log is
   // too far behind.

@@ -59,6 +59,10 @@ export type PeerOptions = {
   readonly self: Member
   /** Ids of all replicas that the group is created with, this one included. */
   readonly peers: readonly number[]
+  /** The id of this replica's machine, if it runs under an agent: see promotion.ts. */
+  readonly machineId?: string | undefined
+  /** With an empty directory, wait for the existing group instead of bootstrapping a new one. */
+  readonly isLearner?: boolean | undefined
   readonly settings: Settings
   readonly random: () => number
   readonly store: Store
@@ -86,6 +90,8 @@ export function createPeer(options: PeerOptions): PeerState {
     ...initialFields(),
     gid,
     self,
+    machineId: options.machineId ?? '',
+    isLearner: options.isLearner ?? false,
     initialReplicas: peers,
     peers,
     others: peers.filter(replica => replica !== self.replica),
@@ -132,6 +138,7 @@ function initialFields() {
     changeProposedAt: null,
     reportedMembership: null,
     desiredVoters: null,
+    seats: null,
     pendingRemoval: [],
     promisedAt: Number.NEGATIVE_INFINITY,
     promiseRecord: 0,

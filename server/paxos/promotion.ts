@@ -18,6 +18,10 @@
 // voter that is pending removal, or joins as an additional voter. The leader proposes a change only
 // after a quorum of the new membership has responded. It never removes itself, but transfers the
 // leadership instead. members.ts puts a decided change into effect.
+//
+// Replica ids are reused, so a machine that once held an id may come back with it. In a group that
+// runs under agents, the configuration names the machine of each seat, and only a learner on that
+// machine is promoted.
 
 import type { Sender } from '../base/contract.ts'
 import type { Rules } from '../base/rules.ts'
@@ -38,7 +42,7 @@ const CAUGHT_UP_SLOTS = 32
 export function onLearnerProgress(
   state: PeerState,
   { replica, incarnation }: Sender,
-  { decided }: Extract<PaxosMessage, { type: 'heartbeatReply' }>,
+  { decided, machine = '' }: Extract<PaxosMessage, { type: 'heartbeatReply' }>,
 ): void {
   const { leadership, now, log } = state
   if (leadership === null || !state.others.includes(replica)) return
@@ -46,6 +50,8 @@ export function onLearnerProgress(
   const mustReach = leadership.nextSlot - 1
   const fresh = {
     incarnation,
+    machine,
+    isReported: false,
     mustReach,
     caughtUpSince: Number.POSITIVE_INFINITY,
     lastContactAt: now,
@@ -53,10 +59,22 @@ export function onLearnerProgress(
   const learner = known?.incarnation === incarnation ? known : fresh
   leadership.learners.set(replica, learner)
   learner.lastContactAt = now
+  learner.machine = machine
   const isCaughtUp = decided >= learner.mustReach && log.decided - decided <= CAUGHT_UP_SLOTS
   learner.caughtUpSince = isCaughtUp
     ? Math.min(learner.caughtUpSince, now)
     : Number.POSITIVE_INFINITY
+  if (learner.isReported || hasSeat(state, replica, learner)) return
+  // Until it has caught up, a replaced replica takes itself for a voter, and names no machine.
+  if (!isCaughtUp) return
+  learner.isReported = true
+  const seat = state.seats?.[replica] ?? ''
+  state.effects.event({ type: 'learnerRefused', replica, incarnation, machine, seat })
+}
+
+/** Whether the learner runs on the machine that the configuration names for its replica id. */
+function hasSeat({ seats }: PeerState, replica: number, { machine }: Learner): boolean {
+  return seats === null || (seats[replica] ?? '') === machine
 }
 
 /**
@@ -159,10 +177,11 @@ function replacementFor(
   replica: number,
 ): Member | null {
   const learner = learners.get(replica)
+  if (learner === undefined || !hasSeat(state, replica, learner)) return null
   const silentSince = followers.get(replica)?.lastContactAt ?? state.now
   const isDue = state.now - silentSince >= state.settings.replaceAfter
   const stableFor = Math.min(state.settings.promoteAfter, state.settings.electionMax)
-  return learner !== undefined && isDue && hasStayedCaughtUp(state, learner, stableFor)
+  return isDue && hasStayedCaughtUp(state, learner, stableFor)
     ? { replica, incarnation: learner.incarnation }
     : null
 }
@@ -173,7 +192,8 @@ function learnerToAdd(
   before: readonly Member[],
 ): Member | null {
   for (const [replica, learner] of learners) {
-    const isWanted = state.desiredVoters?.includes(replica) === true
+    const isWanted =
+      state.desiredVoters?.includes(replica) === true && hasSeat(state, replica, learner)
     const votes = before.some(member => member.replica === replica)
     if (isWanted && !votes && hasStayedCaughtUp(state, learner, state.settings.promoteAfter)) {
       return { replica, incarnation: learner.incarnation }

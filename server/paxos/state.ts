@@ -50,10 +50,16 @@ export type ReplyContent =
 export type PeerState = {
   readonly gid: number
   readonly self: Member
+  /** The id of this replica's machine; '' if it runs without an agent. */
+  readonly machineId: string
+  /** Whether this replica takes no part in a bootstrap, because its group exists already. */
+  readonly isLearner: boolean
   /** Ids of the replicas that the group was started with. */
   readonly initialReplicas: readonly number[]
   /** Ids of the voters that the configuration asks for; null if it does not specify them. */
   desiredVoters: readonly number[] | null
+  /** The machines that the configuration names, by replica id; null if it names none. */
+  seats: readonly string[] | null
   /** Ids of the current voters that are not in `desiredVoters`. */
   pendingRemoval: readonly number[]
   /** Ids of all current and desired voters, and of this replica. */

@@ -102,7 +102,14 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { peer, machine } = this
     this.rules.load(peer.store)
     machine.load(peer.store)
+    this.followConfiguration()
+  }
+
+  /** Tells the peer which voters the state machine asks for, and on which machines. */
+  private followConfiguration(): void {
+    const { peer, machine } = this
     setDesiredVoters(peer, machine.replicas?.() ?? null)
+    peer.seats = machine.seats?.() ?? null
   }
 
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply | GroupReply> {
@@ -261,7 +268,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     })
     peer.effects.event({ type: 'applied', from, to: peer.applied })
     this.machine.onApplied(this.context)
-    setDesiredVoters(peer, this.machine.replicas?.() ?? null)
+    this.followConfiguration()
   }
 
   /**

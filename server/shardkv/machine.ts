@@ -11,6 +11,7 @@ import type { Part, PartAsked } from '../base/part.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config.ts'
+import { seatsOf } from '../shardmaster/seats.ts'
 import { LockTable } from './atomic/lock-table.ts'
 import { LockWaits } from './atomic/lock-waits.ts'
 import { TaskApplier } from './atomic/task-applier.ts'
@@ -452,6 +453,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   replicas(): readonly number[] | null {
     const { config, gid } = this.state
     return config === null ? null : idsOf(config, gid)
+  }
+
+  seats(): readonly string[] | null {
+    const { config, gid } = this.state
+    return config === null ? null : seatsOf(config, gid)
   }
 
   urlOf({ gid, replica }: Address): string | null {

@@ -22,6 +22,7 @@ import {
   config,
   gid,
   pendingHandoffs,
+  seats,
   servers,
   shardMoves,
   words,
@@ -60,11 +61,11 @@ export const leader = nullable(uint)
 
 const change = union<AnyChange, 'op'>('op', {
   ...RECOVERY_VARIANTS,
-  join: variant({ gid, servers }),
+  join: variant({ gid, servers, seats: optional(seats) }),
   leave: variant({ gid }),
   move: variant({ shard: uint, gid }),
   moves: variant({ moves: shardMoves, pin: nullable(flag) }),
-  address: variant({ gid, servers }),
+  address: variant({ gid, servers, seats: optional(seats) }),
   cancel: variant(cancelFields),
   restore: variant(restoreChangeFields),
 })

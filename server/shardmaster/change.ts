@@ -13,6 +13,7 @@ import { countMoves, rebalance } from './rebalance.ts'
 import { applyRecovery, problemOfRecovery } from './recovery.ts'
 import { isRecoveryChange } from './recovery-change.ts'
 import { isRestoring, RESTORE_IN_PROGRESS, type RestoreChange, restoreStep } from './restore.ts'
+import { problemOfSeats, seatsAfter, seatsOf } from './seats.ts'
 
 export type RefusalKind = 'unknown-group' | 'conflict' | 'bad-request'
 
@@ -52,6 +53,8 @@ export type ChangeInputs = {
 export function applyChange(latest: Config, change: AnyChange, inputs: ChangeInputs): ChangeResult {
   const problem = problemOf(change, latest.shards.length, inputs.rules)
   if (problem !== null) return refuse('bad-request', problem)
+  const tooEarly = whyNoSeats(change, inputs.rules)
+  if (tooEarly !== null) return refuse('conflict', tooEarly)
   const movesShards = ['join', 'leave', 'move', 'moves'].includes(change.op)
   if (movesShards && isRestoring(latest)) return refuse('conflict', RESTORE_IN_PROGRESS)
   if (isRecoveryChange(change)) return applyRecovery(latest, change, inputs)
@@ -141,7 +144,7 @@ export function isPresent(config: Config, gid: number): boolean {
 
 function join(
   latest: Config,
-  { gid, servers }: Extract<AnyChange, { op: 'join' }>,
+  { gid, servers, seats: given = [] }: Extract<AnyChange, { op: 'join' }>,
   inputs: ChangeInputs,
 ): ChangeResult {
   const name = String(gid)
@@ -162,8 +165,10 @@ function join(
     return refuse('conflict', `there are ${groupsMax} groups, which is the most`)
   }
   const cause: Cause = { op: 'join', gid, servers: urls, ...attribution(inputs) }
-  const fields = { cause, at: inputs.at }
   // A group that rejoins with its former servers keeps its replica ids.
+  const places = isBack ? formerUrls : urls
+  const named = places.map(url => given[urls.indexOf(url)] ?? '')
+  const fields = { cause, at: inputs.at, seats: seatsAfter(latest, gid, places, named) }
   const changes = isBack
     ? { groups: { ...latest.groups, [name]: fillGaps(formerUrls, urls) } }
     : { groups: { ...latest.groups, [name]: urls }, addresses }
@@ -203,7 +208,8 @@ function leave(
     )
   }
   const cause: Cause = { op: 'leave', gid, ...attribution(inputs) }
-  return { type: 'config', config: rebalanced(latest, { groups, cause, at: inputs.at }) }
+  const seats = seatsAfter(latest, gid, [])
+  return { type: 'config', config: rebalanced(latest, { groups, seats, cause, at: inputs.at }) }
 }
 
 /**
@@ -212,7 +218,7 @@ function leave(
  */
 function rebalanced(
   latest: Config,
-  fields: Pick<Config, 'groups' | 'addresses' | 'cause' | 'at'>,
+  fields: Pick<Config, 'groups' | 'addresses' | 'seats' | 'cause' | 'at'>,
 ): Config {
   const pinned = pinnedOf(latest).filter(shard => {
     return Object.hasOwn(fields.groups, String(latest.shards[shard]))
@@ -275,7 +281,7 @@ function moveMany(
  */
 function readdress(
   latest: Config,
-  { gid, servers }: Extract<AnyChange, { op: 'address' }>,
+  { gid, servers, seats: given }: Extract<AnyChange, { op: 'address' }>,
   inputs: ChangeInputs,
 ): ChangeResult {
   if (!inputs.rules.changesAddresses) {
@@ -291,13 +297,15 @@ function readdress(
   const urls = all.slice(0, all.findLastIndex(hasAddress) + 1)
   const name = String(gid)
   const recorded = latest.addresses?.[name]
-  if (recorded !== undefined && isSameList(recorded, urls))
+  const seats = seatsAfter(latest, gid, urls, given)
+  const hasSameSeats = isSameList(seatsOf(latest, gid) ?? [], seats[name] ?? [])
+  if (recorded !== undefined && isSameList(recorded, urls) && hasSameSeats)
     return { type: 'unchanged', config: latest }
   const cause: Cause = { op: 'address', gid, servers: urls, ...attribution(inputs) }
   const shown = fillGaps(urls, latest.groups[name] ?? [])
   const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }
   const addresses = { ...latest.addresses, [name]: urls }
-  const fields = { groups, shards: latest.shards, addresses, cause, at: inputs.at }
+  const fields = { groups, shards: latest.shards, addresses, seats, cause, at: inputs.at }
   return { type: 'config', config: nextConfig(latest, fields) }
 }
 
@@ -312,8 +320,13 @@ export function whyNotYet(change: AnyChange, rules: Rules): string | null {
     return 'naming the source of a restore needs cluster version 4: see shardctl upgrade'
   if (op === 'restore' && !restores)
     return 'restoring needs cluster version 3: see shardctl upgrade'
-  if (op !== 'cancel' || cancelsMoves) return null
+  if (op !== 'cancel' || cancelsMoves) return whyNoSeats(change, rules)
   return 'cancelling moves needs cluster version 3: see shardctl upgrade'
+}
+
+function whyNoSeats(change: AnyChange, { machinesMax }: Rules): string | null {
+  if (machinesMax > 0 || !('seats' in change)) return null
+  return 'naming the machines of replicas needs cluster version 4: see shardctl upgrade'
 }
 
 function restore(latest: Config, change: RestoreChange, inputs: ChangeInputs): ChangeResult {
@@ -382,15 +395,17 @@ export function pinnedOf({ pinned = [] }: Pick<Config, 'pinned'>): readonly numb
 /** The configuration after `latest`, with the given fields replaced and the rest carried over. */
 function nextConfig(
   latest: Config,
-  fields: Pick<Config, 'groups' | 'shards' | 'pinned' | 'addresses' | 'cause' | 'at'>,
+  fields: Pick<Config, 'groups' | 'shards' | 'pinned' | 'addresses' | 'seats' | 'cause' | 'at'>,
 ): Config {
   assert(fields.shards.length === latest.shards.length, 'the number of shards never changes')
   const pinned = fields.pinned ?? pinnedOf(latest)
   // Addresses of groups that have left are kept: they still hand off shards, and may rejoin.
   const addresses = fields.addresses ?? latest.addresses ?? {}
+  const seats = fields.seats ?? latest.seats ?? {}
   return {
     ...(pinned.length === 0 ? {} : { pinned }),
     ...(Object.keys(addresses).length === 0 ? {} : { addresses }),
+    ...(Object.keys(seats).length === 0 ? {} : { seats }),
     num: latest.num + 1,
     shards: fields.shards,
     holders: holdersOf(fields.shards, latest.holders),
@@ -416,7 +431,7 @@ function attribution({ actor, reason }: ChangeInputs): { actor: string; reason: 
 }
 
 function problemOfServers(
-  { op, servers }: Extract<AnyChange, { readonly servers: readonly string[] }>,
+  { op, servers, seats = [] }: Extract<AnyChange, { readonly servers: readonly string[] }>,
   rules: Rules,
 ): string | null {
   const given = op === 'address' ? servers.filter(hasAddress) : servers
@@ -430,7 +445,7 @@ function problemOfServers(
     if (endpoints.has(parsed.identity)) return `named twice among the servers: ${parsed.url}`
     endpoints.add(parsed.identity)
   }
-  return null
+  return problemOfSeats(servers, seats)
 }
 
 function isWhole(value: number, least: number, most: number): boolean {

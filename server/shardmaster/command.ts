@@ -177,7 +177,7 @@ function contentOf(change: AnyChange, ifConfig: number | null): readonly unknown
   switch (change.op) {
     case 'join':
     case 'address':
-      return [change.op, change.gid, ifConfig, ...change.servers]
+      return [change.op, change.gid, ifConfig, ...change.servers, ...(change.seats ?? [])]
     case 'cancel':
       return [change.op, change.gid, ifConfig, change.force, change.shards]
     case 'recover':

@@ -1,5 +1,6 @@
 // A short digest of a configuration, by which the audit compares replicas of any release. The
 // digest's inputs must not change, or replicas would seem to diverge during a rolling upgrade.
+// It omits the identity and the seats, which a group below cluster version 4 does not store.
 
 import { fnv1aBytes } from '../base/bytes.ts'
 import type { Ownership } from '../base/ownership.ts'

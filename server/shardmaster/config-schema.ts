@@ -36,6 +36,8 @@ const ANY_GID_KEY = /^(0|[1-9][0-9]{0,9})$/
 export const words = text(MESSAGE_TEXT_MAX)
 export const servers = list(text(2048), SERVERS_MAX)
 
+export const seats = list(text(16), SERVERS_MAX)
+
 export const shardMoves = list(object<ShardMove>({ shard: uint, gid }), SHARDS_MAX)
 
 export const pendingHandoffs = list(
@@ -81,7 +83,7 @@ const placementFields = {
   partitioner,
   pinned: optional(list(uint, SHARDS_MAX)),
   addresses: optional(addresses),
-  seats: optional(mapping(ANY_GID_KEY, list(text(16), SERVERS_MAX))),
+  seats: optional(mapping(ANY_GID_KEY, seats)),
   restore: optional(restoreSchema),
   epoch: optional(uint),
   abandoned: optional(abandoned),

@@ -38,10 +38,12 @@ export function encodeConfig(config: Config): Uint8Array {
  */
 export function decodeConfig(bytes: Uint8Array): Config {
   const json = record(parse(bytes))
-  const { pinned, addresses, num, shards, groups, partitioner } = fromJson(placement, { ...json })
+  const placed = fromJson(placement, { ...json })
+  const { pinned, addresses, seats, num, shards, groups, partitioner } = placed
   return {
     ...(pinned && { pinned }),
     ...(addresses && { addresses }),
+    ...(seats && { seats }),
     num,
     shards,
     holders: json.holders === undefined ? shards : fromJson(gids, json.holders),
@@ -69,7 +71,8 @@ export function decodeChange(value: unknown): AnyChange {
   }
   const gid = whole(json.gid)
   if (json.op === 'join' || json.op === 'address') {
-    return { op: json.op, gid, servers: texts(json.servers) }
+    const seats = json.seats === undefined ? {} : { seats: texts(json.seats) }
+    return { op: json.op, gid, servers: texts(json.servers), ...seats }
   }
   if (json.op === 'cancel') {
     const shards = fromJson(cancelFields.shards, json.shards)

@@ -27,10 +27,3 @@ export function newIdentity(formation: string, wallMs: number, isNew: boolean): 
   const hex = (seed: string): string => fnv1aBytes(Buffer.from(seed)).toString(16).padStart(8, '0')
   return { id: hex(formation) + hex(`${wallMs}/${formation}`), bornAt: isNew ? wallMs : 0 }
 }
-
-export function withoutIdentity<T extends { readonly identity?: ClusterIdentity }>({
-  identity: _identity,
-  ...rest
-}: T): Omit<T, 'identity'> {
-  return rest
-}

@@ -37,6 +37,7 @@ import { planChange } from './plan.ts'
 import { Rebuild } from './rebuild/rebuild.ts'
 import { RecoveryGuard } from './recovery-guard.ts'
 import { joinMustWait, RESTORE_IN_PROGRESS } from './restore.ts'
+import { seatsOf } from './seats.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
 import { Subscribers } from './subscribers.ts'
@@ -302,6 +303,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   replicas(): readonly number[] | null {
     const { latest } = this.state.history
     return latest === null ? null : idsOf(latest, 0)
+  }
+
+  seats(): readonly string[] | null {
+    const { latest } = this.state.history
+    return latest === null ? null : seatsOf(latest, 0)
   }
 
   /**

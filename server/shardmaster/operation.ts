@@ -16,9 +16,16 @@ import type { RecoveryChange } from './recovery-change.ts'
 import type { RestoreChange } from './restore.ts'
 import type { TokenAction } from './tokens.ts'
 
+type Replicas = {
+  readonly gid: number
+  readonly servers: readonly string[]
+  /** Machine ids by replica id (seats.ts). Only the controller names them; the API does not. */
+  readonly seats?: readonly string[]
+}
+
 export type Change =
   | Exclude<RecoveryChange, { readonly op: 'recover' }>
-  | { readonly op: 'join'; readonly gid: number; readonly servers: readonly string[] }
+  | ({ readonly op: 'join' } & Replicas)
   | { readonly op: 'leave'; readonly gid: number }
   | { readonly op: 'move'; readonly shard: number; readonly gid: number }
   /**
@@ -27,7 +34,7 @@ export type Change =
    */
   | { readonly op: 'moves'; readonly moves: readonly ShardMove[]; readonly pin: boolean | null }
   /** Sets the addresses of a group's replicas. Gid 0 is the shardmaster group. */
-  | { readonly op: 'address'; readonly gid: number; readonly servers: readonly string[] }
+  | ({ readonly op: 'address' } & Replicas)
   /** Asks the sources to keep shards that they have not handed over yet. */
   | CancelChange
 

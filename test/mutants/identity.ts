@@ -31,7 +31,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: 'identity-blocks-new-group',
     file: 'server/shardkv/config/tracker.ts',
-    find: 'cannotStoreIdentity(context) ? withoutIdentity(next) : next',
+    find: 'cannotStoreIdentity(context) ? belowVersion4(next) : next',
     replace: 'next',
     by: {
       file: 'test/cluster/course/shardkv.test.ts',

@@ -268,6 +268,11 @@ const CONFIG = {
       description:
         "gid to base URLs, for groups whose membership or addresses changed ('': removed); 0: the shardmasters",
     },
+    seats: {
+      type: 'object',
+      additionalProperties: texts,
+      description: "gid to machine ids by replica id, for groups under agents ('': none)",
+    },
     restore: {
       ...object({
         backup: text,

@@ -10,7 +10,6 @@ import type { Rules } from '../../base/rules.ts'
 import { withHolders } from '../../shardmaster/cancel.ts'
 import { isPresent } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { withoutIdentity } from '../../shardmaster/identity.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
@@ -172,7 +171,7 @@ export class ConfigTracker {
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
-    const config = cannotStoreIdentity(context) ? withoutIdentity(next) : next
+    const config = cannotStoreIdentity(context) ? belowVersion4(next) : next
     if (!canAdopt(this.state, config, rules, skipped)) return
     const command: Command =
       skipped.size === 0
@@ -301,6 +300,11 @@ function cannotStoreIdentity({ rules }: MachineContext<ShardkvReply>): boolean {
   return rules.members().some(({ knows }) => (knows ?? -1) < rules.newest)
 }
 
+/** The configuration without the fields that only cluster version 4 stores. */
+function belowVersion4({ identity: _identity, seats: _seats, ...rest }: Config): Config {
+  return rest
+}
+
 /**
  * Whether the group can adopt `next`. Every shard that `next` moves into or out of the group must
  * be ready for that move. Other shards may still be moving, and do not delay the configuration.
@@ -314,9 +318,10 @@ export function canAdopt(
   const { config, gid } = state
   const isCancellation = next.cause.op === 'cancel' || next.cause.op === 'cancelled'
   if (isCancellation && !rules.cancelsMoves) return false
-  // A replica of an older release would ignore the epoch, and would not store the identity.
+  // A replica of an older release would ignore the epoch, and would not store identity or seats.
   if (next.epoch !== undefined && !rules.recovers) return false
   if (next.identity !== undefined && !rules.hasIdentity) return false
+  if (next.seats !== undefined && rules.machinesMax === 0) return false
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
   if (state.isDiscardingRestore) return false
   if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)

@@ -6,6 +6,7 @@ import { gidsOf } from '../change.ts'
 import type { Config, ShardMove } from '../config.ts'
 import { UNKNOWN_INCARNATION } from '../incarnations.ts'
 import { countShards } from '../rebalance.ts'
+import { seatsAfter } from '../seats.ts'
 import type { GroupReport, PlannedGroup, RebuildPlan } from './messages.ts'
 import { hasData, type Placement, type Reports } from './placement.ts'
 
@@ -91,10 +92,17 @@ export type RebuildOptions = {
 export function rebuiltConfigs(placement: Placement, options: RebuildOptions): readonly Config[] {
   const { newest, holders, groups } = placement
   const { num, actor, reason, shardmasters } = options
-  const { addresses: { 0: _lost, ...ofGroups } = {}, ...kept } = newest
+  const { addresses: { 0: _lost, ...ofGroups } = {}, seats: _seats, ...kept } = newest
+  // The shardmasters may now run on other machines. The controller names their seats again.
+  const seats = seatsAfter(newest, 0, [])
   const addresses = shardmasters === null ? ofGroups : { ...ofGroups, 0: shardmasters }
   const at = Math.max(newest.at, options.at)
-  const common = { ...kept, ...(Object.keys(addresses).length > 0 && { addresses }), at }
+  const common = {
+    ...kept,
+    ...(Object.keys(addresses).length > 0 && { addresses }),
+    ...(Object.keys(seats).length > 0 && { seats }),
+    at,
+  }
   const cause = { op: 'rebuild', from: newest.num, actor, reason } as const
   const rebuilt = { ...common, num, shards: holders, holders, groups, cause }
   const moves = movesOf(placement)

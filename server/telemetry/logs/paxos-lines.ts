@@ -62,6 +62,8 @@ export class PaxosLines {
         return info('bootstrapped the group', { members: event.formation.members.length })
       case 'outdated':
         return OUTDATED
+      case 'learnerRefused':
+        return onRefusedLearner(event)
       case 'membersChanged':
         return this.onMembers(event)
       case 'suspected':
@@ -123,6 +125,12 @@ export class PaxosLines {
     if (leader === this.self.replica || leader === null) return null
     return info('leader changed', { leader, ballot: formatBallot(ballot) })
   }
+}
+
+function onRefusedLearner({ replica, incarnation, machine, seat }: Of<'learnerRefused'>): Line {
+  const machines = { machine: machine || 'unmanaged', seat: seat || 'unmanaged' }
+  const text = 'not promoting a learner: its seat belongs to another machine'
+  return warn(text, { learner: replica, incarnation, ...machines })
 }
 
 function onSuspected({ leader, heardAt }: Of<'suspected'>, now: number): Line {

@@ -164,6 +164,7 @@ export class PaxosMetrics {
       case 'formed':
       case 'membersChanged':
       case 'outdated':
+      case 'learnerRefused':
       case 'electionStarted': // `elections` counts each one when it ends
         return
       default:

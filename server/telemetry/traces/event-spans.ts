@@ -155,6 +155,7 @@ export class EventSpans {
       // These are part of an election's or an instance's span, or only for metrics.
       case 'electionStarted':
       case 'outdated':
+      case 'learnerRefused':
       case 'resent':
       case 'readsConfirmed':
       case 'trimmed':
