@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { readStatus } from '../ops/views/cluster-view.ts'
 import { Connections } from '../server/client/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'
+import { followArchive } from '../server/credentials/services-file.ts'
 import { newShared } from '../server/http/exchange.ts'
 import type { Auth } from '../server/http/gate/auth.ts'
 import { listenerOf } from '../server/http/listener.ts'
@@ -53,7 +54,8 @@ export type AssembledDashboard = {
 }
 
 export function createDashboard(options: AssemblyOptions): AssembledDashboard {
-  const { auth, onFault, nowMs, advertise, shardmasters, nodes, archive } = options
+  const { auth, onFault, nowMs, advertise, shardmasters, nodes, log = () => undefined } = options
+  const archive = followArchive(options, log)
   const sessions = new Sessions(auth, nowMs)
   const source = options.source === undefined ? {} : { source: options.source }
   const readerToken = new ReaderToken({
@@ -81,7 +83,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     isProbing: options.source === undefined,
     nowMs,
     onFault,
-    log: options.log ?? (() => undefined),
+    log,
   })
   const services: Services = {
     reader,

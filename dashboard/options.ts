@@ -24,6 +24,7 @@ export type Options = TlsOptions & {
   readonly shardmasters: readonly string[]
   readonly nodes: readonly KnownNode[]
   readonly archive: string | null
+  readonly servicesFile: string | null
   readonly grafana: string | null
   /** Folder for the recorded history, the audit log and the login link. */
   readonly data: string
@@ -57,6 +58,11 @@ export const DASHBOARD_FLAGS = {
     valueKind('name=url,name=url', parseNodes).default([]),
   ),
   archive: flag('<url>', 'base URL of the trace archive', optionalUrl),
+  servicesFile: flag(
+    '<path>',
+    'JSON file that names the archive, and is followed without a restart; overrides --archive',
+    path.nullable().default(null),
+  ),
   grafana: flag('<url>', 'base URL of Grafana, for links', optionalUrl),
   peerTokenFile: flag(
     '<path>',
@@ -100,6 +106,7 @@ function local(): Options {
     shardmasters,
     nodes: nodes.map(({ name, url }) => ({ name, url })),
     archive: `http://127.0.0.1:${ports.archive}`,
+    servicesFile: null,
     grafana: null,
     data: join(folder, 'dashboard'),
     tokensFile: files.tokens,

@@ -39,12 +39,14 @@ const TOKENS_MAX = 50
 export class Clients {
   private readonly urls: {
     readonly shardmasters: () => readonly string[]
-    readonly archive: string | null
+    readonly archive: () => string | null
   }
+  /** The URL that the open archive clients use. */
+  private archive: string | null = null
   /**
    * One circuit breaker for all tokens, so that a hanging archive delays one page, not every page.
    */
-  private readonly breaker = new CircuitBreaker()
+  private breaker = new CircuitBreaker()
   private readonly byToken = new Map<string, TokenClients>()
 
   constructor(urls: Clients['urls']) {
@@ -52,6 +54,7 @@ export class Clients {
   }
 
   of(token: string): TokenClients {
+    this.followArchive()
     const known = this.byToken.get(token)
     const clients = known ?? this.open(token)
     clients.shardmasters.alsoTry(this.urls.shardmasters())
@@ -66,9 +69,25 @@ export class Clients {
     await Promise.all([...this.byToken.keys()].map(token => this.drop(token)))
   }
 
+  /** Replaces the archive clients if the archive has moved. Changes in flight are not disturbed. */
+  private followArchive(): void {
+    const url = this.urls.archive()
+    if (url === this.archive) return
+    this.archive = url
+    this.breaker = new CircuitBreaker()
+    for (const [token, clients] of this.byToken) {
+      void clients.archive?.close()
+      this.byToken.set(token, { ...clients, archive: this.openArchive(token) })
+    }
+  }
+
+  private openArchive(token: string): ArchiveClient | null {
+    const { archive: url, breaker } = this
+    return url === null ? null : new ArchiveClient({ url, token, breaker })
+  }
+
   private open(token: string): TokenClients {
-    const { breaker } = this
-    const { shardmasters, archive } = this.urls
+    const { shardmasters } = this.urls
     const client = new ShardmasterClient({
       shardmasters: shardmasters(),
       token,
@@ -76,7 +95,7 @@ export class Clients {
       timeoutMs: 5_000,
     })
     return {
-      archive: archive === null ? null : new ArchiveClient({ url: archive, token, breaker }),
+      archive: this.openArchive(token),
       shardmasters: client,
       configs: new ConfigCache(num => client.query(num, { timeoutMs: 2_000 })),
     }

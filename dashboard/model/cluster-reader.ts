@@ -26,7 +26,8 @@ export type KnownNode = { readonly name: string; readonly url: string }
 export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
   readonly currentShardmasters?: () => readonly string[]
-  readonly archive?: string | null
+  /** The archive's current base URL; null without one. */
+  readonly archive?: () => string | null
   /**
    * The nodes named in the flags. They supply display names, and add spare nodes that are in no
    * configuration.
@@ -105,7 +106,7 @@ export class ClusterReader {
     this.health = new ClusterHealth({
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
-      archive: options.archive ?? null,
+      archive: options.archive ?? (() => null),
       scrape: (target, token) => this.source.metrics(target, token),
       onScraped: ({ nodes }, scraped) => {
         if (this.isClosed) return

@@ -19,7 +19,7 @@ export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
-  readonly archive: string | null
+  readonly archive: () => string | null
   readonly scrape: (target: Target, token: string) => Promise<ScrapeResult>
   readonly onScraped: (view: ClusterView, scraped: readonly Scraped[]) => void
   readonly onFault: (error: unknown) => void
@@ -102,7 +102,8 @@ export class ClusterHealth {
   }
 
   private async scrapeAll(view: ClusterView, token: string): Promise<void> {
-    const { shardmasters, archive, scrape, onScraped, nowMs } = this.options
+    const { shardmasters, scrape, onScraped, nowMs } = this.options
+    const archive = this.options.archive()
     const targets = replicasOf(view, shardmasters())
     if (archive !== null) targets.push(serviceTarget('archive', archive))
     const scraped: Scraped[] = await Promise.all(

@@ -72,6 +72,8 @@ export class HostedReplica<Request, Reply> {
       gid,
       self: { replica, incarnation },
       peers: idsIn(options.peers),
+      machineId: options.machineId,
+      isLearner: options.learner,
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,

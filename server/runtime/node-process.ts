@@ -2,6 +2,7 @@
 // telemetry and the listening ports.
 
 import { followPeerTokens } from '../credentials/peer-tokens.ts'
+import { followArchive } from '../credentials/services-file.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
@@ -69,7 +70,7 @@ export class NodeProcess {
     this.tokenFollower = new TokenFollower({
       process: `${gid}/${options.replica}`,
       cluster: options.cluster,
-      usesArchive: options.archive !== undefined,
+      usesArchive: options.archive !== undefined || options.servicesFile !== undefined,
       tokens: this.tokens,
       shardmasters: () => addresses.of(0) ?? [],
       credential: () => this.peerTokens()[0],
@@ -121,8 +122,10 @@ export class NodeProcess {
   private async startTracing(): Promise<void> {
     const { kind, gid, options } = this.parts
     const { log, onReload } = this.lifecycle
-    const { name, cluster, replica, traces, archive = null, reads } = options
+    const { name, cluster, replica, traces, reads } = options
     if (traces === 'off') return
+    const archive =
+      options.servicesFile === undefined ? (options.archive ?? null) : followArchive(options, log)
     this.tracing = await startTracing({
       resource: { cluster, kind, name, gid, replica, version },
       peerTokens: this.peerTokens,

@@ -108,7 +108,7 @@ async function copyIfNew<Request, Reply>(
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   dropPart(directory)
-  if (!isJoining) return null
+  if (!isJoining && !options.learner && options.machineId === undefined) return null
   const { identity } = directory
   const startupServer = new StartupServer({ auth, onFault: onFatal, options, identity, log })
   const copied = await copyStore({

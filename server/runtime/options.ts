@@ -27,6 +27,7 @@ import {
   type Warn,
 } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import { MACHINE_ID } from '../shardmaster/seats.ts'
 import type { TlsRole } from '../tls/tls-context.ts'
 import { requiresTls, schemeOf, TLS_FLAGS, type TlsOptions } from '../tls/tls-flags.ts'
 
@@ -62,6 +63,12 @@ const NODE_FLAGS = {
     'discover --peers and --shardmasters from these nodes; for a new, moved or replaced replica',
     baseUrls.optional(),
   ),
+  machineId: flag(
+    '<id>',
+    "id of this machine, set by its agent; only the seat's machine gets the vote",
+    valueKind('16 hex digits', text => (MACHINE_ID.test(text) ? text : null)).optional(),
+  ),
+  learner: toggle('with an empty directory, wait for the existing group and never start a new one'),
   joinHosts: flag(
     '<list>',
     'hosts besides loopback on which new replicas are allowed; @FILE reads them from a file',
@@ -103,6 +110,11 @@ const NODE_FLAGS = {
     '<url>',
     'base URL of the trace archive; OTEL_EXPORTER_OTLP_* add a collector',
     baseUrl.optional(),
+  ),
+  servicesFile: flag(
+    '<path>',
+    'JSON file that names the archive, and is followed without a restart; overrides --archive',
+    path.optional(),
   ),
   traceSample: flag(
     '<ratio>',
@@ -229,8 +241,13 @@ function checked<T extends OptionsOf<typeof NODE_FLAGS>>(options: T): Checked<T>
   if (storage === 'disk' && data === undefined) {
     throw new Refusal('--data is required, unless --storage is memory')
   }
-  // With --join the list may have gaps, where replicas were removed.
-  if (options.join === undefined && peers.includes('')) {
+  if (options.machineId !== undefined && options.join !== undefined) {
+    throw new Refusal('--machine-id excludes --join: a replica under an agent never claims a seat')
+  }
+  // The list of an existing group may have gaps, where replicas were removed.
+  const mayHaveGaps =
+    options.join !== undefined || options.machineId !== undefined || options.learner
+  if (!mayHaveGaps && peers.includes('')) {
     throw new Refusal('--peers must number the replicas 0, 1, 2 … without a gap')
   }
   if (!peers[replica]) throw new Refusal(`--peers does not name replica ${replica}`)

@@ -1,7 +1,7 @@
 // Sends batches of spans to the archive, as OTLP/HTTP in protobuf with the peer token. A batch is
 // encoded directly from the node's records, in slices, so that requests are served in between.
 
-import type { IncomingHttpHeaders } from 'node:http'
+import type { Agent, IncomingHttpHeaders } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { createAgent } from '../../client/connect.ts'
 import type { PeerTokens } from '../../network/transport.ts'
@@ -12,9 +12,12 @@ import { SpanEncoder } from './span-encoder.ts'
 import type { Sender, Sent } from './span-export.ts'
 import type { Queued } from './span-queue.ts'
 
+/** The archive's base URL, or a function that gives the current one, and null while there is none. */
+export type ArchiveUrl = string | (() => string | null)
+
 export type ArchiveReceiver = {
   readonly type: 'archive'
-  readonly url: string
+  readonly url: ArchiveUrl
   readonly peerTokens: PeerTokens
 }
 
@@ -22,6 +25,12 @@ export type ArchiveReceiver = {
 export type OnStamp = (stamp: string) => void
 
 const SEND_MS_MAX = 3_000
+const NO_ARCHIVE: Sent = {
+  type: 'away',
+  reason: 'no machine runs the archive',
+  isSilent: false,
+  retryMs: null,
+}
 
 /** The spans that are encoded before yielding to the event loop, which takes about 0.3 ms. */
 const SLICE_SPANS = 64
@@ -57,13 +66,20 @@ function postTo(
   { url, peerTokens }: ArchiveReceiver,
   onStamp?: OnStamp,
 ): (body: Uint8Array) => Promise<Sent> {
-  const agent = createAgent(new URL(url), { keepAlive: true, maxSockets: 1 }, null)
-  const endpoint = `${url.replace(/\/+$/, '')}/v1/traces`
+  let last: { readonly base: string; readonly agent: Agent } | null = null
   const onHeaders = (headers: IncomingHttpHeaders): void => {
     const stamp = headers[AUDIT_STAMP_HEADER.toLowerCase()]
     if (typeof stamp === 'string') onStamp?.(stamp)
   }
   return body => {
+    const base = typeof url === 'string' ? url : url()
+    if (base === null) return Promise.resolve(NO_ARCHIVE)
+    if (last?.base !== base) {
+      last?.agent.destroy()
+      last = { base, agent: createAgent(new URL(base), { keepAlive: true, maxSockets: 1 }, null) }
+    }
+    const { agent } = last
+    const endpoint = `${base.replace(/\/+$/, '')}/v1/traces`
     const headers = {
       Authorization: `Bearer ${peerTokens()[0]}`,
       'Content-Type': 'application/x-protobuf',

@@ -4,7 +4,12 @@
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
-import { type ArchiveReceiver, archiveSender, type OnStamp } from './archive-sender.ts'
+import {
+  type ArchiveReceiver,
+  type ArchiveUrl,
+  archiveSender,
+  type OnStamp,
+} from './archive-sender.ts'
 import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
 import type { Resource } from './resource.ts'
 import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
@@ -15,8 +20,8 @@ export type Receiver =
   | { readonly type: 'environment'; readonly encoding: Encoding }
 
 export type ReceiverOptions = {
-  /** The archive's base URL, or null without one. */
-  readonly archive: string | null
+  /** Null without an archive. */
+  readonly archive: ArchiveUrl | null
   readonly peerTokens: PeerTokens
   readonly log: Log
   readonly onReload?: Lifecycle['onReload']
@@ -50,14 +55,18 @@ export function openExports(
 ): Promise<readonly SpanExport[]> {
   const { resource, log, waits } = options
   const exports = receiversOf(options).map(async receiver => {
-    const to = receiver.type === 'archive' ? receiver.url : 'the collector of OTEL_EXPORTER_OTLP_*'
     const send = await senderTo(receiver, resource, options)
-    const callbacks = { ...notesOn(log, to), ...waits }
+    const callbacks = { ...notesOn(log, nameOf(receiver)), ...waits }
     if (receiver.type === 'archive') return new SpanExport({ send, ...callbacks })
     const bounds = { batchSpans: COLLECTOR_BATCH_SPANS, silencesMax: COLLECTOR_SILENCES_MAX }
     return new SpanExport({ send, ...callbacks, ...bounds })
   })
   return Promise.all(exports)
+}
+
+function nameOf(receiver: Receiver): string {
+  if (receiver.type === 'environment') return 'the collector of OTEL_EXPORTER_OTLP_*'
+  return typeof receiver.url === 'string' ? receiver.url : 'the archive in --services-file'
 }
 
 async function senderTo(

@@ -11,6 +11,7 @@ import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
+import type { ArchiveUrl } from './archive-sender.ts'
 import { EventSpans } from './event-spans.ts'
 import { OWNERSHIP_TICK_MS } from './ownership-reports.ts'
 import { openExports } from './receivers.ts'
@@ -24,8 +25,8 @@ import { traceRoutes } from './trace-routes.ts'
 export type TracingOptions = {
   readonly resource: Resource
   readonly peerTokens: PeerTokens
-  /** The archive's base URL, or null without one. */
-  readonly archive: string | null
+  /** Null without an archive. */
+  readonly archive: ArchiveUrl | null
   /** The share of requests to sample, from 0 to 1. */
   readonly ratio: number
   /** Requests that take longer are traced even if they are not sampled. */

@@ -1,0 +1,52 @@
+// `--services-file`: where the archive and the dashboard are. A machine's agent rewrites the file
+// when a service moves, and the processes on that machine follow it without a restart.
+
+import { readFileSync } from 'node:fs'
+import * as z from 'zod'
+import { parseBaseUrl } from '../process/flag-values.ts'
+import { describe } from '../process/lifecycle.ts'
+import type { Log } from '../process/log.ts'
+import { reloadedFile } from './reloaded-file.ts'
+
+const url = z.string().refine(text => parseBaseUrl(text) !== null, 'not a base URL')
+const SERVICES = z.object({
+  archive: url.nullable().default(null),
+  dashboard: url.nullable().default(null),
+})
+
+/**
+ * Returns a function that gives the archive's current base URL: the one in the services file, or
+ * else `archive`. A missing file names no service, and an invalid one keeps the previous URL.
+ */
+export function followArchive(
+  flags: {
+    readonly servicesFile?: string | null | undefined
+    readonly archive?: string | null | undefined
+  },
+  log: Log,
+): () => string | null {
+  const { servicesFile: file = null, archive = null } = flags
+  if (file === null) return () => archive
+  let current: string | null = null
+  const onError = (error: unknown): void => {
+    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return
+    const reason = error instanceof z.ZodError ? z.prettifyError(error) : describe(error)
+    log('error', 'failed to read the services file: keeping the previous addresses', {
+      file,
+      error: reason,
+    })
+  }
+  // Never throws, even at startup: a replica must start although it cannot be traced.
+  const read = (): string | null => {
+    try {
+      const next = SERVICES.parse(JSON.parse(readFileSync(file, 'utf8'))).archive
+      if (next !== null && next !== current) log('info', 'using the trace archive', { url: next })
+      current = next
+    } catch (error) {
+      onError(error)
+    }
+    return current
+  }
+  const named = reloadedFile(file, read, onError)
+  return () => named() ?? archive
+}
