@@ -1,0 +1,74 @@
+// Builds the step that moves one replica to another machine. It is the change that
+// `shardctl members replace` makes: the group promotes the learner, and keeps the old replica as a
+// voter until then if it responds (paxos/promotion.ts).
+
+import type { Round } from './controller-round.ts'
+import type { Group, Machine, Seat } from './controller-survey.ts'
+import type { Need } from './placement.ts'
+import { urlAt } from './ports.ts'
+import type { Purpose } from './step.ts'
+
+/** Replica ids run from 0 to 8. */
+const IDS = [0, 1, 2, 3, 4, 5, 6, 7, 8]
+
+export type Move = {
+  readonly group: Group
+  readonly seat: Seat
+  readonly target: Machine
+  readonly purpose: Purpose
+  /** Why the replica moves, as a clause. */
+  readonly cause: string
+  /** The id that the replica has on the target already. */
+  readonly replica?: number
+}
+
+export function needOf({ gid, seats, leader }: Group, leaving: Seat): Need {
+  const staying = seats.flatMap(seat => (seat === leaving ? [] : (seat.machine ?? [])))
+  return { gid, bytes: leader?.bytes ?? 0, staying }
+}
+
+export function move(round: Round, { group, seat, target, purpose, cause, ...given }: Move): void {
+  const { gid } = group
+  // At the same address the id stays, and the learner replaces its earlier incarnation.
+  const isInPlace = seat.machine?.address === target.address
+  const replica = given.replica ?? (isInPlace ? seat.replica : freeId(round, group))
+  if (replica === undefined) {
+    const reason = `replica ${gid}/${seat.replica} cannot move, as its group has no free replica id: remove a replica`
+    return round.report('blocked', purpose, gid, reason)
+  }
+  const length = Math.max(group.servers.length, replica + 1)
+  const edited = (list: readonly string[], added: string): readonly string[] =>
+    Array.from({ length }, (_, id) =>
+      id === replica ? added : id === seat.replica ? '' : (list[id] ?? ''),
+    )
+  const servers = edited(group.servers, urlAt(target.record, gid))
+  const seats = edited(machineIdsOf(group), target.record.id)
+  const effect = isInPlace
+    ? `replica ${gid}/${replica} is rebuilt there`
+    : `${gid}/${replica} on ${target.record.name} replaces replica ${gid}/${seat.replica}`
+  round.take({ op: 'place', gid, servers, seats }, purpose, `${cause}, so ${effect}`)
+  round.report('running', purpose, gid, effect)
+  round.remember(`purpose ${gid}`, purpose)
+  target.load += 1
+  target.isReceiving = true
+  if (seat.machine !== null) seat.machine.load -= 1
+}
+
+/** Machine ids by replica id, with '' for an unused id or an unmanaged seat. */
+export function machineIdsOf({ servers, seats }: Group): readonly string[] {
+  return servers.map((_, id) => seats.find(({ replica }) => replica === id)?.machineId ?? '')
+}
+
+/**
+ * An id without a seat or a vote. Prefers one that no directory has, since a machine that returns
+ * starts its old replicas until it hears from the shardmasters.
+ */
+function freeId({ survey }: Round, { gid, servers, leader }: Group): number | undefined {
+  const free = IDS.filter(id => !servers[id] && !leader?.members.some(one => one.replica === id))
+  const entries = survey.entries.get(gid) ?? []
+  return free.find(id => !entries.some(({ replica }) => replica === id)) ?? free[0]
+}
+
+export function machineName({ machine, machineId }: Seat): string {
+  return machine?.record.name ?? `the unknown machine ${machineId}`
+}

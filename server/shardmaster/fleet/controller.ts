@@ -1,0 +1,114 @@
+// The controller decides the next steps from the registry, the configuration and the agents'
+// reports. The shardmasters' leader runs it in rounds and proposes its steps. It is deterministic,
+// and remembers only timers, which a new leader starts afresh.
+//
+// Each round goes through these, in order:
+//
+//   1. what operators have ordered for groups      controller-groups.ts
+//   2. repair, then decommissioning                controller-repair.ts, controller-services.ts
+//   3. spreading over zones, then evening out      controller-balance.ts
+//   4. stopping, deleting and retiring             controller-cleanup.ts
+//
+// It acts only through membership changes, one per group at a time, so Paxos guards each quorum. It
+// never forces a recovery, and never moves a replica of a group that has no leader.
+
+import { isRestoring } from '../restore.ts'
+import { balance } from './controller-balance.ts'
+import { cleanUp } from './controller-cleanup.ts'
+import { follow, join } from './controller-groups.ts'
+import { lossOf } from './controller-losses.ts'
+import { decommission, failuresOf, repair } from './controller-repair.ts'
+import { type Memory, Round } from './controller-round.ts'
+import { keepServices } from './controller-services.ts'
+import type { ControllerInputs } from './controller-survey.ts'
+import type { Purpose, ReasonedStep } from './step.ts'
+import { type ControllerStatus, MACHINE_SILENT_MS } from './view.ts'
+
+export type { ControllerInputs }
+
+/** The steps assume the registry and the configuration of the inputs, but not each other. */
+export type Decision = ControllerStatus & { readonly steps: readonly ReasonedStep[] }
+
+/** A refusal enters the history once it has lasted this long, µs. */
+const NOTE_MICROS = 2_000_000
+
+export class Controller {
+  private memory: Memory = new Map()
+
+  next(inputs: ControllerInputs): Decision {
+    const round = new Round(inputs, this.memory)
+    const standstill = decide(round)
+    for (const { state, purpose, reason } of round.work) {
+      if (state === 'blocked') note(round, purpose, reason)
+    }
+    this.memory = round.memory
+    return { standstill, work: round.work, steps: round.steps }
+  }
+}
+
+/** Returns why the controller stands still; null if it does not. */
+function decide(round: Round): string | null {
+  const { inputs, survey } = round
+  if (survey.machines.size === 0) return null
+  if (inputs.obstacle !== null) return inputs.obstacle
+  if (isRestoring(inputs.config)) return 'a restore is in progress'
+  const groups = [...survey.groups.values()]
+  // Timers run on while the controller stands still.
+  const losses = groups.map(group => {
+    round.isCurrent(group)
+    failuresOf(round, group.gid)
+    return group.seats.map(seat => lossOf(round, group, seat))
+  })
+  for (const [gid, entries] of survey.entries) join(round, gid, entries)
+  for (const group of groups) if (!round.changed.has(group.gid)) follow(round, group)
+  const { pausedBy } = inputs.registry
+  const paused = pausedBy && `paused by ${pausedBy}: shardctl repair resume continues`
+  if (isListening(round)) {
+    round.report(
+      'waiting',
+      'repair',
+      null,
+      'a new leader is waiting for the reports of all machines',
+    )
+    return paused
+  }
+  const standstill = paused ?? massSilence(round)
+  if (standstill === null) {
+    for (const [index, group] of groups.entries()) {
+      if (group.isManaged && !round.changed.has(group.gid))
+        repair(round, group, losses[index] ?? [])
+    }
+    for (const group of groups) decommission(round, group)
+    keepServices(round)
+    // An upgrade may be waiting for a repair, but needs neither of these.
+    if (!inputs.isUpgrading) balance(round)
+  }
+  cleanUp(round, standstill === null)
+  return standstill
+}
+
+function isListening({ inputs, survey, now }: Round): boolean {
+  const isNew = now - inputs.electedAt < MACHINE_SILENT_MS * 1000
+  return isNew && [...survey.machines.values()].some(({ report }) => report === null)
+}
+
+/** So much silence is more likely a network's or the leader's fault than that of the machines. */
+function massSilence(round: Round): string | null {
+  const { groups, machinesAt } = round.survey
+  const voters = [...groups.values()].flatMap(({ seats }) => seats.filter(seat => seat.isVoter))
+  const addresses = new Set(voters.flatMap(({ machine }) => machine?.address ?? []))
+  const silent = [...addresses].filter(address =>
+    machinesAt.get(address)?.every(({ report }) => report === null),
+  )
+  if (silent.length === 0 || silent.length * 2 < addresses.size) return null
+  const reason = `${silent.length} of the ${addresses.size} machines that hold voters are silent: start them, or replace their replicas with shardctl members`
+  note(round, 'repair', reason)
+  return reason
+}
+
+/** Records a refusal in the history, once for as long as it lasts. */
+function note(round: Round, purpose: Purpose, reason: string): void {
+  if (round.heldFor(`refused ${reason}`) < NOTE_MICROS) return
+  if (round.recall(`noted ${reason}`) === undefined) round.take({ op: 'note' }, purpose, reason)
+  round.remember(`noted ${reason}`, true)
+}

@@ -1,0 +1,125 @@
+// What an operator's action would do, worked out with the controller's own placement. The machines
+// that a preview names may differ from those that are chosen when the replicas move.
+
+import { needOf } from './controller-move.ts'
+import { heirsOf } from './controller-repair.ts'
+import {
+  type ControllerInputs,
+  type Group,
+  groupName,
+  type Machine,
+  type Seat,
+  type Survey,
+  survey,
+} from './controller-survey.ts'
+import { fits, Placement, sharing, whyNoMachine } from './placement.ts'
+import { MANAGED_GID_MAX } from './ports.ts'
+import type { ActionResult } from './step.ts'
+
+export type Preview =
+  | ({ readonly type: 'allowed' } & ActionResult)
+  | { readonly type: 'refused'; readonly reason: string }
+
+/** `seats`: the machine ids for the step `found`. */
+export type GroupPlan = Preview & { readonly seats?: readonly string[] }
+
+const GROUP_SIZE = 3
+
+export function previewDecommission(inputs: ControllerInputs, name: string): Preview {
+  const surveyed = survey(inputs)
+  const placement = new Placement(surveyed)
+  const [effects, warnings]: [string[], string[]] = [[], []]
+  for (const { group, seat } of seatsOn(surveyed, name)) {
+    const subject = groupName(group.gid)
+    if (!group.isManaged || group.seats.length === 1) {
+      const why = group.isManaged ? 'has only one replica' : 'has replicas without an agent'
+      return { type: 'refused', reason: `${subject} ${why}: move it with shardctl members` }
+    }
+    const need = needOf(group, seat)
+    const heir = heirsOf({ survey: surveyed }, seat).find(
+      one => one.record.name !== name && fits(one, need),
+    )
+    const target = heir ?? placement.choose({ ...need, accepts: one => one.record.name !== name })
+    if (target === null) {
+      const reason = `${name} has a replica of ${subject}, but ${whyNoMachine(placement, need)}`
+      return { type: 'refused', reason }
+    }
+    target.load += 1
+    const { zone } = target.record
+    effects.push(`replica ${group.gid}/${seat.replica} moves to ${target.record.name}`)
+    if (group.leader === null)
+      warnings.push(`${subject} has no leader: its replica cannot move yet`)
+    if (sharing(zone, need.staying) > sharing(seat.machine?.record.zone ?? '', need.staying)) {
+      warnings.push(`${subject} will have more than one replica in zone ${zone}`)
+    }
+  }
+  for (const service of named(surveyed, name).flatMap(({ record }) => record.services)) {
+    effects.push(`the ${service} starts on another machine, without its history`)
+  }
+  effects.push(`${name} is then retired, which cannot be undone`)
+  const { pausedBy } = inputs.registry
+  if (pausedBy !== null) warnings.push('nothing moves until shardctl repair resume')
+  return { type: 'allowed', effects, warnings, gid: null }
+}
+
+/** Warns of each group that would have no majority without the machine. */
+export function previewDrain(inputs: ControllerInputs, name: string): Preview {
+  const places = seatsOn(survey(inputs), name)
+  const warnings = places.flatMap(({ group, seat }) => {
+    const voters = group.leader?.members.length ?? group.seats.length
+    const others = group.seats.filter(other => other !== seat && other.isResponding)
+    return others.length * 2 > voters
+      ? []
+      : `${groupName(group.gid)} has no majority without ${name}`
+  })
+  const effects = [`repair leaves the ${places.length} replicas of ${name} where they are`]
+  return { type: 'allowed', effects, warnings, gid: null }
+}
+
+/** Picks an unused id and the machines for a new group, by default as large as the newest one. */
+export function planGroup(
+  inputs: ControllerInputs,
+  wanted: { readonly gid: number | null; readonly size: number | null },
+): GroupPlan {
+  const { registry, config } = inputs
+  const surveyed = survey(inputs)
+  const used = [...Object.keys(config.groups), ...Object.keys(config.addresses ?? {})].map(Number)
+  const possible = [...used, ...surveyed.entries.keys()].filter(id => id <= MANAGED_GID_MAX)
+  const lastGid = Math.max(registry.lastGid, ...possible)
+  const gid = wanted.gid ?? lastGid + 1
+  if (gid <= lastGid) return { type: 'refused', reason: `group id ${gid} has been used` }
+  if (gid > MANAGED_GID_MAX) {
+    return {
+      type: 'refused',
+      reason: `group ids end at ${MANAGED_GID_MAX}, and none is used twice`,
+    }
+  }
+  const newest = [...surveyed.groups.values()].findLast(group => group.gid > 0)
+  const size = wanted.size ?? newest?.seats.length ?? GROUP_SIZE
+  const placement = new Placement(surveyed)
+  const staying: Machine[] = []
+  while (staying.length < size) {
+    const need = { gid, bytes: 0, staying }
+    const next = placement.choose(need)
+    if (next === null) {
+      const reason = `a group of ${size} replicas needs ${size} machines, but ${whyNoMachine(placement, need)}`
+      return { type: 'refused', reason }
+    }
+    staying.push(next)
+  }
+  const names = staying.map(({ record }) => record.name).join(', ')
+  const effects = [`group ${gid} starts on ${names}`, 'it then joins, and shards move to it']
+  const warnings =
+    size < GROUP_SIZE ? ['a group of fewer than 3 replicas tolerates no failure'] : []
+  return { type: 'allowed', effects, warnings, gid, seats: staying.map(({ record }) => record.id) }
+}
+
+function named({ machines }: Survey, name: string): readonly Machine[] {
+  return [...machines.values()].filter(({ record }) => record.name === name)
+}
+
+function seatsOn({ groups }: Survey, name: string): readonly { group: Group; seat: Seat }[] {
+  return [...groups.values()].flatMap(group =>
+    group.seats.filter(seat => seat.machine?.record.name === name).map(seat => ({ group, seat })),
+  )
+}
