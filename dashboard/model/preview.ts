@@ -1,7 +1,7 @@
 // Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
 // from which nodes respond.
 
-import { keptText, replacedBy, withReplica } from '../../ops/membership/undo-replace.ts'
+import { keptText, replacedBy, withReplica } from '../../server/shardmaster/undo-replace.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/config-decode.ts'

@@ -8,7 +8,7 @@ import {
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
-import { keptText, type Removal, replacedBy, withReplica } from '../membership/undo-replace.ts'
+import { keptText, type Removal, replacedBy, withReplica } from '../../server/shardmaster/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'

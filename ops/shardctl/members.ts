@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import { quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
-import { withReplica } from '../membership/undo-replace.ts'
+import { withReplica } from '../../server/shardmaster/undo-replace.ts'
 import {
   incomingBytes,
   isDurableOnMajority,

@@ -2,8 +2,7 @@
 // marks an old one for removal. If the new one is removed before it votes, the old one must get its
 // address back; otherwise the group would lose both.
 
-import type { ConfigView } from '../../server/client/clerk.ts'
-import { placesOf } from '../../server/shardmaster/config.ts'
+import { type Config, placesOf } from './config.ts'
 
 export type Removal = {
   readonly gid: number
@@ -13,7 +12,7 @@ export type Removal = {
   readonly after: readonly string[]
   readonly voters: readonly number[]
   /** Recent configurations, newest first. */
-  readonly history: readonly ConfigView[]
+  readonly history: readonly Pick<Config, 'groups' | 'addresses'>[]
 }
 
 /**
