@@ -1,17 +1,19 @@
 // Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
 // from which nodes respond.
 
-import { keptText, replacedBy, withReplica } from '../../server/shardmaster/undo-replace.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/config-decode.ts'
+import { problemOfMembers } from '../../server/shardmaster/member-changes.ts'
 import {
+  isManaged,
   isVoting,
   previewSteps,
   quorumWarning,
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
+import { keepReplaced, replacedBy } from '../../server/shardmaster/undo-replace.ts'
 import { changeOf, type PlannedChange, type RequestedChange } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { type GroupView, groupName, groupsOf, isOutgoing } from './groups.ts'
@@ -58,7 +60,7 @@ export async function previewOf(given: RequestedChange, inputs: PreviewInputs): 
   const { moves } = plan
   const wish = requested.op === 'balance' ? fixedMovesOf(planned, requested.pin) : requested
   const findings = await checks(wish, inputs, moves.length)
-  const membership = membershipFindings(wish, inputs.view)
+  const membership = membershipFindings(wish, given, inputs.view)
   const planWarnings =
     membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
   return {
@@ -68,7 +70,7 @@ export async function previewOf(given: RequestedChange, inputs: PreviewInputs): 
     keys: sum(moves.map(({ keys }) => keys ?? 0)),
     bytes: sum(moves.map(({ bytes }) => bytes ?? 0)),
     unknownSizes: moves.filter(({ keys }) => keys === null).length,
-    obstacles: findings.obstacles,
+    obstacles: [...(membership?.obstacles ?? []), ...findings.obstacles],
     warnings: [...new Set([...notes, ...planWarnings, ...findings.warnings])],
     danger: membership?.danger ?? dangerOf(wish),
   }
@@ -92,21 +94,13 @@ async function keepingReplaced(
   const { places: before = [], replicas = [] } = groupsOf(view).find(one => one.gid === gid) ?? {}
   const members = replicas.filter(isResponding).flatMap(({ status }) => status?.members ?? [])
   const voters = members.map(({ replica }) => replica)
-  const notes: string[] = []
-  let servers = after
-  for (const { id, url: named } of replacedBy({
-    gid,
-    before,
-    after,
-    voters,
-    history: view.recent,
-  })) {
+  const replaced = replacedBy({ gid, before, after, voters, history: view.recent })
+  const reached = replaced.map(async ({ id, url: named }) => {
     const isReplaced = (status: NodeStatus | null) => status?.gid === gid && status.replica === id
     const url = named ?? view.nodes.find(({ status }) => isReplaced(status))?.url
-    if (url === undefined || !isReplaced(await probe(url))) continue
-    servers = withReplica(servers, id, url)
-    notes.push(keptText(gid, id, url))
-  }
+    return { id, url: url !== undefined && isReplaced(await probe(url)) ? url : null }
+  })
+  const { servers, notes } = keepReplaced({ gid, after }, await Promise.all(reached))
   return { requested: { ...requested, servers }, notes }
 }
 
@@ -158,13 +152,14 @@ async function checks(
 
 /**
  * The warnings for a membership change; null for other changes. They replace the plan's warnings,
- * which assume that all replicas are up.
+ * which assume that all replicas are up. `given` is the change as the user wrote it.
  */
 function membershipFindings(
   wish: PlannedChange,
+  given: RequestedChange,
   view: ClusterView,
-): Pick<Preview, 'warnings' | 'danger'> | null {
-  if (wish.op !== 'address') return null
+): Pick<Preview, 'obstacles' | 'warnings' | 'danger'> | null {
+  if (wish.op !== 'address' || given.op !== 'address') return null
   const group = groupsOf(view).find(({ gid }) => gid === wish.gid)
   if (group === undefined) return null
   const { gid, places, replicas, leader } = group
@@ -177,8 +172,16 @@ function membershipFindings(
   })
   const change = { before: places, after: wish.servers, voters, leavers, roleAt }
   const survival = survivalOf(change)
-  const warnings = [...previewSteps(gid, change), survivalText(gid, survival)]
-  return { warnings, danger: quorumWarning(gid, survival) }
+  const steps = previewSteps(gid, { ...change, isManaged: isManaged(view.config ?? {}, gid) })
+  const warnings = [...steps, survivalText(gid, survival)]
+  // A voter pending removal may be given its own address again.
+  const taken = (voters ?? []).filter(id => !group.leavers.includes(given.servers[id] ?? ''))
+  const problem = problemOfMembers({ gid, servers: places, voters: taken }, given.servers)
+  return {
+    obstacles: problem === null ? [] : [`${problem}.`],
+    warnings,
+    danger: quorumWarning(gid, survival),
+  }
 }
 
 /**

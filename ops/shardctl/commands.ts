@@ -11,6 +11,7 @@ import { type CancelFlags, cancel, cancelOf } from './cancel.ts'
 import * as configs from './config.ts'
 import { addDefragCommand } from './defrag.ts'
 import { addKeyCommands } from './key-commands.ts'
+import { addMachineCommands } from './machine-commands.ts'
 import { addMaintenanceCommands } from './maintenance-commands.ts'
 import * as memberships from './members.ts'
 import { addRecoveryCommands } from './recover.ts'
@@ -32,6 +33,7 @@ Examples:
   shardctl put photo - < photo.jpg
   shardctl put greeting hi --if-version 3
   shardctl status
+  shardctl machines
   shardctl plan join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233
   shardctl join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233 --wait
   shardctl move 17 3 --wait
@@ -183,7 +185,9 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   withMembers(
     members
       .command('add <gid> <url>')
-      .description('add a replica (group 0: the shardmasters); then start it with --join'),
+      .description(
+        'add a replica (group 0: the shardmasters); without agents, start it with --join',
+      ),
   ).action(
     run((session, gid: string, url: string, flags: memberships.MemberFlags) =>
       memberships.add(session, gid, url, flags),
@@ -199,7 +203,9 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   withMembers(
     members
       .command('replace <replica> <url>')
-      .description('replace GROUP/REPLICA with a new replica; then start it with --join'),
+      .description(
+        'replace GROUP/REPLICA with a new replica; without agents, start it with --join',
+      ),
   ).action(
     run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
       memberships.replace(session, replica, url, flags),
@@ -213,6 +219,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     ),
   )
 
+  addMachineCommands(program, run)
   addRecoveryCommands(program, run)
 
   addTopCommand(program, run)

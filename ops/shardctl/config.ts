@@ -177,7 +177,7 @@ async function departedGroupViews(
 /**
  * Waits until all groups have adopted the configuration and no shard is moving; false on timeout.
  */
-async function waitUntilSettled(
+export async function waitUntilSettled(
   session: Session,
   wait: { before: ConfigView; config: ConfigView; timeout: WaitTimeout },
 ): Promise<boolean> {

@@ -18,17 +18,31 @@ export async function drain(
   const draining = select(all, node)
   const names = draining.map(nameOf)
   if (flags.undo === true) {
-    await mark(session, draining, '/v1/drain/undo')
+    await undrainReplicas(session, draining)
     show(session, { replicas: names }, `${names.join(', ')} may lead again`)
     return CODE.ok
   }
-  const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
-  let reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, names))
-  if (reasons.length === 0) reasons = await handOver(session, affected, names)
+  const reasons = await drainReplicas(session, all, draining)
   const mayStop = reasons.length === 0
   const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
   show(session, { replicas: names, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
   return mayStop ? CODE.ok : CODE.notMet
+}
+
+/** Drains some of `all`. Returns why they must not stop, in which case they are left unmarked. */
+export async function drainReplicas(
+  session: Session,
+  all: readonly Replica[],
+  draining: readonly Replica[],
+): Promise<readonly string[]> {
+  const names = draining.map(nameOf)
+  const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
+  const reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, names))
+  return reasons.length > 0 ? reasons : handOver(session, affected, names)
+}
+
+export function undrainReplicas(session: Session, replicas: readonly Replica[]): Promise<void> {
+  return mark(session, replicas, '/v1/drain/undo')
 }
 
 async function handOver(

@@ -8,7 +8,7 @@ import {
   survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
-import { keptText, type Removal, replacedBy, withReplica } from '../../server/shardmaster/undo-replace.ts'
+import { keepReplaced, type Removal, replacedBy } from '../../server/shardmaster/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
@@ -44,17 +44,13 @@ export async function keepingReplaced(
   const views = await nodeViews(after.filter(Boolean), token)
   const voters = views.filter(({ status }) => status?.gid === gid).flatMap(membersOf)
   const history = await shardmasters.history(HISTORY_LIMIT)
-  let servers = after
-  for (const { id, url } of replacedBy({ gid, before, after, voters, history })) {
+  const reached = replacedBy({ gid, before, after, voters, history }).map(async ({ id, url }) => {
     const candidates = await nodeViews(url === null ? givenMasters : [url], token)
     const running = candidates.find(({ status }) => status?.gid === gid && status.replica === id)
-    if (running === undefined) {
-      warn(session, `${gid}/${id} does not respond, and is removed without a replacement`)
-      continue
-    }
-    warn(session, keptText(gid, id, running.url))
-    servers = withReplica(servers, id, running.url)
-  }
+    return { id, url: running?.url ?? null }
+  })
+  const { servers, notes } = keepReplaced({ gid, after }, await Promise.all(reached))
+  for (const note of notes) warn(session, note)
   return servers
 }
 
@@ -62,9 +58,10 @@ export async function planMembers(
   session: Session,
   before: readonly string[],
   wanted: Wanted,
+  isManaged: boolean,
 ): Promise<number> {
   const { base } = await session.shardmasters.plan(wanted)
-  const steps = previewSteps(wanted.gid, { before, after: wanted.servers })
+  const steps = previewSteps(wanted.gid, { before, after: wanted.servers, isManaged })
   const survives = await survivalIn(session, before, wanted)
   const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
   const danger = quorumWarning(wanted.gid, survives)

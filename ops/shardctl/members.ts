@@ -3,11 +3,16 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
-import { withReplica } from '../../server/shardmaster/undo-replace.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import {
+  editMembers,
+  idsOnlyIn,
+  isDurableOnMajority,
+  type MemberEdit,
+} from '../../server/shardmaster/member-changes.ts'
+import { isManaged, quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
 import {
   incomingBytes,
-  isDurableOnMajority,
   leaderOf,
   membersOf,
   type NodeView,
@@ -17,6 +22,7 @@ import {
 } from '../views/cluster-view.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
+import { machineNamed, readFleet } from './fleet.ts'
 import { keepingReplaced, planMembers, survivalIn } from './member-plan.ts'
 import { learnerLines, memberTable } from './member-table.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
@@ -38,39 +44,26 @@ export async function members(session: Session): Promise<number> {
   return CODE.ok
 }
 
-/** Adds a replica, which the operator then starts at `url` with `--join`. */
+/** Adds a replica. Without agents, the operator then starts it at `url` with `--join`. */
 export async function add(
   session: Session,
   group: string,
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  let replica = 0
-  const { code, gid } = await changeMembers(session, group, flags, async servers => {
-    replica = await freeIdIn(servers, session.token)
-    return withReplica(servers, replica, url)
-  })
-  const isOver = whenDurable(gid, voters => voters.includes(replica))
-  const nextStep = `start it with --join: ${gid}/${replica} is promoted to voter once it has caught up`
+  const { code, gid, added, start } = await changeMembers(session, group, flags, { op: 'add', url })
+  const isOver = whenDurable(gid, voters => voters.includes(added))
+  const nextStep = `${start}: ${gid}/${added} is promoted to voter once it has caught up`
   return (await waitIfRequested(session, flags, { nextStep, isOver })) ? code : CODE.unavailable
 }
 
 /** Removes the replica `name`, which has the form GROUP/REPLICA. */
 export async function remove(session: Session, name: string, flags: MemberFlags): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
-  const { code } = await changeMembers(session, gid, flags, servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
-    if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${name} is the last replica: use shardctl leave ${gid}`)
-    }
-    return keepingReplaced(session, Number(gid), {
-      before: servers,
-      after: servers.with(replica, ''),
-    })
-  })
+  const { code, stop } = await changeMembers(session, gid, flags, { op: 'remove', replica })
   const isOver = whenDurable(gid, voters => !voters.includes(replica))
   const nextStep = `${name} remains a voter until its removal is committed: see shardctl members`
-  return (await waitIfRequested(session, flags, { nextStep, isOver, removed: name }))
+  return (await waitIfRequested(session, flags, { nextStep, isOver, lastStep: `${name} ${stop}` }))
     ? code
     : CODE.unavailable
 }
@@ -86,23 +79,11 @@ export async function replace(
   flags: MemberFlags,
 ): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
-  let successor = 0
-  const { code } = await changeMembers(session, gid, flags, async servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
-    if (parseBaseUrl(url)?.identity === parseBaseUrl(servers[replica])?.identity) {
-      throw new UsageError(
-        `${name} already has that address: start it there with an empty directory`,
-      )
-    }
-    if (servers.filter(Boolean).length === 1) {
-      throw new UsageError(`${name} is the only replica: add the new one first, then remove it`)
-    }
-    successor = await freeIdIn(servers, session.token)
-    return withReplica(servers, successor, url).with(replica, '')
-  })
-  const isOver = whenDurable(gid, voters => voters.includes(successor) && !voters.includes(replica))
-  const nextStep = `start it with --join: ${gid}/${successor} replaces ${name} once it has caught up`
-  return (await waitIfRequested(session, flags, { nextStep, isOver, removed: name }))
+  const edit = { op: 'replace', replica, url } as const
+  const { code, added, start, stop } = await changeMembers(session, gid, flags, edit)
+  const isOver = whenDurable(gid, voters => voters.includes(added) && !voters.includes(replica))
+  const nextStep = `${start}: ${gid}/${added} replaces ${name} once it has caught up`
+  return (await waitIfRequested(session, flags, { nextStep, isOver, lastStep: `${name} ${stop}` }))
     ? code
     : CODE.unavailable
 }
@@ -120,20 +101,10 @@ function whenDurable(
     const voters = votersOf(gid, views)
     if (voters === null || !areAsWanted(voters)) return false
     changedAt ??= slotOf(leaderOf(gid, views), 'decided')
-    return isDurableOnMajority(gid, changedAt, views)
+    const statuses = views.flatMap(({ status }) => (String(status?.gid) === gid ? [status] : []))
+    const durableAt = (id: number) => statuses.find(one => one?.replica === id)?.slots.durable
+    return isDurableOnMajority(voters, changedAt, id => durableAt(id) ?? null)
   }
-}
-
-/**
- * The lowest unused replica id. Skips the id of a voter pending removal: its peers would look for
- * it at the new address and lose its vote, and the new replica would appear to vote at once.
- */
-async function freeIdIn(servers: readonly string[], token: string): Promise<number> {
-  const views = await nodeViews(servers.filter(Boolean), token)
-  const voters = views.flatMap(membersOf)
-  let id = 0
-  while (servers[id] || voters.includes(id)) id += 1
-  return id
 }
 
 /** Changes a replica's address. `name`: GROUP/REPLICA. */
@@ -144,14 +115,21 @@ export async function address(
   flags: MemberFlags,
 ): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
-  const { code } = await changeMembers(session, gid, flags, servers => {
-    if (!servers[replica]) throw new UsageError(`there is no replica ${name}`)
-    return servers.with(replica, url)
-  })
-  return code
+  return (await changeMembers(session, gid, flags, { op: 'address', replica, url })).code
 }
 
-type ChangeResult = { readonly gid: string; readonly code: number }
+type ChangeResult = {
+  readonly gid: string
+  readonly code: number
+  /** The id of the new replica; −1 if there is none. */
+  readonly added: number
+  /** Who starts a new replica, and what becomes of a removed one. */
+  readonly start: string
+  readonly stop: string
+}
+
+const BY_HAND = { start: 'start it with --join', stop: 'can be shut down' }
+const BY_AGENTS = { start: 'its agent starts it', stop: 'is removed, and its agent stops it' }
 
 /**
  * Edits a group's replica list by compare-and-set, since a change names all replicas. Retries if
@@ -161,12 +139,18 @@ async function changeMembers(
   session: Session,
   group: string,
   flags: MemberFlags,
-  edit: (servers: readonly string[]) => readonly string[] | Promise<readonly string[]>,
+  given: MemberEdit,
 ): Promise<ChangeResult> {
   for (;;) {
-    const { num, servers, gid } = await currentGroup(session, group)
-    const wanted = { op: 'address', gid: Number(gid), servers: await edit(servers) } as const
-    if (flags.plan === true) return { gid, code: await planMembers(session, servers, wanted) }
+    const { num, servers, gid, hasAgents } = await currentGroup(session, group)
+    const edit = hasAgents ? await onMachine(session, Number(gid), given) : given
+    const after = await editedServers(session, Number(gid), servers, edit)
+    const wanted = { op: 'address', gid: Number(gid), servers: after } as const
+    const added = idsOnlyIn(after, servers)[0] ?? -1
+    const result = { gid, added, ...(hasAgents ? BY_AGENTS : BY_HAND) }
+    if (flags.plan === true) {
+      return { ...result, code: await planMembers(session, servers, wanted, hasAgents) }
+    }
     const survival = await survivalIn(session, servers, wanted)
     if (!session.isJson) say(survivalText(wanted.gid, survival))
     const danger = quorumWarning(wanted.gid, survival)
@@ -175,12 +159,48 @@ async function changeMembers(
       await confirm(`group ${gid}`, flags)
     }
     try {
-      return { gid, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
+      return { ...result, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
     } catch (error) {
       const isStale = error instanceof ShardglassError && error.code === 'condition-failed'
       if (!isStale || flags.ifConfig !== undefined) throw error
     }
   }
+}
+
+async function editedServers(
+  session: Session,
+  gid: number,
+  servers: readonly string[],
+  edit: MemberEdit,
+): Promise<readonly string[]> {
+  const isNewId = edit.op === 'add' || edit.op === 'replace'
+  const views = isNewId ? await nodeViews(servers.filter(Boolean), session.token) : []
+  const after = editMembers({ gid, servers, voters: views.flatMap(membersOf) }, edit)
+  if (typeof after === 'string') throw new UsageError(after)
+  return edit.op === 'remove' ? keepingReplaced(session, gid, { before: servers, after }) : after
+}
+
+/**
+ * Under agents, a machine's name may stand for the URL. Warns of a URL that is on no machine, since
+ * no agent would start the replica.
+ */
+async function onMachine(session: Session, gid: number, edit: MemberEdit): Promise<MemberEdit> {
+  if (edit.op === 'remove') return edit
+  const fleet = await readFleet(session)
+  if (!edit.url.includes('://')) {
+    const machine = machineNamed(fleet, edit.url)
+    if (machine.state === 'retired') throw new UsageError(`${machine.name} is retired`)
+    return { ...edit, url: urlAt(machine, gid) }
+  }
+  const url = parseBaseUrl(edit.url)?.url
+  const isKnown = fleet.machines.some(
+    one => one.state !== 'retired' && parseBaseUrl(urlAt(one, gid))?.url === url,
+  )
+  if (!isKnown) {
+    const effect = `no agent starts it until a machine with that address is added, and repair leaves group ${gid} alone meanwhile`
+    warn(session, `${edit.url} is not the address of group ${gid} on any machine: ${effect}`)
+  }
+  return edit
 }
 
 async function currentGroup(session: Session, gid: string) {
@@ -192,21 +212,21 @@ async function currentGroup(session: Session, gid: string) {
   // stale, and would undo an earlier change.
   const servers = placesOf(config, Number(gid)) ?? (await session.shardmasters.members())[name]
   if (servers === undefined) throw new UsageError(`there is no group ${name}`)
-  return { num: config.num, servers, gid: name }
+  return { num: config.num, servers, gid: name, hasAgents: isManaged(config, Number(gid)) }
 }
 
 type Completion = {
   readonly nextStep: string
   readonly isOver: (views: readonly NodeView[]) => boolean
-  /** GROUP/REPLICA of the replica that can be shut down afterwards. */
-  readonly removed?: string
+  /** Printed once the change is complete. */
+  readonly lastStep?: string
 }
 
 /** Prints the next step and, with `--wait`, waits for the group to change. False on timeout. */
 async function waitIfRequested(
   session: Session,
   { plan, wait, waitSeconds }: MemberFlags,
-  { nextStep, isOver, removed }: Completion,
+  { nextStep, isOver, lastStep }: Completion,
 ): Promise<boolean> {
   if (plan === true) return true
   if (!session.isJson) say(nextStep)
@@ -217,7 +237,7 @@ async function waitIfRequested(
     const urls = Object.values(groups).flat().filter(Boolean)
     const views = await nodeViews(urls, session.token)
     if (isOver(views)) {
-      if (removed !== undefined && !session.isJson) say(`${removed} can be shut down`)
+      if (lastStep !== undefined && !session.isJson) say(lastStep)
       return true
     }
     timeout.note(String(incomingBytes(views)))

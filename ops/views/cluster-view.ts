@@ -64,25 +64,6 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
   return view?.status?.slots[name] ?? 0
 }
 
-/**
- * Whether a majority of the voters has the state up to `slot` on disk. Until then, a former voter
- * may hold the only durable copy of earlier slots: a replica can accept a slot without having the
- * earlier ones, and uses a snapshot before flushing it.
- */
-export function isDurableOnMajority(
-  gid: string,
-  slot: number,
-  views: readonly NodeView[],
-): boolean {
-  const voters = votersOf(gid, views) ?? []
-  const durableVoters = views.filter(view => {
-    const { status } = view
-    const votes = String(status?.gid) === gid && voters.includes(Number(status?.replica))
-    return votes && slotOf(view, 'durable') >= slot
-  })
-  return durableVoters.length * 2 > voters.length
-}
-
 /** One row per node, followed by TLS errors, state machine problems and disk findings. */
 export function statusTable(views: readonly NodeView[]): string {
   const head = [

@@ -29,7 +29,15 @@ export type Survival = {
   readonly silent: readonly number[]
 }
 
+/** `isManaged`: agents start the group's replicas. */
+type ListChange = Pick<MembershipChange, 'before' | 'after'> & { readonly isManaged?: boolean }
+
 const VOTING = ['leader', 'follower', 'candidate']
+
+/** Whether the group runs under agents. */
+export function isManaged({ seats }: Pick<Config, 'seats'>, gid: number): boolean {
+  return seats?.[String(gid)]?.some(Boolean) === true
+}
 
 export function isVoting(role: unknown): boolean {
   return VOTING.includes(String(role))
@@ -88,7 +96,9 @@ export function describeReplicaChange(
   const after = placesOf(next, gid) ?? []
   if (before === null) return [] // no configuration lists the shardmasters yet
   const ifAllRun = survivalOf({ before, after, voters: null, roleAt: () => 'follower' })
-  const sentences = stepsOf(gid, { before, after }).concat(quorumWarning(gid, ifAllRun) ?? [])
+  const sentences = stepsOf(gid, { before, after, isManaged: isManaged(latest, gid) }).concat(
+    quorumWarning(gid, ifAllRun) ?? [],
+  )
   const [now, then] = [before, after].map(idsIn).map(({ length }) => spareOf(length, length))
   if (now === then) return [...sentences, `it goes on surviving the failure of ${now}`]
   return [...sentences, `it survives the failure of ${now} now, and of ${then} afterwards`]
@@ -97,20 +107,17 @@ export function describeReplicaChange(
 /**
  * One sentence for each replica that is added, removed or moved. URLs may be as a user typed them.
  */
-function stepsOf(
-  gid: number,
-  { before, after }: Pick<MembershipChange, 'before' | 'after'>,
-): readonly string[] {
+function stepsOf(gid: number, change: ListChange): readonly string[] {
+  const { before, after, isManaged: hasAgent = false } = change
   const ids = [...Array(Math.max(before.length, after.length)).keys()]
   const urlOf = (text = ''): string | null => parseBaseUrl(text)?.url ?? (text || null)
-  return ids.flatMap(id => describeStep(`${gid}/${id}`, urlOf(before[id]), urlOf(after[id])))
+  return ids.flatMap(id =>
+    describeStep(`${gid}/${id}`, urlOf(before[id]), urlOf(after[id]), hasAgent),
+  )
 }
 
 /** Like `stepsOf`, but with a sentence for the case that nothing changes. */
-export function previewSteps(
-  gid: number,
-  change: Pick<MembershipChange, 'before' | 'after'>,
-): readonly string[] {
+export function previewSteps(gid: number, change: ListChange): readonly string[] {
   const steps = stepsOf(gid, change)
   return steps.length > 0 ? steps : ['nothing changes: these are its addresses already']
 }
@@ -119,12 +126,15 @@ function describeStep(
   name: string,
   before: string | null,
   after: string | null,
+  hasAgent: boolean,
 ): readonly string[] {
   if (before === after) return []
-  if (before === null)
-    return [
-      `${name} is added: start it at ${after} with --join; it is promoted to voter once it has caught up`,
-    ]
+  if (before === null) {
+    const start = hasAgent
+      ? `its machine's agent starts it at ${after}`
+      : `start it at ${after} with --join`
+    return [`${name} is added: ${start}; it is promoted to voter once it has caught up`]
+  }
   if (after === null)
     return [`${name} is removed: it remains a voter until its removal is committed`]
   return [`${name} moves to ${after}`]

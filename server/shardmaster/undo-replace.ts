@@ -3,6 +3,7 @@
 // address back; otherwise the group would lose both.
 
 import { type Config, placesOf } from './config.ts'
+import { withReplica } from './member-changes.ts'
 
 export type Removal = {
   readonly gid: number
@@ -22,8 +23,8 @@ export type Removal = {
 export type Replaced = { readonly id: number; readonly url: string | null }
 
 /**
- * Returns the old replicas whose successors this change removes. The caller keeps any of them that
- * still run.
+ * Returns the old replicas whose successors this change removes. The caller passes them to
+ * `keepReplaced`.
  */
 export function replacedBy({ gid, before, after, voters, history }: Removal): readonly Replaced[] {
   const addsAnother = after.some((url, id) => url !== '' && !before[id])
@@ -43,16 +44,20 @@ export function replacedBy({ gid, before, after, voters, history }: Removal): re
   })
 }
 
-/** Sets the URL of replica `id`, padding unused lower ids with ''. */
-export function withReplica(
-  servers: readonly string[],
-  id: number,
-  url: string,
-): readonly string[] {
-  const length = Math.max(servers.length, id + 1)
-  return Array.from({ length }, (_, at) => (at === id ? url : (servers[at] ?? '')))
-}
-
-export function keptText(gid: number, id: number, url: string): string {
-  return `this undoes a replace: ${gid}/${id} stays at ${url}`
+/**
+ * Returns `after` plus the replaced replicas that still run, and a sentence on each. `url` is where
+ * the caller has reached the replica, or null if it has not.
+ */
+export function keepReplaced(
+  { gid, after }: Pick<Removal, 'gid' | 'after'>,
+  replaced: readonly Replaced[],
+): { readonly servers: readonly string[]; readonly notes: readonly string[] } {
+  let servers = after
+  for (const { id, url } of replaced) if (url !== null) servers = withReplica(servers, id, url)
+  const notes = replaced.map(({ id, url }) =>
+    url === null
+      ? `${gid}/${id} does not respond, and is removed without a replacement`
+      : `this undoes a replace: ${gid}/${id} stays at ${url}`,
+  )
+  return { servers, notes }
 }

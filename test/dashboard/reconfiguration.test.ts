@@ -223,6 +223,12 @@ test('deleting the line of a mistyped replacement keeps the replica that it was 
   const parts = { view: reader.view, shardmasters: clients.of(TOKEN.admin).shardmasters, probe }
   const { wish } = await previewOf({ op: 'address', gid: 1, servers: ['', ...others, ''] }, parts)
   assert.equal(wish.servers, [old, ...others, ''])
+  const blockers = async (first: string) => {
+    const servers = [first, ...others, 'http://127.0.0.1:1']
+    return (await previewOf({ op: 'address', gid: 1, servers }, parts)).obstacles
+  }
+  assert.equal(await blockers(old), [])
+  assert.match((await blockers('http://127.0.0.1:2')).join(), '1/0 still votes')
 })
 
 /** Two groups of one replica each, at a configuration, with what they hold. */

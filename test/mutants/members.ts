@@ -212,16 +212,16 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'removed-before-others-have-its-past',
-    file: 'ops/views/cluster-view.ts',
-    find: "slotOf(view, 'durable') >= slot",
-    replace: "slotOf(view, 'decided') >= slot",
+    file: 'ops/shardctl/members.ts',
+    find: '?.slots.durable',
+    replace: '?.slots.decided',
     by: { file: 'test/ops/shardctl/members.test.ts', test: 'is needed until' },
   },
   {
     name: 'added-when-the-leader-alone-knows',
     file: 'ops/shardctl/members.ts',
-    find: 'whenDurable(gid, voters => voters.includes(replica))',
-    replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(replica) === true',
+    find: 'whenDurable(gid, voters => voters.includes(added))',
+    replace: '(views: readonly NodeView[]) => votersOf(gid, views)?.includes(added) === true',
     by: { file: 'test/ops/shardctl/members.test.ts', test: 'an added replica is waited for' },
   },
   {

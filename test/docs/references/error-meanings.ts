@@ -56,7 +56,7 @@ export const SHARDCTL_MEANINGS = {
   unwritten: 'Standard output could not be written.',
   absent: 'The archive has no such trace.',
   'not-arrived': 'The change was made, but `--wait` ran out before its shards had moved.',
-  'not-finished': 'The upgrade is still in progress.',
+  'not-finished': 'The upgrade, or the work of the controller, is still in progress.',
   'not-deleted': '`del --prefix` stopped part-way.',
   'not-imported': '`import` stopped; `detail` says how far it got.',
   'not-recorded': 'The backup was made, but the shardmasters did not record it.',

@@ -21,8 +21,10 @@ const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 /** All that a node loads from `ops/`. */
 const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
 
-/** Pure arithmetic that the shardmasters' plan and the dashboard's preview share. */
-const SURVIVAL = 'server/shardmaster/survival.ts'
+/** The checks on a change of replicas, which the shardmasters and the dashboard's preview share. */
+const MEMBERSHIP = ['survival', 'member-changes', 'undo-replace'].map(
+  name => `server/shardmaster/${name}.ts`,
+)
 
 /** What every part may stand on. */
 const GROUND = ['server/base/', 'server/replica/']
@@ -50,7 +52,7 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['docs/examples/', ['docs/examples/']],
   [
     'dashboard/',
-    ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, SURVIVAL],
+    ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, ...MEMBERSHIP],
   ],
   ['test/', ['test/', 'docs/examples/', 'dashboard/', 'ops/', 'server/']],
 ]

@@ -1,0 +1,69 @@
+// `shardctl machine decommission`: previews the moves, gives the order, and waits for retirement.
+
+import { escaped } from '../../server/process/log.ts'
+import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
+import { confirm } from './confirmation.ts'
+import {
+  followController,
+  machineNamed,
+  managedFleet,
+  showResult,
+  type WaitFlags,
+} from './fleet.ts'
+import { CODE, type Session, say, sayFailure, UsageError } from './session.ts'
+import { WaitTimeout } from './wait-timeout.ts'
+
+export type DecommissionFlags = WaitFlags & { readonly yes?: boolean; readonly undo?: boolean }
+
+export async function decommission(
+  session: Session,
+  text: string,
+  flags: DecommissionFlags,
+): Promise<number> {
+  const { shardmasters, isJson } = session
+  if (flags.undo && flags.wait) throw new UsageError('give --undo or --wait, not both')
+  const timeout = new WaitTimeout(flags.waitSeconds)
+  const { name, state } = machineNamed(await managedFleet(session), text)
+  const isPreview = flags.plan === true
+  if (flags.undo === true) {
+    const undo = { op: 'recommission', name } as const
+    showResult(session, await shardmasters.changeMachines(undo, { isPreview }))
+    return CODE.ok
+  }
+  if (state === 'retired') {
+    showResult(session, { effects: [retiredText(name)], warnings: [], gid: null })
+    return CODE.ok
+  }
+  const action = { op: 'decommission', name } as const
+  const preview = await shardmasters.changeMachines(action, { isPreview: true })
+  if (isPreview || !isJson) showResult(session, preview)
+  if (isPreview) return CODE.ok
+  if (state === 'active') await confirm(name, flags)
+  const result = await shardmasters.changeMachines(action)
+  session.hasChanged = true
+  if (isJson) showResult(session, result)
+  else say(escaped(`keep ${name} running until it is retired; until then, --undo keeps it`))
+  return flags.wait === true ? waitForRetirement(session, name, timeout) : CODE.ok
+}
+
+async function waitForRetirement(
+  session: Session,
+  name: string,
+  timeout: WaitTimeout,
+): Promise<number> {
+  const isOver = ({ machines }: FleetView): boolean =>
+    !machines.some(one => one.name === name && one.state === 'decommissioning')
+  const fleet = await followController(session, timeout, isOver)
+  if (fleet === null) return CODE.unavailable
+  if (fleet.machines.some(one => one.name === name && one.state === 'active')) {
+    const detail = `${name} is active again: the order was undone`
+    sayFailure({ code: 'conflict', detail }, session.isJson)
+    return CODE.refused
+  }
+  if (!session.isJson) say(escaped(retiredText(name)))
+  return CODE.ok
+}
+
+function retiredText(name: string): string {
+  return `${name} is retired, and can be switched off`
+}

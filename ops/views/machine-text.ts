@@ -1,0 +1,108 @@
+// What `shardctl machines` and the dashboard say about machines and the controller's work.
+
+import type { AssignedReplica } from '../../server/shardmaster/fleet/registry.ts'
+import type { HistoryEntry } from '../../server/shardmaster/fleet/step.ts'
+import {
+  type FleetView,
+  MACHINE_SILENT_MS,
+  type MachineView,
+} from '../../server/shardmaster/fleet/view.ts'
+import { bytesText, durationText, plural } from './format.ts'
+
+const DAY_MS = 86_400_000
+
+export const NO_AGENTS =
+  'this cluster has no agents, so it does not know its machines: deploy it with shardglass init, or change replicas with shardctl members'
+
+export function isSilent({ silentMs }: MachineView): boolean {
+  return silentMs >= MACHINE_SILENT_MS
+}
+
+/** Such as `active`, `active, silent` or `active, spare, drained for 12 min`. */
+export function stateText(machine: MachineView, nowMs: number): string {
+  const { state, isFilled, drainedUntil } = machine
+  if (state === 'retired') return state
+  const words = [
+    state,
+    isSilent(machine) && 'silent',
+    isFilled && !machine.replicas.some(({ order }) => order === 'run') && 'spare',
+    drainedUntil > nowMs && `drained for ${periodText(drainedUntil - nowMs)}`,
+  ]
+  return words.filter(word => word !== false).join(', ')
+}
+
+/** A new leader knows only that the machine has not reported since the election. */
+export function contactText({ state, last, silentMs }: MachineView): string {
+  if (last !== null) return `${periodText(silentMs)} ago`
+  return state === 'retired' ? '-' : `none in ${periodText(silentMs)}`
+}
+
+/** Each replica as GROUP/REPLICA, with its state unless it simply runs. */
+export function replicasText(machine: MachineView): string {
+  const texts = machine.replicas
+    .toSorted((one, other) => one.gid - other.gid)
+    .map(entry => {
+      const state = replicaState(machine, entry)
+      return `${entry.gid}/${entry.replica}${state === null ? '' : ` (${state})`}`
+    })
+  return texts.join(' ') || '-'
+}
+
+/** Null for a voter that runs, and for a replica of which a silent machine tells nothing. */
+export function replicaState(machine: MachineView, entry: AssignedReplica): string | null {
+  if (entry.order !== 'run') return entry.order === 'stop' ? 'set aside' : 'being deleted'
+  if (machine.last === null || isSilent(machine)) return null
+  const { gid, since } = entry
+  const reported = machine.last.replicas.find(one => one.gid === gid && one.since === since)
+  if (!reported?.observed) return reported?.uncleanExits === 0 ? 'starting' : 'down'
+  return reported.observed.role === 'stranger' ? 'learner' : null
+}
+
+export function servicesText(machine: MachineView): string {
+  const texts = machine.services.map(service => {
+    const reported = machine.last?.services.find(one => one.service === service)
+    return reported?.isRunning === false ? `${service} (down)` : service
+  })
+  return texts.join(' ') || '-'
+}
+
+export function freeSpaceText({ last }: MachineView): string {
+  if (last === null || last.totalBytes === 0) return '-'
+  return `${bytesText(last.freeBytes)} (${Math.floor((100 * last.freeBytes) / last.totalBytes)} %)`
+}
+
+export function certificateText({ last }: MachineView, nowMs: number): string {
+  if (last === null || last.certificateEnd === 0) return '-'
+  const leftMs = last.certificateEnd - nowMs
+  if (leftMs <= 0) return 'expired'
+  return `${leftMs < DAY_MS ? periodText(leftMs) : plural(Math.floor(leftMs / DAY_MS), 'day')} left`
+}
+
+/** The controller's state in one sentence. */
+export function controllerText({ pausedBy, standstill, work, repairAfterMs }: FleetView): string {
+  if (pausedBy !== null) return `repair is paused by ${pausedBy}: shardctl repair resume ends that`
+  if (standstill !== null) return `repair stands still: ${standstill}`
+  const state = work.length === 0 ? 'has nothing to do' : 'is at work'
+  return `repair ${state}; a replica is replaced once it has been down for ${periodText(repairAfterMs)}`
+}
+
+/** One line for each piece of the controller's work. */
+export function workLines({ work }: Pick<FleetView, 'work'>): readonly string[] {
+  return work.map(({ state, purpose, reason }) => `${state} (${purpose}): ${reason}`)
+}
+
+/** One line for each agent that reports and is not admitted. */
+export function applicantLines({ applicants }: FleetView): readonly string[] {
+  return applicants.map(({ name, id, state, reason }) => `${name} (${id}) is ${state}: ${reason}`)
+}
+
+/** A step of the controller by its purpose, and anything else by its operation. */
+export function historyKind({ op, purpose }: HistoryEntry): string {
+  return purpose ?? op
+}
+
+/** Whole seconds, without a last part that is zero: `0 s`, `90 s`, `5 min`, `2 h 30 min`. */
+export function periodText(ms: number): string {
+  const seconds = Math.round(ms / 1_000)
+  return seconds < 120 ? `${seconds} s` : durationText(seconds * 1e6).replace(/ 0 (s|min)$/, '')
+}
