@@ -4,7 +4,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { urlAt } from '../../../../server/shardmaster/fleet/ports.ts'
-import { planGroup, previewDecommission, previewDrain } from '../../../../server/shardmaster/fleet/previews.ts'
+import {
+  planGroup,
+  previewDecommission,
+  previewDrain,
+} from '../../../../server/shardmaster/fleet/previews.ts'
 import { ModelFleet, REPAIR_AFTER } from './model-fleet.ts'
 
 const test = suite('the controller')
@@ -34,7 +38,10 @@ test('the replicas and services of a dead machine move after `repair after`, and
   fleet.run(20)
   for (const gid of [0, 1, 2]) assert.is(fleet.voters(gid), 'b c d')
   assert.equal(fleet.machine('a').services, [])
-  assert.equal(fleet.machine('a').replicas.map(({ order }) => order), ['delete', 'delete', 'delete'])
+  assert.equal(
+    fleet.machine('a').replicas.map(({ order }) => order),
+    ['delete', 'delete', 'delete'],
+  )
   assert.is(fleet.machine('a').state, 'active')
   assertAtRest(fleet)
 })
@@ -100,7 +107,10 @@ test('a machine with a new disk is rebuilt in place, and its old id is retired l
 test('a group without a majority is left alone', () => {
   const fleet = new ModelFleet('a b c d e f', 'a b c', 'd e f').run(5)
   for (const name of ['e', 'f']) fleet.machine(name).isUp = false
-  assert.equal(fleet.run(LONG).steps.filter(({ step }) => step.op !== 'note'), [])
+  assert.equal(
+    fleet.run(LONG).steps.filter(({ step }) => step.op !== 'note'),
+    [],
+  )
   assert.match(reasons(fleet), 'group 1 has no leader with a majority')
 })
 
@@ -142,7 +152,10 @@ test('a voter takes its seat back if its only possible successor dies', () => {
   spare.isUp = false
   fleet.run(LONG)
   assert.equal(fleet.config.seats[0].filter(Boolean), ['a0', 'b1', 'c2'])
-  assert.equal(fleet.machine('c').replicas.map(({ order }) => order), ['run'])
+  assert.equal(
+    fleet.machine('c').replicas.map(({ order }) => order),
+    ['run'],
+  )
 })
 
 test('a removed replica runs until its removal is durable, and its data stays until full strength', () => {
@@ -167,7 +180,10 @@ test('a directory from before a recovery is set aside and kept', () => {
     fleet.config.epoch = 1
     if (!isSameLeader) fleet.elect()
     assert.is(fleet.run(LONG).voters(0), 'a b d')
-    assert.equal(fleet.machine('c').replicas.map(({ order }) => order), ['stop'])
+    assert.equal(
+      fleet.machine('c').replicas.map(({ order }) => order),
+      ['stop'],
+    )
   }
 })
 
@@ -185,7 +201,10 @@ test('a spare is filled, but not with a shardmaster, nor during an upgrade', () 
   assert.equal(fleet.run(LONG).steps, [])
   fleet.isUpgrading = false
   fleet.run(REPAIR_AFTER)
-  assert.equal(fleet.machines.map(({ replicas }) => replicas.length), [3, 3, 3, 0, 3])
+  assert.equal(
+    fleet.machines.map(({ replicas }) => replicas.length),
+    [3, 3, 3, 0, 3],
+  )
   assert.is(fleet.voters(0), 'a b c')
   assertAtRest(fleet)
 })
@@ -234,7 +253,9 @@ test('the previews name targets, refuse without one, and warn of a lost majority
   assert.match(planGroup(fleet.inputs(), { gid: null, size: 5 }).reason, 'needs 5 machines')
   assert.match(planGroup(fleet.inputs(), { gid: 2, size: 3 }).reason, 'has been used')
   fleet.machine('d').isUp = false
-  assert.equal(previewDrain(fleet.run(6).inputs(), 'b').warnings, ['group 1 has no majority without b'])
+  assert.equal(previewDrain(fleet.run(6).inputs(), 'b').warnings, [
+    'group 1 has no majority without b',
+  ])
 })
 
 test.run()

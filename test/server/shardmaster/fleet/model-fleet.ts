@@ -29,7 +29,11 @@ export class ModelFleet {
     for (const name of names.split(' ')) this.add(name)
     for (const [gid, members] of groups.entries()) {
       const machines = members.split(' ').map(name => this.machine(name))
-      this.place({ gid, servers: machines.map(one => urlAt(one, gid)), seats: machines.map(one => one.id) })
+      this.place({
+        gid,
+        servers: machines.map(one => urlAt(one, gid)),
+        seats: machines.map(one => one.id),
+      })
       const voters = machines.map((machine, replica) => ({ replica, machine }))
       this.groups.set(gid, { voters, formation: 'first', isEmpty: false, isFlushing: true })
     }
@@ -54,7 +58,11 @@ export class ModelFleet {
 
   /** The names of the machines with the group's voters, sorted. */
   voters(gid) {
-    return this.groups.get(gid).voters.map(({ machine }) => machine.name).sort().join(' ')
+    return this.groups
+      .get(gid)
+      .voters.map(({ machine }) => machine.name)
+      .sort()
+      .join(' ')
   }
 
   taken(op) {
@@ -107,7 +115,9 @@ export class ModelFleet {
       if (!machine?.isUp || machine.isStuck) continue
       group.voters = [...group.voters.filter(one => one.replica !== replica), { replica, machine }]
     }
-    const allVote = seats.every((id, replica) => !id || group.voters.some(one => one.replica === replica))
+    const allVote = seats.every(
+      (id, replica) => !id || group.voters.some(one => one.replica === replica),
+    )
     group.voters = group.voters.filter(one => seats[one.replica] || (one.machine.isUp && !allVote))
     group.voters.sort((one, other) => one.replica - other.replica)
   }
@@ -115,7 +125,10 @@ export class ModelFleet {
   reportOf(machine) {
     const replicas = machine.replicas
       .filter(({ order }) => order !== 'delete')
-      .map(entry => ({ ...entry, observed: entry.order === 'run' ? this.observe(machine, entry) : null }))
+      .map(entry => ({
+        ...entry,
+        observed: entry.order === 'run' ? this.observe(machine, entry) : null,
+      }))
     const { freeBytes } = machine
     return { record: structuredClone(machine), replicas, freeBytes, totalBytes: 100 * GIB }
   }
@@ -148,7 +161,8 @@ export class ModelFleet {
     }
     for (const [replica, id] of seats.entries()) {
       const entries = this.machines.find(one => one.id === id)?.replicas
-      if (entries?.some(one => one.gid === gid && one.replica === replica && one.order === 'run')) continue
+      if (entries?.some(one => one.gid === gid && one.replica === replica && one.order === 'run'))
+        continue
       entries?.push({ gid, replica, since: ++this.revision, order: 'run', founders: null })
     }
   }
@@ -161,7 +175,8 @@ export class ModelFleet {
     if (step.op === 'forget') machine.replicas = machine.replicas.filter(one => one !== entry)
     if (step.op === 'retire') machine.state = 'retired'
     if (step.op !== 'serve') return
-    for (const one of this.machines) one.services = one.services.filter(name => name !== step.service)
+    for (const one of this.machines)
+      one.services = one.services.filter(name => name !== step.service)
     machine.services.push(step.service)
   }
 }
