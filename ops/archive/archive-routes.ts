@@ -1,7 +1,7 @@
 // The HTTP API of the archive. Authentication and error handling are the same as on a node.
 
-import { PEER_GRANT } from '../../server/http/app.ts'
 import type { Exchange, HttpResponse } from '../../server/http/exchange.ts'
+import { PEER_GRANT } from '../../server/http/gate/auth.ts'
 import { isProblem, type Problem, problem, statusOf } from '../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'

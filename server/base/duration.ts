@@ -1,4 +1,4 @@
-// Parses durations as people write them. All results and constants are in µs.
+// Parses durations as people write them, and formats them. Results and constants are in µs.
 
 export const SECOND = 1e6
 export const MINUTE = 60 * SECOND
@@ -64,4 +64,20 @@ export function microsIn(text: string, unit: number): number | null {
   const micros = text.trim() === '' ? Number.NaN : Number(text) * unit
   if (Number.isNaN(micros)) return durationOf(text)
   return Number.isFinite(micros) && micros >= 0 ? micros : null
+}
+
+/** Formats ms in whole seconds, with at most two units: `90 s`, `5 min`, `2 h 30 min`, `30 d`. */
+export function periodText(ms: number): string {
+  const micros = Math.round(ms / 1_000) * SECOND
+  if (micros < 2 * MINUTE) return `${micros / SECOND} s`
+  const units = { d: DAY, h: HOUR, min: MINUTE, s: SECOND }
+  const parts = Object.entries(units).map(([name, size], index, all) => {
+    const count = Math.floor((micros % (all[index - 1]?.[1] ?? Number.POSITIVE_INFINITY)) / size)
+    return count === 0 ? '' : `${count} ${name}`
+  })
+  const first = parts.findIndex(Boolean)
+  return parts
+    .slice(first, first + 2)
+    .join(' ')
+    .trim()
 }

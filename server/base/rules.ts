@@ -99,6 +99,10 @@ export type Rules = {
   readonly marksReplays: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
+  /** Beyond this many retired machines, the registry forgets the oldest. */
+  readonly retiredMachinesKept: number
+  /** The entries of the fleet's history that the shardmasters keep. */
+  readonly fleetHistoryKept: number
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -140,6 +144,8 @@ const VERSION_0 = {
   addsExactly: false,
   marksReplays: false,
   machinesMax: 0,
+  retiredMachinesKept: 0,
+  fleetHistoryKept: 0,
 } as const
 
 const VERSION_1 = {
@@ -182,6 +188,8 @@ const VERSION_4 = {
   addsExactly: true,
   marksReplays: true,
   machinesMax: 1_000,
+  retiredMachinesKept: 100,
+  fleetHistoryKept: 1_000,
 } as const
 
 /**

@@ -14,7 +14,7 @@ import {
   newShared,
   type SharedOptions,
 } from './exchange.ts'
-import { DASHBOARD_GRANT, type Grant, roleProblem } from './gate/auth.ts'
+import { DASHBOARD_GRANT, type Grant, PEER_GRANT, roleProblem } from './gate/auth.ts'
 import { LANE_OUTSTANDING_MAX } from './gate/bounds.ts'
 import { preflightHeaders } from './gate/cors.ts'
 import { partialBodyProblem } from './gate/headers.ts'
@@ -199,9 +199,6 @@ function admissionProblem(
   exchange.query = query
   return exchange.mayChange ? partialBodyProblem(exchange) : null
 }
-
-/** The grant of a request that presents the peer token on a route marked `isForPeers`. */
-export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
 
 /** Authenticates and authorizes the request. Returns null on public routes, which ignore tokens. */
 function grantFor(

@@ -8,11 +8,13 @@ import { tokenRoutes } from '../http/tokens/token-routes.ts'
 import { type Lifecycle, type Running, withTasks } from '../process/lifecycle.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
 import type { Config } from '../shardmaster/config.ts'
+import { urlAt } from '../shardmaster/fleet/ports.ts'
 import { createShardmasterMachine } from '../shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
 import { shardmasterSources } from '../telemetry/metrics/shardmaster-metrics.ts'
 import { startAddressPolling } from './discovery/address-poller.ts'
 import { Addresses } from './discovery/addresses.ts'
+import { probeAgent } from './discovery/agent-probe.ts'
 import { followHosts } from './discovery/join-hosts.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
@@ -46,7 +48,9 @@ export async function startShardmaster(
     config,
   })
   const masters = () => addresses.of(0) ?? []
-  const allowedHosts = followHosts({ given: joinHosts, masters, config }, lifecycle)
+  const agents = () =>
+    machine.registry().machines.flatMap(one => (one.state === 'retired' ? [] : urlAt(one, 'agent')))
+  const allowedHosts = followHosts({ given: joinHosts, masters, config, agents }, lifecycle)
   const flagConflict = () => flagConflictOf(config(), options)
   const warnOfFlagConflict = untilKnown(config, () => {
     const reason = flagConflict()
@@ -90,7 +94,13 @@ export async function startShardmaster(
             clusterVersion: () => parts.status().rules.current,
           }),
         ]
-        return createShardmasterApp({ ...parts, gateway, allowedHosts, moreRoutes })
+        return createShardmasterApp({
+          ...parts,
+          gateway,
+          allowedHosts,
+          moreRoutes,
+          probeAgent: url => probeAgent(url, options),
+        })
       },
     },
     lifecycle,

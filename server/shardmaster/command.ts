@@ -10,6 +10,7 @@ import type { RefusalKind } from './change.ts'
 import type { Config, Partitioner } from './config.ts'
 import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, decodeConfig, encodeConfig, record, text } from './decode.ts'
+import { type FleetCommand, fleetCommand } from './fleet/command.ts'
 import { type ClusterIdentity, identitySchema } from './identity.ts'
 import type { JobReport } from './last-backup.ts'
 import type { AnyChange } from './operation.ts'
@@ -38,6 +39,7 @@ export type Command =
       readonly identity?: ClusterIdentity
     }
   | { readonly type: 'tokens'; readonly action: TokenAction }
+  | { readonly type: 'fleet'; readonly command: FleetCommand }
   | { readonly type: 'backupMade'; readonly alertAfterMs: number }
   | ({ readonly type: 'backupJob' } & JobReport)
   /** Expires the idle sessions among the `limit` that follow client `after` ('' to start). */
@@ -108,6 +110,7 @@ const KINDS = [
   'backupMade',
   'beginEmpty',
   'backupJob',
+  'fleet',
 ] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
@@ -130,6 +133,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.uint(command.idleMs).uint(command.forgetMs).done()
     case 'tokens':
       return writer.json(command.action).done()
+    case 'fleet':
+      return writer.json(command.command).done()
     case 'cancelled':
       return writer.uint(command.gid).uint(command.base).json(command.handoffs).done()
     case 'rebuild':
@@ -254,6 +259,8 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     }
     case 'tokens':
       return { type, action: fromJson(tokenAction, reader.json()) }
+    case 'fleet':
+      return { type, command: fromJson(fleetCommand, reader.json()) }
     case 'cancelled': {
       const report = { gid: reader.uint(), base: reader.uint() }
       return { type, ...report, handoffs: fromJson(cancelledHandoffs, reader.json()) }

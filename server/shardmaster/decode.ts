@@ -22,7 +22,7 @@ type Json = Readonly<Record<string, unknown>>
 /** The requests that wait until a quorum has confirmed the leader. */
 export type ReadRequest = Extract<
   ShardmasterRequest,
-  { type: 'plan' | 'balance' | 'query' | 'history' }
+  { type: 'plan' | 'balance' | 'query' | 'history' | 'fleet' }
 >
 
 /** Encodes a configuration as JSON. Omits `holders` if it is the same as `shards`, as is usual. */
@@ -94,7 +94,7 @@ function shardMoves(value: unknown): readonly ShardMove[] {
 /** Whether the value is one of the requests that the machine passes to `context.read`. */
 export function isReadRequest(value: unknown): value is ReadRequest {
   if (typeof value !== 'object' || value === null || !('type' in value)) return false
-  return ['plan', 'balance', 'query', 'history'].includes(String(value.type))
+  return ['plan', 'balance', 'query', 'history', 'fleet'].includes(String(value.type))
 }
 
 function parse(bytes: Uint8Array): unknown {

@@ -3,6 +3,7 @@
 // `loggedMs` is the wall time at which the leader logged the command.
 
 import type { Cause } from './config.ts'
+import type { HistoryEntry } from './fleet/step.ts'
 
 export type ShardmasterEvent =
   | {
@@ -33,6 +34,13 @@ export type ShardmasterEvent =
       readonly name: string
       readonly isRevoked: boolean
       readonly actor: string
+      readonly isLeader: boolean
+    }
+  /** The fleet's history has a new entry. `gid` is the group that it concerns, if any. */
+  | {
+      readonly type: 'fleetChanged'
+      readonly entry: HistoryEntry
+      readonly gid: number | null
       readonly isLeader: boolean
     }
   /** The leader has found that a group knows a configuration which the shardmasters have lost. */

@@ -5,15 +5,9 @@
 
 import { assert, unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
-import type { Message, Sender } from '../base/contract.ts'
-import {
-  ACTOR_LENGTH_MAX,
-  CLIENT_ID_LENGTH_MAX,
-  HISTORY_MAX,
-  REASON_LENGTH_MAX,
-  SHARDS_MAX,
-} from '../base/limits.ts'
-import type { Applied, LowerLayerMessage, Machine, MachineContext, Taken } from '../base/machine.ts'
+import type { Message, Now, Sender } from '../base/contract.ts'
+import { HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
+import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import { RULES } from '../base/rules.ts'
@@ -21,22 +15,24 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { BackgroundTasks } from './background-tasks.ts'
 import { planBalance } from './balance.ts'
 import type { CancelReport } from './cancel.ts'
-import { problemOf, whyIncomplete, whyNotYet } from './change.ts'
+import { type Guards, proposeChange } from './change-gate.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
-import { type Config, idsOf, type Partitioner, placesOf } from './config.ts'
+import { type Config, idsOf, type Partitioner } from './config.ts'
 import { ownershipAt } from './config-digest.ts'
 import { isReadRequest, type ReadRequest } from './decode.ts'
 import { DepartedGroups } from './departed-groups.ts'
 import { EmptyStarts } from './empty-start.ts'
+import { Fleet } from './fleet/fleet.ts'
+import type { Registry } from './fleet/registry.ts'
+import type { FleetView } from './fleet/view.ts'
 import { Holdings, type PendingHandoff } from './holdings.ts'
-import { type ClusterIdentity, newIdentity } from './identity.ts'
 import { isOtherIncarnation, LastContacts } from './incarnations.ts'
 import { jobOfUnnamed, NO_JOBS_YET } from './last-backup.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { planChange } from './plan.ts'
 import { Rebuild } from './rebuild/rebuild.ts'
 import { RecoveryGuard } from './recovery-guard.ts'
-import { joinMustWait, RESTORE_IN_PROGRESS } from './restore.ts'
+import { refuseAsFollower, refuseUnlessTaken } from './refusals.ts'
 import { seatsOf } from './seats.ts'
 import { ReportedSizes } from './sizes.ts'
 import { ShardmasterState } from './state.ts'
@@ -63,8 +59,6 @@ type Context = MachineContext<ShardmasterReply>
 type UpgradeRequest = Extract<ShardmasterRequest, { type: 'upgrade' | 'finishUpgrade' }>
 type ChangeRequest = Extract<ShardmasterRequest, { type: 'change' }>
 
-const CLIENT = new RegExp(`^[A-Za-z0-9._-]{1,${CLIENT_ID_LENGTH_MAX}}$`)
-
 /** The state machine of one shardmaster replica. */
 export function createShardmasterMachine(options: ShardmasterOptions): ShardmasterMachine {
   const { shardCount } = options
@@ -86,11 +80,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private readonly guard = new RecoveryGuard()
   private readonly tasks: BackgroundTasks
   private readonly upgrade: Upgrade
+  private readonly guards: Guards
+  private readonly fleet: Fleet
 
   constructor(options: ShardmasterOptions) {
     this.rebuild = new Rebuild(this.state.history, options.peers ?? [])
     this.tasks = new BackgroundTasks(this.state, options)
     this.upgrade = new Upgrade(this.state.history, options.isUpgradeHeld ?? false)
+    const { rebuild, guard: recovery, holdings, sizes, upgrade } = this
+    this.guards = { rebuild, recovery, holdings, sizes, upgrade }
+    this.fleet = new Fleet(this.state, this.guards, options.peers ?? [])
   }
 
   load(store: StoreReader): void {
@@ -139,7 +138,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'machineReport':
       case 'fleet':
       case 'fleetAction':
-        refuseAsFollower(id, context)
+        this.fleet.onRequest(id, request, context)
         break
       default:
         unreachable(request)
@@ -164,7 +163,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   ): ShardmasterReply | null {
     const { isLeader } = context
     const applyContext = { applied, transaction, isLeader, emit: context.event.bind(context) }
-    return this.state.apply(decodeCommand(command.rest()), applyContext)
+    const decoded = decodeCommand(command.rest())
+    const reply = this.state.apply(decoded, applyContext)
+    if (decoded.type !== 'fleet') return reply
+    return this.fleet.onCommand(decoded.command, reply, transaction, context)
   }
 
   /**
@@ -173,9 +175,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
    * another one. If the command was in fact decided, the groups report its result.
    */
   omitsUndecided(command: Uint8Array, version: number): boolean {
-    const { type } = decodeCommand(command)
+    const decoded = decodeCommand(command)
     const takesNumber =
-      type === 'change' || type === 'cancelled' || type === 'rebuild' || type === 'beginEmpty'
+      decoded.type === 'fleet'
+        ? decoded.command.op === 'steps'
+        : ['change', 'cancelled', 'rebuild', 'beginEmpty'].includes(decoded.type)
     return takesNumber && RULES[version]?.rebuildsHistory === true
   }
 
@@ -191,6 +195,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   onApplied(context: Context): void {
     this.tasks.onApplied(context)
     this.rebuild.onApplied(context)
+    this.fleet.onApplied(context)
     this.subscribers.notifyNew(context)
   }
 
@@ -281,6 +286,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.upgrade.onLeadership(context)
     this.guard.onLeadership(context)
     this.tasks.onLeadership(context)
+    this.fleet.onLeadership(context)
   }
 
   onTick(context: Context): void {
@@ -289,6 +295,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.tasks.onTick(context)
     this.upgrade.tick(context)
     this.rebuild.tick(context)
+    this.fleet.tick(context)
   }
 
   wakeAt(): number {
@@ -297,6 +304,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       this.tasks.wakeAt,
       this.upgrade.wakeAt,
       this.rebuild.wakeAt,
+      this.fleet.wakeAt,
     )
   }
 
@@ -322,6 +330,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return this.state.history.latest
   }
 
+  /** The fleet as the leader sees it, without asking a quorum; null on a follower. */
+  fleetView(now: Now, historyLimit = 0): FleetView | null {
+    return this.fleet.isLeading ? this.fleet.view(now, historyLimit) : null
+  }
+
+  /** The replicated registry of machines. */
+  registry(): Registry {
+    return this.state.fleet.registry
+  }
+
   ownership(): Ownership | null {
     return ownershipAt(this.state.history.latest, new Map())
   }
@@ -344,63 +362,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
 
   private onChange(id: number, request: ChangeRequest, context: Context): void {
     const { latest } = this.state.history
-    if (!context.isLeader || latest === null) {
-      refuseAsFollower(id, context)
-      return
-    }
-    const detail =
-      problemOf(request.change, latest.shards.length, context.rules.current) ??
-      problemOfRequest(request) ??
-      this.problemOfOwnAddresses(request, latest, context)
-    if (detail !== null) {
-      context.reply(id, { type: 'refused', kind: 'bad-request', detail, latest: latest.num })
-      return
-    }
-    const unsafe = this.rebuild.refusal(context)
-    if (unsafe !== null) return context.reply(id, unsafe)
-    const objection =
-      whyNotYet(request.change, context.rules.current) ??
-      this.holdings.objectionTo(request.change, context.now.micros)
-    if (objection !== null) {
-      context.reply(id, {
-        type: 'refused',
-        kind: 'conflict',
-        detail: objection,
-        latest: latest.num,
-      })
-      return
-    }
-    const refusal = this.guard.refusal(request.change, latest, context)
-    if (refusal !== null) return context.reply(id, refusal)
-    if (request.change.op === 'join' && joinMustWait(latest, request.change.gid)) {
-      const detail = RESTORE_IN_PROGRESS
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
-    const { op } = request.change
-    const lastLeaveKeys = op === 'leave' ? this.sizes.keys() : null
-    const isSettled = op === 'join' && this.sizes.isSettled(latest)
-    const identity = this.identityToPropose(latest, context)
-    const command = { ...request, lastLeaveKeys, isSettled, ...(identity && { identity }) }
-    refuseUnlessTaken(id, context.propose(encodeCommand(command), id), context)
-  }
-
-  /**
-   * The identity to give the cluster with the next change; null if it has one already. Also null
-   * while a group lags in the upgrade, since that group could not store it.
-   */
-  private identityToPropose(latest: Config, context: Context): ClusterIdentity | null {
-    if (latest.identity !== undefined || context.life === null) return null
-    if (!this.upgrade.isEverywhere('hasIdentity', context)) return null
-    return newIdentity(context.life, context.now.wallMs, latest.num === 0)
-  }
-
-  /**
-   * Checks the shardmasters' first address change against their membership, since no configuration
-   * lists them yet.
-   */
-  private problemOfOwnAddresses({ change }: ChangeRequest, latest: Config, { rules }: Context) {
-    if (change.op !== 'address' || change.gid !== 0 || placesOf(latest, 0) !== null) return null
-    return whyIncomplete(0, rules.members().length, change.servers)
+    if (!context.isLeader || latest === null) refuseAsFollower(id, context)
+    else proposeChange(id, request, latest, this.guards, context)
   }
 
   private onQuery(
@@ -474,6 +437,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         }
         return { type: 'config', config: config ?? latest, isNew: false }
       }
+      case 'fleet':
+        return { type: 'fleet', view: this.fleet.view(context.now, request.historyLimit) }
       case 'history': {
         const limit = Math.min(request.limit, HISTORY_MAX)
         return { type: 'history', configs: history.newestFirst(store, limit) }
@@ -498,39 +463,4 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         return unreachable(request)
     }
   }
-}
-
-/**
- * Replies `notLeader`, so the request had no effect. A leader with no configuration does so too.
- */
-function refuseAsFollower(id: number, context: Context): void {
-  const leader = context.isLeader ? null : context.leader
-  context.reply(id, { type: 'notLeader', leader })
-}
-
-/** Rejects the request if the replica did not accept its proposal or read. */
-function refuseUnlessTaken(id: number, taken: Taken, context: Context): void {
-  if (taken === 'overloaded') context.reply(id, { type: 'overloaded' })
-  if (taken === 'notLeader') refuseAsFollower(id, context)
-}
-
-/** Why the session, condition, actor or reason of a request cannot be logged; null if all can. */
-function problemOfRequest({ session, ifConfig, actor, reason }: ChangeRequest): string | null {
-  if (!CLIENT.test(session.client)) {
-    return `client must be 1 to ${CLIENT_ID_LENGTH_MAX} of A-Za-z0-9._-`
-  }
-  if (!isLoggable(session.number) || session.number < 1) return 'request number must be at least 1'
-  if (!isLoggable(session.acked)) return 'acknowledged number must be at least 0'
-  if (ifConfig !== null && !isLoggable(ifConfig)) return 'If-Match is not a configuration number'
-  if (actor.length > ACTOR_LENGTH_MAX) return `actor: at most ${ACTOR_LENGTH_MAX} characters`
-  const isTooLong = reason.length > REASON_LENGTH_MAX
-  return isTooLong ? `reason: at most ${REASON_LENGTH_MAX} characters` : null
-}
-
-/**
- * Whether the log can encode the number. The largest safe integer is excluded, because some numbers
- * are encoded as n + 1.
- */
-function isLoggable(value: number): boolean {
-  return Number.isSafeInteger(value + 1) && Number.isInteger(value) && value >= 0
 }

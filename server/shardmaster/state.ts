@@ -21,6 +21,8 @@ import { type Config, initialConfig } from './config.ts'
 import { digestOf } from './config-digest.ts'
 import { isFlagUsed, setFlagUsed } from './empty-start.ts'
 import type { ShardmasterEvent } from './event.ts'
+import { applyFleetCommand, applyRebuild } from './fleet/apply.ts'
+import { FleetState } from './fleet/state.ts'
 import { ConfigHistory } from './history.ts'
 import {
   applyMeet,
@@ -52,6 +54,7 @@ export type ApplyContext = {
 export class ShardmasterState {
   readonly history = new ConfigHistory()
   readonly tokens = new TokenTable()
+  readonly fleet = new FleetState()
   lastBackup: LastBackup | null = null
   private sessions = 0
 
@@ -63,6 +66,7 @@ export class ShardmasterState {
     this.history.load(store)
     this.lastBackup = readLastBackup(store)
     this.tokens.load(store)
+    this.fleet.load(store)
     this.sessions = countSessions(store)
   }
 
@@ -84,6 +88,11 @@ export class ShardmasterState {
         return this.reportJob(command, context)
       case 'tokens':
         return this.changeTokens(command.action, context)
+      case 'fleet': {
+        const detail = applyFleetCommand(command.command, this.forFleet(context))
+        if (detail === null) return null
+        return { type: 'refused', kind: 'conflict', detail, latest: this.history.latestNum }
+      }
       case 'cancelled': {
         const { latest } = this.history
         if (latest?.num !== command.base) return null
@@ -151,6 +160,12 @@ export class ShardmasterState {
     for (const config of configs) this.append(config, context)
     for (const [gid, formation] of formations)
       restoreIncarnation(context.transaction, gid, formation)
+    applyRebuild(this.forFleet(context))
+  }
+
+  private forFleet(context: ApplyContext) {
+    const { fleet, history } = this
+    return { ...context, fleet, history, append: (config: Config) => this.append(config, context) }
   }
 
   private change(command: ChangeCommand, context: ApplyContext): ShardmasterReply {

@@ -140,6 +140,12 @@ export class Upgrade {
     )
   }
 
+  /** Whether the cluster, or a group of it, is known to be below the newest version. */
+  isUnderWay(context: Context): boolean {
+    const { newest } = context.rules
+    return this.groups(context).some(({ rules }) => rules !== null && rules < newest)
+  }
+
   private groups(context: Context): readonly GroupUpgrade[] {
     const { rules } = context
     const own = { gid: 0, rules: rules.current.number, members: rules.members() }

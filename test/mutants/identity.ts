@@ -23,8 +23,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'identity-blocks-lagging-group',
-    file: 'server/shardmaster/machine.ts',
-    find: "!this.upgrade.isEverywhere('hasIdentity', context)",
+    file: 'server/shardmaster/change-gate.ts',
+    find: "!upgrade.isEverywhere('hasIdentity', context)",
     replace: '!context.rules.current.hasIdentity',
     by: { file: CORE, test: 'lags in the upgrade' },
   },

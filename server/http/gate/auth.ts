@@ -56,6 +56,9 @@ export function hashToken(token: string): string {
   return createHash('sha256').update(token).digest('hex')
 }
 
+/** The grant of a request that presents the peer token on a route marked `isForPeers`. */
+export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
+
 /** The grant of the token that `dashboardToken` derives. */
 export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', keyPrefix: '' }
 

@@ -30,6 +30,8 @@ export const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 1
 
 /** The size limit for the body of a configuration change, which holds servers and a reason. */
 export const CHANGE_BYTES_MAX = 64 * 1024
+/** The size limit for an agent's report. */
+export const MACHINE_REPORT_BYTES_MAX = 1024 * 1024
 /** Nesting depth of a JSON body. The API's own bodies need 4. */
 export const JSON_DEPTH_MAX = 32
 /** Members and elements of a JSON body, all levels together: parsing them blocks the process. */

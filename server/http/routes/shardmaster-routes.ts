@@ -23,7 +23,7 @@ import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
 import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import type { Grant } from '../gate/auth.ts'
+import { type Grant, PEER_GRANT } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import {
   assignId,
@@ -49,6 +49,7 @@ import { jsonResponse, type Route } from '../route.ts'
 import { acceptDataRoute } from './accept-data-route.ts'
 import { backupReportRoutes } from './backup-report.ts'
 import { type ConfigWatchOptions, configView, configWatch } from './config-watch.ts'
+import { type MachineRoutesOptions, machineRoutes } from './machine-routes.ts'
 import { rebuildRoutes } from './rebuild-routes.ts'
 import {
   BALANCE_DOC,
@@ -72,6 +73,7 @@ export type ShardmasterRoutesOptions = ConfigWatchOptions & {
    * for any. The list matters because nodes send their peer token to these hosts.
    */
   readonly allowedHosts?: () => readonly string[]
+  readonly probeAgent: MachineRoutesOptions['probeAgent']
 }
 
 const gid = z.int()
@@ -156,6 +158,15 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
     ),
     ...rebuildRoutes((exchange, request) => execute(options, exchange, request)),
     ...upgradeRoutes((exchange, request) => execute(options, exchange, request)),
+    ...machineRoutes({
+      ...options,
+      execute: (exchange, request) => execute(options, exchange, request),
+      respond: (exchange, { reply, isDefinite }) => responseOf(exchange, reply, isDefinite, []),
+      // An agent has the peer token already. Anybody else could learn it by naming a host.
+      mayProbe: ({ grant }, url) =>
+        grant === PEER_GRANT ||
+        isAllowedHost(new URL(url).hostname, options.allowedHosts?.() ?? []),
+    }),
   ]
 }
 

@@ -1,6 +1,6 @@
 // The hosts on which replicas are allowed. The list matters because nodes send the peer token to
 // every replica. It consists of --join-hosts, which may name a reloadable file as `@FILE`, and of
-// the hosts that already have a replica.
+// the hosts that already have a replica or a registered agent.
 
 import { isIPv6 } from 'node:net'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
@@ -14,6 +14,8 @@ type Sources = {
   /** Base URLs of the shardmasters. */
   readonly masters: () => readonly string[]
   readonly config: () => Config | null
+  /** Base URLs of the registered machines' agents. */
+  readonly agents?: () => readonly string[]
 }
 
 /**
@@ -21,7 +23,7 @@ type Sources = {
  * file cannot be read now. A failed reload keeps the previous hosts.
  */
 export function followHosts(
-  { given, masters, config }: Sources,
+  { given, masters, config, agents = () => [] }: Sources,
   { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
 ): () => readonly string[] {
   let hosts = given
@@ -41,7 +43,7 @@ export function followHosts(
   })
   return () => {
     const known = config()
-    const urls = [...masters(), ...(known === null ? [] : nodesOf(known))]
+    const urls = [...masters(), ...agents(), ...(known === null ? [] : nodesOf(known))]
     return [...hosts, ...urls.filter(url => url !== '').map(url => new URL(url).hostname)]
   }
 }

@@ -73,6 +73,7 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Formatters): Line | nu
     case 'configDecided':
     case 'changeRefused':
     case 'tokenChanged':
+    case 'fleetChanged':
     case 'historyMissing':
       return shardmasterLine(event)
     case 'statesCompared':

@@ -78,6 +78,10 @@ export function shardmasterLine(event: ShardmasterEvent): Line {
     const fields = { tokenName: event.name, actor: event.actor }
     return byLeader(event, event.isRevoked ? 'revoked a token' : 'created a token', fields)
   }
+  if (event.type === 'fleetChanged') {
+    const { op, actor, reason, revision } = event.entry
+    return byLeader(event, 'changed the machines', { op, actor, reason, revision })
+  }
   if (event.type === 'historyMissing') {
     const { gid, config, latest } = event
     if (gid === 0)

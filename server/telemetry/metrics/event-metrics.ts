@@ -63,6 +63,7 @@ export class EventMetrics {
       case 'copyDiffers': // these are only logged
       case 'dataMissing':
       case 'tokenChanged':
+      case 'fleetChanged':
       case 'historyMissing':
       case 'rulesChanged': // a gauge reads the cluster version from the status
         return

@@ -207,6 +207,7 @@ export class EventSpans {
       case 'transactionResolved':
       case 'dataMissing':
       case 'tokenChanged':
+      case 'fleetChanged':
       case 'historyMissing':
         return
       default:

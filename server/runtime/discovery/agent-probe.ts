@@ -1,0 +1,22 @@
+// Asks the agent at a machine's address who it is. The shardmasters admit a machine only if this
+// reaches the very agent that has reported.
+
+import { callNode, jsonOf } from '../../client/call-node.ts'
+import { decodeOrNull } from '../../client/config-decode.ts'
+import { readPeerTokens } from '../../credentials/peer-tokens.ts'
+import type { Verification } from '../../shardmaster/fleet/report.ts'
+import { agentIdentity } from '../../shardmaster/fleet/schema.ts'
+import type { Caller } from './fetch-members.ts'
+
+/** Shorter than an agent waits for the response to its report, so that it learns the cause. */
+const PROBE_TIMEOUT_MS = 2_000
+
+/** Rejects only if the peer token cannot be read. */
+export async function probeAgent(url: string, caller: Caller): Promise<Verification> {
+  const [token] = readPeerTokens(caller.peerTokenFile)
+  const answer = await callNode(url, { path: '/v1/agent', token, timeoutMs: PROBE_TIMEOUT_MS })
+  if (answer.type === 'failed') return { type: 'failed', cause: answer.cause.message }
+  const found = answer.status === 200 ? decodeOrNull(agentIdentity, jsonOf(answer.body)) : null
+  if (found !== null) return { type: 'reached', ...found }
+  return { type: 'failed', cause: `status ${answer.status}, and no agent of this cluster` }
+}

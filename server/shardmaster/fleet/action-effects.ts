@@ -1,0 +1,70 @@
+// What an operator's action does to the registry. actions.ts has checked it, and resolved its name.
+
+import { unreachable } from '../../base/assert.ts'
+import type { FleetCommandOf } from './command.ts'
+import type { AssignedReplica, MachineRecord } from './registry.ts'
+import type { Edit, FleetState } from './state.ts'
+import { found, runningOf, type Scene } from './step-effects.ts'
+
+/** The action's edit, null if all is as the action wants it, or why the action is refused. */
+export function effectOfAction(
+  { action, actor, machines }: FleetCommandOf<'act'>,
+  scene: Scene,
+  wallMs: number,
+): Edit | string | null {
+  const { fleet } = scene
+  const { pausedBy, repairAfterMs, readmitted } = fleet.settings
+  const live = machines.flatMap(id => fleet.live(id) ?? [])
+  switch (action.op) {
+    case 'pause':
+      return pausedBy === null ? { settings: { pausedBy: actor || 'an operator' } } : null
+    case 'resume':
+      return pausedBy === null ? null : { settings: { pausedBy: null } }
+    case 'repairAfter':
+      return repairAfterMs === action.ms ? null : { settings: { repairAfterMs: action.ms } }
+    case 'drain':
+      return setAll(live, { drainedUntil: action.forMs === 0 ? 0 : wallMs + action.forMs })
+    case 'decommission':
+      return setAll(live, { state: 'decommissioning' })
+    case 'recommission':
+      if (live.length === 0) return `machine ${action.name} is retired already`
+      return setAll(live, { state: 'active', successor: null })
+    case 'readmit': {
+      const retired = machines.flatMap(id => (fleet.isRetired(id) && fleet.get(id)) || [])
+      if (retired.length === 0) return null
+      const settings = { readmitted: [...readmitted, ...retired.map(({ id }) => id)] }
+      return { records: retired.map(asReadmitted), settings }
+    }
+    case 'addGroup': {
+      const gid = action.gid ?? 0
+      const isRepeated = machines.length === 0 || isFoundedOn(gid, machines, fleet)
+      return isRepeated ? null : found(gid, machines, scene)
+    }
+    default:
+      return unreachable(action)
+  }
+}
+
+function setAll(records: readonly MachineRecord[], fields: Partial<MachineRecord>): Edit | null {
+  const names = Object.keys(fields) as (keyof MachineRecord)[]
+  const changed = records.filter(record => names.some(name => record[name] !== fields[name]))
+  return changed.length === 0 ? null : { records: changed.map(one => ({ ...one, ...fields })) }
+}
+
+/** Runs the newest directory of each group again. The controller stops those that have no seat. */
+function asReadmitted(record: MachineRecord): MachineRecord {
+  const newest = new Map<number, AssignedReplica>()
+  for (const entry of record.replicas) if (entry.order === 'stop') newest.set(entry.gid, entry)
+  const replicas = record.replicas.map(
+    (entry): AssignedReplica =>
+      newest.get(entry.gid) === entry ? { ...entry, order: 'run' } : entry,
+  )
+  return { ...record, state: 'active', replicas }
+}
+
+function isFoundedOn(gid: number, seats: readonly string[], fleet: FleetState): boolean {
+  return seats.every((id, replica) => {
+    const record = fleet.get(id)
+    return record !== undefined && runningOf(record, gid)?.replica === replica
+  })
+}

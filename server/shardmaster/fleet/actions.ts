@@ -1,0 +1,172 @@
+// Checks an operator's action on the leader, resolves its machine's name, and says what it would do.
+
+import { unreachable } from '../../base/assert.ts'
+import { periodText } from '../../base/duration.ts'
+import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import type { Refusal } from '../change.ts'
+import { isRestoring, RESTORE_IN_PROGRESS } from '../restore.ts'
+import type { ControllerInputs } from './controller.ts'
+import { DRAIN_MS_MAX, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
+import { type Preview, planGroup, previewDecommission, previewDrain } from './previews.ts'
+import type { MachineRecord } from './registry.ts'
+import type { ActionResult, FleetAction } from './step.ts'
+import { runningOf } from './step-effects.ts'
+import type { Applicant } from './view.ts'
+
+/** The fields of an `act` command. */
+export type ActionPlan = {
+  readonly type: 'planned'
+  readonly action: FleetAction
+  readonly machines: readonly string[]
+  readonly reason: string
+  readonly result: ActionResult
+}
+
+export type ActionInputs = ControllerInputs & { readonly applicants: readonly Applicant[] }
+
+type ActionOf<Op> = Extract<FleetAction, { op: Op }>
+type OnMachine = Extract<FleetAction, { name: string }>
+
+/** The most machines that a rejection names. */
+const NAMED_MAX = 30
+
+export function planAction(
+  action: FleetAction,
+  isPreview: boolean,
+  inputs: ActionInputs,
+): ActionPlan | Refusal {
+  switch (action.op) {
+    case 'pause':
+      return planned(action, 'the controller is paused, and moves nothing')
+    case 'resume':
+      return planned(action, 'the controller runs again')
+    case 'repairAfter':
+      if (action.ms < REPAIR_AFTER_MS_MIN || action.ms > REPAIR_AFTER_MS_MAX) {
+        const bounds = `${periodText(REPAIR_AFTER_MS_MIN)} to ${periodText(REPAIR_AFTER_MS_MAX)}`
+        return refuse('bad-request', `the time before a repair must be from ${bounds}`)
+      }
+      return planned(action, `a replica is replaced once it is down for ${periodText(action.ms)}`)
+    case 'addGroup':
+      return addGroup(action, isPreview, inputs)
+    default:
+      return onMachine(action, inputs)
+  }
+}
+
+function onMachine(action: OnMachine, inputs: ActionInputs): ActionPlan | Refusal {
+  const { name } = action
+  const records = inputs.registry.machines.filter(record => record.name === name)
+  if (records.length === 0) return refuse('unknown-group', noSuchMachine(name, inputs))
+  const live = records.filter(({ state }) => state !== 'retired')
+  if (action.op === 'readmit') return readmit(action, records, inputs)
+  if (live.length === 0) {
+    const retired = `machine ${name} is retired already`
+    return action.op === 'decommission' ? planned(action, retired) : refuse('conflict', retired)
+  }
+  switch (action.op) {
+    case 'drain':
+      return drain(action, live, inputs)
+    case 'decommission': {
+      const reason = `machine ${name} is being decommissioned`
+      const preview = previewDecommission(inputs, name)
+      const isRepeated = live.every(({ state }) => state === 'decommissioning')
+      if (preview.type === 'allowed' || !isRepeated)
+        return previewed(planned(action, reason, live), preview)
+      return warned(planned(action, reason, live), preview.reason)
+    }
+    case 'recommission':
+      return planned(action, `machine ${name} is active; replicas that have moved stay away`, live)
+    default:
+      return unreachable(action)
+  }
+}
+
+function drain(action: ActionOf<'drain'>, live: readonly MachineRecord[], inputs: ActionInputs) {
+  const { name, forMs } = action
+  if (forMs > DRAIN_MS_MAX) {
+    return refuse('bad-request', `a drain lasts at most ${periodText(DRAIN_MS_MAX)}`)
+  }
+  if (forMs === 0) return planned(action, `machine ${name} is no longer drained`, live)
+  const reason = `machine ${name} is drained for ${periodText(forMs)}`
+  return previewed(planned(action, reason, live), previewDrain(inputs, name))
+}
+
+/** Of several retired disks under one name, takes the one whose agent is running, else the last. */
+function readmit(
+  action: ActionOf<'readmit'>,
+  records: readonly MachineRecord[],
+  { applicants }: ActionInputs,
+): ActionPlan {
+  const retired = records
+    .filter(({ state }) => state === 'retired')
+    .sort((one, other) => other.revision - one.revision)
+  const running = retired.find(record => applicants.some(({ id }) => id === record.id))
+  const chosen = running ?? (retired.length === records.length ? retired[0] : undefined)
+  if (chosen === undefined) return planned(action, `machine ${action.name} is not retired`)
+  const reason = `machine ${action.name} is readmitted, and starts the replicas that it still has`
+  return planned(action, reason, [chosen])
+}
+
+function addGroup(action: ActionOf<'addGroup'>, isPreview: boolean, inputs: ActionInputs) {
+  const { gid, size } = action
+  const { registry, config, obstacle } = inputs
+  if (size !== null && (size < 1 || size > GROUP_SERVERS_MAX)) {
+    return refuse('bad-request', `a group has 1 to ${GROUP_SERVERS_MAX} replicas`)
+  }
+  if (gid === 0) return refuse('bad-request', 'group ids begin at 1')
+  if (gid === null && !isPreview) {
+    return refuse('bad-request', 'name the id of the new group: a preview chooses one')
+  }
+  if (gid !== null && exists(gid, inputs)) {
+    const detail = `group ${gid} exists already`
+    if (isPreview) return refuse('conflict', detail)
+    const plan = planned(action, detail)
+    return { ...plan, result: { ...plan.result, gid } }
+  }
+  if (registry.machines.length === 0) return refuse('conflict', NO_MACHINES)
+  const objection = obstacle ?? (isRestoring(config) ? RESTORE_IN_PROGRESS : null)
+  if (objection !== null) return refuse('conflict', objection)
+  const plan = planGroup(inputs, action)
+  if (plan.type === 'refused') return refuse('conflict', plan.reason)
+  const added = planned({ ...action, gid: plan.gid }, plan.effects[0] ?? '')
+  return previewed({ ...added, machines: plan.seats ?? [] }, plan)
+}
+
+/** Whether the group has joined, or has been founded and is about to. */
+function exists(gid: number, { config, registry }: ActionInputs): boolean {
+  const isFounded = registry.machines.some(record => runningOf(record, gid)?.founders)
+  return isFounded || Object.hasOwn(config.groups, gid)
+}
+
+const NO_MACHINES = 'no machine runs under an agent'
+
+function noSuchMachine(name: string, { registry }: ActionInputs): string {
+  const live = registry.machines.filter(({ state }) => state !== 'retired')
+  const names = [...new Set(live.map(record => record.name))].sort()
+  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ''
+  const known = `the machines are ${names.slice(0, NAMED_MAX).join(', ')}${more}`
+  return `there is no machine ${name}: ${names.length === 0 ? NO_MACHINES : known}`
+}
+
+function planned(
+  action: FleetAction,
+  reason: string,
+  records: readonly MachineRecord[] = [],
+): ActionPlan {
+  const result = { effects: [reason], warnings: [], gid: null }
+  return { type: 'planned', action, machines: records.map(({ id }) => id), reason, result }
+}
+
+function previewed(plan: ActionPlan, preview: Preview): ActionPlan | Refusal {
+  if (preview.type === 'refused') return refuse('conflict', preview.reason)
+  const { effects, warnings, gid } = preview
+  return { ...plan, result: { effects, warnings, gid } }
+}
+
+function warned(plan: ActionPlan, warning: string): ActionPlan {
+  return { ...plan, result: { ...plan.result, warnings: [warning] } }
+}
+
+function refuse(kind: Refusal['kind'], detail: string): Refusal {
+  return { type: 'refused', kind, detail }
+}

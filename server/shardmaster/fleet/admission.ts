@@ -1,0 +1,228 @@
+// The leader's response to an agent's report, and its soft state: which machines respond, and which
+// agents report without being admitted. The cost of a report does not depend on their number.
+//
+//   retired, or at another address than its record?  → refused
+//   this start of the agent not verified yet?        → unverified, then refused, waiting or on
+//   the shardmasters lack data?                      → waiting, or merge (merge.ts)
+//   a new id, while its predecessor may come back?   → waiting
+//   otherwise                                        → admit it if it is new, then its orders
+
+import type { Now } from '../../base/contract.ts'
+import { periodText } from '../../base/duration.ts'
+import type { Rules } from '../../base/rules.ts'
+import { parseBaseUrl } from '../base-url.ts'
+import { predecessorsOf, relabel } from './admit.ts'
+import type { FleetCommand } from './command.ts'
+import { APPLICANT_SILENT_MS, APPLICANTS_MAX, NO_FLEET_YET } from './limits.ts'
+import { needsMerge, wasRetired } from './merge.ts'
+import { urlAt } from './ports.ts'
+import type { MachineRecord } from './registry.ts'
+import type { Contact, MachineReport, Verification } from './report.ts'
+import { endpointOf, type FleetState } from './state.ts'
+import { type Applicant, MACHINE_SILENT_MS } from './view.ts'
+
+type Rejection = { readonly type: 'waiting' | 'refused'; readonly reason: string }
+
+export type Verdict =
+  | Rejection
+  | { readonly type: 'unverified' }
+  /** The machine gets its orders, after `command` if there is one. */
+  | { readonly type: 'accepted'; readonly command: FleetCommand | null }
+
+export type Circumstances = {
+  readonly now: Now
+  readonly rules: Rules
+  /** Why the shardmasters' history cannot be trusted; null if it can. */
+  readonly doubt: string | null
+  /** Whether the shardmasters were ever rebuilt. */
+  readonly isRebuilt: boolean
+}
+
+type Application = Applicant & {
+  /** Since when it has reported as a verified agent, µs; null if it is not verified. */
+  readonly verifiedAt: number | null
+  readonly at: number
+}
+
+export class Admission {
+  /** Machine id → its last report. Only verified agents have one. */
+  readonly contacts = new Map<string, Contact>()
+  /** Id and boot → an agent that is not admitted. Ordered by their last reports. */
+  private readonly applications = new Map<string, Application>()
+  private readonly fleet: FleetState
+  /** When leadership last changed, µs. */
+  leadsSince = 0
+
+  constructor(fleet: FleetState) {
+    this.fleet = fleet
+  }
+
+  onLeadership(micros: number): void {
+    this.contacts.clear()
+    this.applications.clear()
+    this.leadsSince = micros
+  }
+
+  onReport(report: MachineReport, verification: Verification | null, at: Circumstances): Verdict {
+    const { micros } = at.now
+    const { id, name, boot } = report
+    const key = `${id} ${boot}`
+    this.expire(micros)
+    const before = this.applications.get(key)
+    let verifiedAt = before?.verifiedAt ?? null
+    let verdict: Verdict | null = this.objectionTo(report, at.rules)
+    if (verdict === null && verifiedAt === null && this.contacts.get(id)?.report.boot !== boot) {
+      if (verification === null) return { type: 'unverified' }
+      verdict = mismatchOf(report, verification, before)
+    }
+    if (verdict === null) {
+      verifiedAt ??= micros
+      verdict = this.consider(report, verifiedAt, at)
+      const isKnown = verdict.type === 'accepted' || this.fleet.live(id) !== undefined
+      if (isKnown) this.contacts.set(id, { report, at: micros })
+    }
+    this.applications.delete(key)
+    if (verdict.type === 'waiting' || verdict.type === 'refused') {
+      const { type: state, reason } = verdict
+      this.applications.set(key, { name, id, state, reason, verifiedAt, at: micros })
+      this.expire(micros)
+    }
+    return verdict
+  }
+
+  /** The ms since the machine's last report, or since the election if there was none. */
+  silentMs(id: string, micros: number): number {
+    return Math.floor((micros - (this.contacts.get(id)?.at ?? this.leadsSince)) / 1000)
+  }
+
+  /** The applicants that are reporting now. */
+  applicants(micros: number): readonly Applicant[] {
+    return [...this.applications.values()]
+      .filter(({ at }) => micros - at < MACHINE_SILENT_MS * 1000)
+      .map(({ name, id, state, reason }) => ({ name, id, state, reason }))
+  }
+
+  /** Drops the contacts of retired machines, and of those whose admission has come to nothing. */
+  prune(micros: number): void {
+    for (const [id, { at }] of this.contacts) {
+      const isOld = micros - at >= MACHINE_SILENT_MS * 1000
+      if (this.fleet.isRetired(id) || (isOld && !this.fleet.live(id))) this.contacts.delete(id)
+    }
+  }
+
+  private expire(micros: number): void {
+    for (const [key, { at }] of this.applications) {
+      const isSilent = micros - at >= APPLICANT_SILENT_MS * 1000
+      if (!isSilent && this.applications.size <= APPLICANTS_MAX) return
+      this.applications.delete(key)
+    }
+  }
+
+  /** What can be held against a report without connecting to its address. */
+  private objectionTo(report: MachineReport, rules: Rules): Rejection | null {
+    const { id, name, host, basePort } = report
+    if (rules.machinesMax === 0) return waiting(NO_FLEET_YET)
+    if (wasRetired(report, this.fleet)) {
+      return refused(
+        `machine ${name} (${id}) is retired: switch it off, or move its data folder away to let it join as a new machine`,
+      )
+    }
+    // The dashboard has the highest port.
+    if (parseBaseUrl(urlAt(report, 'dashboard')) === null) {
+      return refused(
+        `no machine can have the host ${host} with the base port ${basePort}: correct machine.json`,
+      )
+    }
+    const known = this.fleet.get(id) ?? report.record
+    if (known === null || endpointOf(known) === endpointOf(report)) return null
+    return refused(
+      `this is the data of machine ${known.name} at ${urlAt(known, 'agent')}: restore that address in machine.json, or move the data folder away to join as a new machine`,
+    )
+  }
+
+  /** The verdict on an agent that responds at its address. */
+  private consider(report: MachineReport, verifiedAt: number, at: Circumstances): Verdict {
+    const { fleet } = this
+    const { id, name, host, basePort, zone, isFilled, firstStart, record, retired } = report
+    const known = fleet.get(id)
+    if (at.doubt !== null) return waiting(at.doubt)
+    // A replica of a joined group implies configurations, whose loss takes a rebuild to repair.
+    const isSeated = record?.replicas.some(({ gid, founders }) => gid !== 0 && founders === null)
+    if (known === undefined && isSeated === true && !at.isRebuilt) {
+      return waiting(
+        `the shardmasters know nothing of machine ${name} and its replicas: run shardctl recover 0 if they have lost their data, or switch it off if it is from an earlier cluster`,
+      )
+    }
+    if (known === undefined && fleet.liveCount >= at.rules.machinesMax) {
+      return waiting(
+        `the cluster has ${at.rules.machinesMax} machines, which is the limit: decommission one`,
+      )
+    }
+    if (needsMerge(report, fleet)) return accepted({ op: 'merge', id, record, retired, firstStart })
+    const machine = { name, host, basePort, zone, id, isFilled, firstStart }
+    if (known !== undefined) {
+      return accepted(relabel(known, machine, fleet) && { op: 'admit', machine, silent: [] })
+    }
+    const predecessors = predecessorsOf(machine, fleet)
+    for (const predecessor of predecessors) {
+      const reason = this.whyWait(report, predecessor, verifiedAt, at.now)
+      if (reason !== null) return waiting(reason)
+    }
+    return accepted({ op: 'admit', machine, silent: predecessors.map(old => old.id) })
+  }
+
+  /** Why a new id must not follow this machine yet; null if it may. */
+  private whyWait(report: MachineReport, old: MachineRecord, verifiedAt: number, now: Now) {
+    const silentMs = this.silentMs(old.id, now.micros)
+    const isElsewhere = endpointOf(old) !== endpointOf(report)
+    if (report.firstStart?.replaces === old.name) {
+      // At the same address, the verification has shown that the old agent is gone.
+      if (!isElsewhere || silentMs >= MACHINE_SILENT_MS) return null
+      return `machine ${old.name}, which ${report.name} is to replace, still responds: switch it off, or run shardctl machine decommission ${old.name}`
+    }
+    if (isElsewhere && silentMs < MACHINE_SILENT_MS) {
+      return `the machine at ${urlAt(old, 'agent')} is called ${old.name} too: change the name in machine.json`
+    }
+    const { repairAfterMs } = this.fleet.settings
+    const waitedMs = Math.min(silentMs, (now.micros - verifiedAt) / 1000)
+    const isDrained = now.wallMs < old.drainedUntil
+    if (waitedMs >= repairAfterMs && !isDrained) return null
+    const when = isDrained ? 'once its drain has ended' : `after ${periodText(repairAfterMs)}`
+    return `machine ${old.name} has started without its data: check the mount of its data folder; ${when} it is admitted as empty, and its replicas are rebuilt`
+  }
+}
+
+/** Why the probe of the report's address does not verify the agent; null if it does. */
+function mismatchOf(
+  report: MachineReport,
+  verification: Verification,
+  before: Applicant | undefined,
+): Rejection | null {
+  const url = urlAt(report, 'agent')
+  if (verification.type === 'failed') {
+    // A copy stays refused while its original is down.
+    if (before?.state === 'refused') return refused(before.reason)
+    return waiting(
+      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host in machine.json, and the firewall`,
+    )
+  }
+  const { id, boot, name } = verification
+  if (id === report.id && boot === report.boot) return null
+  return refused(
+    id === report.id
+      ? `machine ${name} is running at ${url}, and this is a copy of its folder: stop the copy`
+      : `another machine responds at ${url} (${name}, ${id}): stop this one, or correct the address in its machine.json`,
+  )
+}
+
+function waiting(reason: string): Rejection {
+  return { type: 'waiting', reason }
+}
+
+function refused(reason: string): Rejection {
+  return { type: 'refused', reason }
+}
+
+function accepted(command: FleetCommand | null): Verdict {
+  return { type: 'accepted', command }
+}

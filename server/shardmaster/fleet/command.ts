@@ -1,0 +1,82 @@
+// The log commands that change the registry. The leader has checked each against its soft state;
+// applying one checks it again against the replicated state alone.
+
+import { flag, list, nullable, object, optional, uint, union, variant } from '../../base/schema.ts'
+import { words } from '../config-schema.ts'
+import { type ClusterIdentity, identitySchema } from '../identity.ts'
+import type { MachineAddress } from './registry.ts'
+import type { MachineReport } from './report.ts'
+import {
+  actionResult,
+  applicationFields,
+  firstStart,
+  fleetAction,
+  machineId,
+  machineRecord,
+  reasonedSteps,
+  retiredIds,
+} from './schema.ts'
+import type { ActionResult, FleetAction, ReasonedStep } from './step.ts'
+
+/** The part of a report that a record is made from. */
+export type Application = MachineAddress & Pick<MachineReport, 'id' | 'isFilled' | 'firstStart'>
+
+export type FleetCommand =
+  /** Adds a machine, or updates the name, zone and `isFilled` of a known one. */
+  | {
+      readonly op: 'admit'
+      readonly machine: Application
+      /** The machines with its name or address that the leader has found silent. */
+      readonly silent: readonly string[]
+    }
+  /** What an agent knows, for shardmasters that have lost data. */
+  | ({ readonly op: 'merge' } & Pick<MachineReport, 'id' | 'record' | 'retired' | 'firstStart'>)
+  /** A decision of the controller. Void unless the registry and configuration are as it saw them. */
+  | {
+      readonly op: 'steps'
+      readonly revision: number
+      readonly config: number
+      readonly steps: readonly ReasonedStep[]
+      /** As in a `change` command. */
+      readonly isSettled: boolean
+      readonly identity?: ClusterIdentity
+    }
+  | {
+      readonly op: 'act'
+      readonly action: FleetAction
+      readonly actor: string
+      /** The ids that the action's name stands for, or the seats of a new group. */
+      readonly machines: readonly string[]
+      /** The sentence for the history. */
+      readonly reason: string
+      /** The reply. */
+      readonly result: ActionResult
+    }
+
+export type FleetCommandOf<Op> = Extract<FleetCommand, { op: Op }>
+
+const ids = list(machineId, Number.POSITIVE_INFINITY)
+
+export const fleetCommand = union<FleetCommand, 'op'>('op', {
+  admit: variant({ machine: object<Application>(applicationFields), silent: ids }),
+  merge: variant({
+    id: machineId,
+    record: nullable(machineRecord),
+    retired: retiredIds,
+    firstStart: nullable(firstStart),
+  }),
+  steps: variant({
+    revision: uint,
+    config: uint,
+    steps: reasonedSteps,
+    isSettled: flag,
+    identity: optional(identitySchema),
+  }),
+  act: variant({
+    action: fleetAction,
+    actor: words,
+    machines: ids,
+    reason: words,
+    result: actionResult,
+  }),
+})

@@ -1,0 +1,220 @@
+// The fleet's component in the shardmasters' state machine. On the leader it responds to agents
+// (admission.ts) and operators (actions.ts), and runs the controller (driver.ts). While the registry
+// is empty it has no timer, and proposes nothing by itself.
+
+import { unreachable } from '../../base/assert.ts'
+import type { Now } from '../../base/contract.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import type { StoreReader } from '../../base/store.ts'
+import type { Guards } from '../change-gate.ts'
+import { encodeCommand } from '../command.ts'
+import type { Config } from '../config.ts'
+import type { FleetRequest, ShardmasterReply } from '../operation.ts'
+import { refuseAsFollower, refuseUnlessTaken } from '../refusals.ts'
+import { planAction } from './actions.ts'
+import { Admission } from './admission.ts'
+import { type Replicated, sceneOf } from './apply.ts'
+import { assignmentOf } from './assignment.ts'
+import type { FleetCommand } from './command.ts'
+import type { ControllerInputs } from './controller.ts'
+import { Driver } from './driver.ts'
+import { FLEET_HISTORY_MAX, NO_FLEET_YET } from './limits.ts'
+import type { MachineRecord } from './registry.ts'
+import { type Orders, REPORT_EVERY_MS } from './report.ts'
+import type { FleetView, MachineView } from './view.ts'
+
+type Context = MachineContext<ShardmasterReply>
+type RequestOf<Type> = Extract<FleetRequest, { type: Type }>
+
+const NEVER = Number.POSITIVE_INFINITY
+const ROUND_MICROS = 500_000
+/** A new leader needs this long to hear every machine that runs. */
+const LISTEN_MICROS = 2 * REPORT_EVERY_MS * 1000
+
+export class Fleet {
+  /** When the controller runs next, µs. */
+  wakeAt = NEVER
+  private readonly state: Replicated
+  private readonly guards: Guards
+  /** Base URLs of the shardmasters, from this node's flags. */
+  private readonly peers: readonly string[]
+  private readonly admission: Admission
+  /** Null on a follower. */
+  private driver: Driver | null = null
+
+  constructor(state: Replicated, guards: Guards, peers: readonly string[]) {
+    this.state = state
+    this.guards = guards
+    this.peers = peers
+    this.admission = new Admission(state.fleet)
+  }
+
+  onRequest(id: number, request: FleetRequest, context: Context): void {
+    const { latest } = this.state.history
+    if (!context.isLeader || this.driver === null || latest === null)
+      return refuseAsFollower(id, context)
+    switch (request.type) {
+      case 'machineReport':
+        return this.onReport(id, request, context)
+      case 'fleet':
+        return refuseUnlessTaken(id, context.read(id, request), context)
+      case 'fleetAction':
+        return this.onAction(id, request, latest, context)
+      default:
+        return unreachable(request)
+    }
+  }
+
+  onLeadership({ isLeader, now }: Context): void {
+    this.admission.onLeadership(now.micros)
+    this.driver = isLeader ? new Driver(this.guards) : null
+    this.wakeAt = NEVER
+    this.runSoon(now)
+  }
+
+  /** Called when a command has been applied, with its rejection if any. Returns its reply. */
+  onCommand(
+    command: FleetCommand,
+    rejection: ShardmasterReply | null,
+    store: StoreReader,
+    { now }: Context,
+  ): ShardmasterReply | null {
+    // After an action, the next view must already show the work that follows from it.
+    if (command.op === 'act') this.runSoon(now)
+    if (command.op === 'steps') {
+      if (this.driver !== null) this.driver.isInFlight = false
+      return null
+    }
+    if (rejection !== null) return rejection
+    if (command.op === 'act') return { type: 'actionResult', result: command.result }
+    const id = command.op === 'admit' ? command.machine.id : command.id
+    return { type: 'orders', orders: this.ordersFor(id, store) }
+  }
+
+  onApplied({ now }: Context): void {
+    if (this.wakeAt === NEVER) this.runSoon(now)
+  }
+
+  tick(context: Context): void {
+    const { now, store } = context
+    if (now.micros < this.wakeAt) return
+    this.wakeAt = now.micros + ROUND_MICROS
+    this.admission.prune(now.micros)
+    const scene = sceneOf(this.state, store)
+    if (scene === null || this.driver === null || this.driver.isInFlight) return
+    this.driver.run(this.inputsOf(scene.latest, context), scene, context)
+  }
+
+  /** The machines as this replica sees them. Only the leader hears from them. */
+  view(now: Now, historyLimit: number): FleetView {
+    const { fleet } = this.state
+    const { revision, repairAfterMs, pausedBy, machines } = fleet.registry
+    return {
+      ...(this.driver?.status ?? { standstill: null, work: [] }),
+      ...{ revision, repairAfterMs, pausedBy },
+      machines: machines.map(record => this.viewOf(record, now)).sort(byName),
+      applicants: this.admission.applicants(now.micros),
+      history: fleet.newestFirst(Math.min(historyLimit, FLEET_HISTORY_MAX)),
+    }
+  }
+
+  get isLeading(): boolean {
+    return this.driver !== null
+  }
+
+  private runSoon({ micros }: Now): void {
+    if (this.driver !== null && !this.state.fleet.isEmpty) this.wakeAt = micros
+  }
+
+  private onReport(id: number, request: RequestOf<'machineReport'>, context: Context): void {
+    const { report, verification } = request
+    const verdict = this.admission.onReport(report, verification, {
+      now: context.now,
+      rules: context.rules.current,
+      doubt: this.doubt(context),
+      isRebuilt: this.state.history.first > 0,
+    })
+    if (verdict.type !== 'accepted') return context.reply(id, { type: 'orders', orders: verdict })
+    if (verdict.command !== null) return propose(id, verdict.command, context)
+    context.reply(id, { type: 'orders', orders: this.ordersFor(report.id, context.store) })
+  }
+
+  private ordersFor(id: string, store: StoreReader): Orders {
+    const { fleet } = this.state
+    const scene = sceneOf(this.state, store)
+    const record = fleet.live(id)
+    if (scene === null || record === undefined || record.revision < fleet.settings.continuedAt) {
+      return { type: 'waiting', reason: 'the registry has just changed: the next report decides' }
+    }
+    return { type: 'assigned', assignment: assignmentOf(record, scene, this.peers) }
+  }
+
+  private onAction(
+    id: number,
+    { action: wanted, actor, isPreview }: RequestOf<'fleetAction'>,
+    latest: Config,
+    context: Context,
+  ): void {
+    const { now, rules } = context
+    if (rules.current.machinesMax === 0) {
+      const detail = NO_FLEET_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
+    const needsReports = ['drain', 'decommission', 'addGroup', 'readmit'].includes(wanted.op)
+    if (needsReports && this.isListening(now)) return context.reply(id, { type: 'overloaded' })
+    const applicants = this.admission.applicants(now.micros)
+    const plan = planAction(wanted, isPreview, { ...this.inputsOf(latest, context), applicants })
+    if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })
+    const { action, machines, reason, result } = plan
+    if (isPreview) return context.reply(id, { type: 'actionResult', result })
+    propose(id, { op: 'act', action, actor, machines, reason, result }, context)
+  }
+
+  /** Whether this leader is too new to know which machines respond. */
+  private isListening({ micros }: Now): boolean {
+    const { contacts, leadsSince } = this.admission
+    return micros - leadsSince < LISTEN_MICROS && contacts.size < this.state.fleet.liveCount
+  }
+
+  private inputsOf(config: Config, context: Context): ControllerInputs {
+    const { now } = context
+    const { holdings, upgrade } = this.guards
+    return {
+      registry: this.state.fleet.registry,
+      config,
+      shardmasters: this.peers,
+      contacts: this.admission.contacts,
+      isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
+      isUpgrading: upgrade.isUnderWay(context),
+      obstacle: this.doubt(context),
+      electedAt: this.admission.leadsSince,
+      now,
+    }
+  }
+
+  /** Why the history of configurations may lack something; null if it is whole. */
+  private doubt(context: Context): string | null {
+    const refusal = this.guards.rebuild.refusal(context)
+    if (refusal === null) return null
+    return refusal.type === 'refused' ? refusal.detail : 'the shardmasters may have lost data'
+  }
+
+  private viewOf(record: MachineRecord, now: Now): MachineView {
+    const silentMs = this.admission.silentMs(record.id, now.micros)
+    const contact = this.admission.contacts.get(record.id)
+    if (contact === undefined) return { ...record, silentMs, last: null }
+    const { replicas, services, freeBytes, totalBytes, certificateEnd, version } = contact.report
+    const clockOffsetMs = Math.round(contact.report.wallMs - (now.wallMs - silentMs))
+    const last = { replicas, services, freeBytes, totalBytes, certificateEnd, version }
+    return { ...record, silentMs, last: { ...last, clockOffsetMs } }
+  }
+}
+
+function propose(id: number, command: FleetCommand, context: Context): void {
+  refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'fleet', command }), id), context)
+}
+
+/** The records of one name keep their order by id. */
+function byName(one: MachineView, other: MachineView): number {
+  return Number(one.name > other.name) - Number(one.name < other.name)
+}

@@ -1,0 +1,256 @@
+// The replicated registry: its records with their indexes, its settings, and its history.
+//
+// Store, all values as JSON:
+//   `ms` → the settings
+//   `mr` + machine id → its record
+//   `mh` + revision (16 decimal digits) → a history entry
+
+import type { Applied } from '../../base/machine.ts'
+import { list, nullable, object, type Schema, uint } from '../../base/schema.ts'
+import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
+import { parseBaseUrl } from '../base-url.ts'
+import type { Config } from '../config.ts'
+import { fromJson, words } from '../config-schema.ts'
+import { urlAt } from './ports.ts'
+import {
+  type MachineAddress,
+  type MachineRecord,
+  REPAIR_AFTER_MS,
+  type Registry,
+  type Service,
+} from './registry.ts'
+import { historyEntry, machineId, machineRecord } from './schema.ts'
+import type { HistoryEntry } from './step.ts'
+
+export type Settings = Omit<Registry, 'machines'> & {
+  /** Retired ids, oldest first. An id that was learned from an agent may have no record. */
+  readonly retired: readonly string[]
+  /** The highest revision among the retired records that were dropped. */
+  readonly forgottenUpTo: number
+  /** The revision with which the registry continued after it last lost data (merge.ts), or 0. */
+  readonly continuedAt: number
+  /** Ids that were readmitted since then, which agents may still list as retired. */
+  readonly readmitted: readonly string[]
+}
+
+/** One change of the registry. */
+export type Edit = {
+  /** Records that are new or changed. `commit` sets their epoch and revision. */
+  readonly records?: readonly MachineRecord[]
+  readonly settings?: Partial<Settings>
+  /** The machine whose agent has just confirmed its record (merge.ts). */
+  readonly confirms?: string
+  /** The configuration that goes with the change. */
+  readonly config?: Config
+}
+
+/** What the history says about a change. */
+export type Note = Pick<HistoryEntry, 'op' | 'purpose' | 'actor' | 'reason'>
+
+type Commit = {
+  readonly applied: Applied
+  readonly transaction: StoreTransaction
+  /** The epoch of the latest configuration. */
+  readonly epoch: number
+}
+
+const SETTINGS = 'ms'
+const RECORD = 'mr'
+const HISTORY = 'mh'
+
+const INITIAL: Settings = {
+  revision: 0,
+  repairAfterMs: REPAIR_AFTER_MS,
+  pausedBy: null,
+  lastGid: 0,
+  retired: [],
+  forgottenUpTo: 0,
+  continuedAt: 0,
+  readmitted: [],
+}
+
+const ids = list(machineId, Number.POSITIVE_INFINITY)
+const settingsSchema = object<Settings>({
+  revision: uint,
+  repairAfterMs: uint,
+  pausedBy: nullable(words),
+  lastGid: uint,
+  retired: ids,
+  forgottenUpTo: uint,
+  continuedAt: uint,
+  readmitted: ids,
+})
+
+export class FleetState {
+  settings = INITIAL
+  /** The number of records that are not retired. */
+  liveCount = 0
+  private readonly byId = new Map<string, MachineRecord>()
+  /** A name, an address or a service (`keysOf`) → the ids of the live records that have it. */
+  private readonly index = new Map<string, Set<string>>()
+  private retired = new Set<string>()
+  /** Oldest first. */
+  private history: HistoryEntry[] = []
+  private snapshot: Registry | null = null
+
+  get isEmpty(): boolean {
+    return this.byId.size === 0
+  }
+
+  /** The whole registry. The same object is returned until something changes. */
+  get registry(): Registry {
+    const { revision, repairAfterMs, pausedBy, lastGid } = this.settings
+    this.snapshot ??= {
+      ...{ revision, repairAfterMs, pausedBy, lastGid },
+      machines: [...this.byId.values()].sort(byId),
+    }
+    return this.snapshot
+  }
+
+  get(id: string): MachineRecord | undefined {
+    return this.byId.get(id)
+  }
+
+  /** The machine's record, unless it is unknown or retired. */
+  live(id: string): MachineRecord | undefined {
+    const record = this.byId.get(id)
+    return record?.state === 'retired' ? undefined : record
+  }
+
+  isRetired(id: string): boolean {
+    return this.retired.has(id)
+  }
+
+  /** The live records with this name. There are several while a lost disk is being replaced. */
+  named(name: string): readonly MachineRecord[] {
+    return this.find(`name ${name}`)
+  }
+
+  /** The live records that have this name or this address. */
+  alike(machine: MachineAddress): readonly MachineRecord[] {
+    return this.find(`name ${machine.name}`, `address ${endpointOf(machine)}`)
+  }
+
+  hostOf(service: Service): MachineRecord | undefined {
+    return this.find(`service ${service}`)[0]
+  }
+
+  newestFirst(limit: number): readonly HistoryEntry[] {
+    return this.history.slice(Math.max(0, this.history.length - limit)).reverse()
+  }
+
+  load(store: StoreReader): void {
+    this.byId.clear()
+    this.index.clear()
+    this.liveCount = 0
+    const stored = store.get(SETTINGS)
+    this.adopt(stored === undefined ? INITIAL : decode(settingsSchema, stored))
+    for (const [, bytes] of store.range(prefixRange(RECORD))) this.add(decode(machineRecord, bytes))
+    this.history = [...store.range(prefixRange(HISTORY))].map(([, bytes]) =>
+      decode(historyEntry, bytes),
+    )
+  }
+
+  /** Applies an edit under the next revision. Returns its history entry, if it has a note. */
+  commit(edit: Edit, note: Note | null, context: Commit): HistoryEntry | null {
+    const { transaction, applied } = context
+    const before = { ...this.settings, ...edit.settings }
+    const revision = before.revision + 1
+    let { retired } = before
+    for (const record of edit.records ?? []) {
+      const isRetired = record.state === 'retired'
+      // A record that its agent has not confirmed since a loss keeps its age, so that a newer one
+      // from the lost history still wins the merge.
+      const isDoubtful = record.revision < before.continuedAt && record.id !== edit.confirms
+      const epoch = Math.max(record.epoch, context.epoch)
+      this.put(isDoubtful && !isRetired ? record : { ...record, epoch, revision }, transaction)
+      if (isRetired !== retired.includes(record.id))
+        retired = isRetired ? [...retired, record.id] : retired.filter(id => id !== record.id)
+    }
+    const settings = this.forgetRetired({ ...before, revision, retired }, context)
+    this.adopt(settings)
+    transaction.put(SETTINGS, encode(settings))
+    if (note === null) return null
+    const entry = { revision, slot: applied.slot, at: applied.wallMs, ...note }
+    this.history.push(entry)
+    transaction.put(historyKey(entry), encode(entry))
+    const excess = Math.max(0, this.history.length - applied.rules.fleetHistoryKept)
+    for (const old of this.history.splice(0, excess)) transaction.delete(historyKey(old))
+    return entry
+  }
+
+  /** Drops the oldest retired machines above the limit. */
+  private forgetRetired(settings: Settings, { transaction, applied }: Commit): Settings {
+    const kept = applied.rules.retiredMachinesKept
+    let { forgottenUpTo } = settings
+    for (const id of settings.retired.slice(0, -kept)) {
+      const record = this.byId.get(id)
+      if (record === undefined) continue
+      forgottenUpTo = Math.max(forgottenUpTo, record.revision)
+      this.byId.delete(id)
+      transaction.delete(RECORD + id)
+    }
+    const [retired, readmitted] = [settings.retired.slice(-kept), settings.readmitted.slice(-kept)]
+    return { ...settings, retired, readmitted, forgottenUpTo }
+  }
+
+  private adopt(settings: Settings): void {
+    this.settings = settings
+    this.retired = new Set(settings.retired)
+    this.snapshot = null
+  }
+
+  private put(record: MachineRecord, transaction: StoreTransaction): void {
+    const before = this.live(record.id)
+    if (before !== undefined) {
+      this.liveCount -= 1
+      for (const key of keysOf(before)) {
+        const ids = this.index.get(key)
+        ids?.delete(record.id)
+        if (ids?.size === 0) this.index.delete(key)
+      }
+    }
+    this.add(record)
+    transaction.put(RECORD + record.id, encode(record))
+  }
+
+  private add(record: MachineRecord): void {
+    this.byId.set(record.id, record)
+    if (record.state === 'retired') return
+    this.liveCount += 1
+    for (const key of keysOf(record))
+      this.index.set(key, (this.index.get(key) ?? new Set<string>()).add(record.id))
+  }
+
+  /** Ordered by id: the index's own order differs between a replica that restarted and others. */
+  private find(...keys: readonly string[]): readonly MachineRecord[] {
+    const ids = new Set(keys.flatMap(key => [...(this.index.get(key) ?? [])]))
+    return [...ids].flatMap(id => this.byId.get(id) ?? []).sort(byId)
+  }
+}
+
+/** Equal for two spellings of one machine's address; null if no process may have the address. */
+export function endpointOf(machine: Pick<MachineAddress, 'host' | 'basePort'>): string | null {
+  return parseBaseUrl(urlAt(machine, 'agent'))?.identity ?? null
+}
+
+function keysOf(record: MachineRecord): readonly string[] {
+  const services = record.services.map(service => `service ${service}`)
+  return [`name ${record.name}`, `address ${endpointOf(record)}`, ...services]
+}
+
+function byId(one: MachineRecord, other: MachineRecord): number {
+  return one.id < other.id ? -1 : 1
+}
+
+function historyKey({ revision }: HistoryEntry): string {
+  return HISTORY + String(revision).padStart(16, '0')
+}
+
+function encode(value: object): Uint8Array {
+  return Buffer.from(JSON.stringify(value))
+}
+
+function decode<T>(schema: Schema<T>, bytes: Uint8Array): T {
+  return fromJson(schema, JSON.parse(Buffer.from(bytes).toString('utf8')))
+}
