@@ -1,4 +1,5 @@
-// `shardglass run DIR`: checks a machine's folder, and runs its Procfile under foreman.
+// `shardglass run DIR`: runs a machine's agent. A folder of an earlier release has no machine.json;
+// it is checked, and its Procfile runs under foreman.
 
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
@@ -10,6 +11,8 @@ import { hostPort } from '../../server/process/flag-values.ts'
 import { EXIT, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
+import { isManaged } from '../agent/folder.ts'
+import { runAgent } from '../agent/start.ts'
 import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
 import { readMachineEnv } from './machine-env.ts'
 
@@ -21,6 +24,10 @@ export async function run(argv: readonly string[]): Promise<number> {
     .argument('<dir>', "this machine's folder, as shardglass init wrote it")
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT.refused))
     .parse(argv, { from: 'user' }).args
+  if (isManaged(folder)) {
+    await runAgent(resolve(folder))
+    return EXIT.stopped
+  }
   await checkFolder(folder)
   const { variables, warnings } = readMachineEnv(folder)
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)

@@ -1,5 +1,5 @@
-// Tracks the shardmasters' current addresses for the archive and the dashboard, whose flags may
-// name only replaced shardmasters. Queries the known nodes and caches the result in
+// Tracks the shardmasters' current addresses for the archive, the dashboard and agents, which may
+// be given only replaced shardmasters. Queries the known nodes and caches the result in
 // `addresses.json`.
 
 import { readFileSync } from 'node:fs'
@@ -55,6 +55,11 @@ export class AddressBook {
 
   shardmasters(): readonly string[] {
     return this.members?.moved['0']?.filter(Boolean) ?? this.options.shardmasters
+  }
+
+  /** Base URLs by group id, with the shardmasters as 0. Empty until a node has responded. */
+  groups(): Readonly<Record<string, readonly string[]>> {
+    return this.members?.groups ?? {}
   }
 
   stop(): void {

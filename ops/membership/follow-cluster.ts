@@ -1,10 +1,10 @@
-// Keeps the archive or the dashboard up to date with the cluster's addresses and tokens.
+// Keeps the archive, the dashboard or an agent up to date with the cluster's addresses and tokens.
 
 import type { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../../server/http/tokens/token-follower.ts'
 import { AddressBook, type AddressBookOptions } from './address-book.ts'
 
-export type Following = { shardmasters(): readonly string[]; stop(): void }
+export type Following = Pick<AddressBook, 'shardmasters' | 'groups' | 'stop'>
 
 /**
  * Starts following. `process` is the caller's name in the output of `shardctl token`.
@@ -27,5 +27,5 @@ export async function followCluster(
     book.stop()
     tokens.stop()
   }
-  return { shardmasters, stop }
+  return { shardmasters, groups: () => book.groups(), stop }
 }

@@ -37,7 +37,7 @@ export type Lifecycle = {
 }
 
 export type Running = {
-  /** The process exits after STOP_MS_MAX even if this has not settled. */
+  /** By default, the process exits after STOP_MS_MAX even if this has not settled. */
   stop(): Promise<void>
 }
 
@@ -69,10 +69,14 @@ const WATCH_MS = 2_000
  */
 const HANGUP_MS = 200
 
-/** Runs `start`, keeps the service up until a stop is requested, stops it and exits. */
+/**
+ * Runs `start`, keeps the service up until a stop is requested, stops it and exits. With a
+ * `stopMsMax` of null, stopping has no time limit.
+ */
 export async function runProcess(
   name: string,
   start: (lifecycle: Lifecycle) => Promise<Running>,
+  { stopMsMax }: { readonly stopMsMax: number | null } = { stopMsMax: STOP_MS_MAX },
 ): Promise<void> {
   const { log, always } = createLogs(name)
   const onFatal = (error: unknown): void => {
@@ -104,10 +108,11 @@ export async function runProcess(
   }
   const reason = await stopping
   always('info', 'stopping', { reason })
-  setTimeout(() => {
+  const giveUp = (): void => {
     always('warn', 'shutdown timed out: exiting')
     process.exit(EXIT.stopped)
-  }, STOP_MS_MAX).unref()
+  }
+  if (stopMsMax !== null) setTimeout(giveUp, stopMsMax).unref()
   await running.stop()
   always('info', 'stopped')
   process.exit(EXIT.stopped)

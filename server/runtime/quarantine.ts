@@ -56,6 +56,16 @@ export function lostWritesIn(dir: string): readonly string[] {
   return names.map(name => resolve(dir, name))
 }
 
+/** The names of everything that was quarantined in a data directory, for any cause. */
+export function quarantinedIn(dir: string): readonly string[] {
+  return readdirSync(dir).filter(
+    name =>
+      name.startsWith(OLD_PREFIX) ||
+      name.startsWith(LOST_WRITES_PREFIX) ||
+      name.includes(DIVERGED_INFIX),
+  )
+}
+
 function moveData(dir: string, kept: string): void {
   mkdirSync(kept, { mode: 0o700 })
   for (const name of INCARNATION_FILES) {

@@ -1,0 +1,335 @@
+// A machine's agent: it reports to the shardmasters every second, and makes the machine's processes,
+// directories and ports follow their orders. fleet/agent-plan.ts takes the decisions.
+//
+// Reporting and acting run side by side, so that a slow stop or deletion does not silence the
+// machine. No error of the disk ends the agent: the step that failed is tried again each second.
+
+import { randomBytes } from 'node:crypto'
+import { statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { GateOptions } from '../../server/http/app.ts'
+import { isLocked } from '../../server/node/identity-lock.ts'
+import { describe } from '../../server/process/lifecycle.ts'
+import type { Log } from '../../server/process/log.ts'
+import { version } from '../../server/process/version.ts'
+import {
+  buildReport,
+  isCurrent,
+  type MachinePlan,
+  type PlannedReplica,
+  planMachine,
+  shardmastersOf,
+  withOrders,
+  withPlanDone,
+} from '../../server/shardmaster/fleet/agent-plan.ts'
+import { type Listener, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import type { Service } from '../../server/shardmaster/fleet/registry.ts'
+import {
+  type AgentIdentity,
+  type MachineReport,
+  REPORT_EVERY_MS,
+} from '../../server/shardmaster/fleet/report.ts'
+import type { TlsContext } from '../../server/tls/tls-context.ts'
+import { Children, isSameReplica } from './children.ts'
+import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
+import { FILES, type MachineFile } from './folder.ts'
+import { Forwarder } from './forwarder.ts'
+import { listenAddress } from './programs.ts'
+import { Reporter, type ReportOutcome } from './reporter.ts'
+import type { StateFile } from './state-file.ts'
+
+export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
+  readonly folder: string
+  readonly machine: MachineFile
+  readonly file: StateFile
+  readonly tls: TlsContext
+  readonly peerToken: () => string
+  /** Base URLs by gid, as any node of the cluster last gave them. */
+  readonly groups: () => Readonly<Record<string, readonly string[]>>
+  readonly log: Log
+}
+
+type Plan = MachinePlan<DirectoryOnDisk>
+
+/** How long a starting agent waits for orders before it starts what it has. */
+const FIRST_REPORT_MS = 3_000
+const REPORT_TIMEOUT_MS = 5_000
+/** A status that takes longer goes into the next report. */
+const STATUS_WAIT_MS = 250
+/** The shortest pause between reports, when changes follow each other. */
+const REPORT_PAUSE_MS_MIN = 100
+
+export class Agent {
+  readonly identity: AgentIdentity
+  private readonly options: AgentOptions
+  private readonly directories: Directories
+  private readonly children: Children
+  private readonly reporter: Reporter
+  private readonly forwarders = new Map<Listener, Forwarder>()
+  /** The tasks that are failing, so that each is logged once. */
+  private readonly failures = new Set<string>()
+  private listed: readonly DirectoryOnDisk[]
+  private outcome: ReportOutcome | null = null
+  private isConfirmed = false
+  private hasNews = false
+  private isStopping = false
+  private reporting: Promise<void> | null = null
+  private acting: Promise<void> | null = null
+  private purging: Promise<unknown> | null = null
+
+  /** Throws if the data directory cannot be read. */
+  constructor(options: AgentOptions) {
+    const { folder, machine, file, peerToken } = options
+    const { id } = file.state
+    this.options = options
+    this.identity = { name: machine.name, id, boot: randomBytes(8).toString('hex') }
+    this.directories = new Directories(join(folder, FILES.data))
+    this.listed = this.directories.list()
+    this.children = new Children({
+      ...options,
+      surroundings: () => ({ machine, id, shardmasters: shardmastersOf(file.state) }),
+      onExit: () => {
+        this.hasNews = true
+      },
+    })
+    this.reporter = new Reporter({
+      peerToken,
+      shardmasters: () => [
+        ...shardmastersOf(file.state),
+        ...(options.groups()[0] ?? []),
+        ...machine.seeds,
+      ],
+    })
+  }
+
+  /** Why the machine does not follow current orders; null if it does. */
+  get problem(): string | null {
+    const { outcome } = this
+    if (this.options.file.state.refusal !== null) return this.options.file.state.refusal
+    if (outcome?.type === 'waiting') return outcome.reason
+    return this.isConfirmed ? null : 'the shardmasters have sent no current orders'
+  }
+
+  /** Call it once the agent's port is open, since the shardmasters connect back to it. */
+  start(): void {
+    this.reporting = this.keepReporting()
+  }
+
+  reload(): void {
+    this.children.reload()
+  }
+
+  /** Resolves when all processes have ended. */
+  async stop(): Promise<void> {
+    this.isStopping = true
+    await Promise.all([this.children.stop(), this.reporter.close()])
+    await Promise.all([this.reporting, this.acting])
+    await this.closeForwarders([])
+  }
+
+  private async keepReporting(): Promise<void> {
+    for (let limitMs = FIRST_REPORT_MS; !this.isStopping; limitMs = REPORT_TIMEOUT_MS) {
+      const dueAt = performance.now() + REPORT_EVERY_MS
+      this.hasNews = false
+      await Promise.race([this.children.poll(), sleep(STATUS_WAIT_MS)])
+      const outcome = await this.reporter.send(await this.report(), limitMs)
+      if (this.isStopping) return
+      this.accept(outcome)
+      this.acting ??= this.act().finally(() => {
+        this.acting = null
+      })
+      do await sleep(REPORT_PAUSE_MS_MIN)
+      while (!this.hasNews && !this.isStopping && performance.now() + REPORT_PAUSE_MS_MIN < dueAt)
+    }
+  }
+
+  private async report(): Promise<MachineReport> {
+    const { folder, machine, file, tls } = this.options
+    const { name, host, basePort, zone, isFilled } = machine
+    let space = { freeBytes: 0, totalBytes: 0 }
+    await this.attempt('read the data directory', () => {
+      file.checkPresent()
+      this.listed = this.directories.list()
+      const { bavail, blocks, bsize } = statfsSync(join(folder, FILES.data))
+      space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+    })
+    return buildReport(file.state, {
+      ...{ name, host, basePort, zone, isFilled, version, ...space },
+      ...this.children.takeReport(),
+      directories: this.listed,
+      boot: this.identity.boot,
+      wallMs: Date.now(),
+      certificateEnd: tls.loaded.expiry.own ?? 0,
+    })
+  }
+
+  private accept(outcome: ReportOutcome): void {
+    const { file, log } = this.options
+    const [before, wasConfirmed] = [this.outcome, this.isConfirmed]
+    this.outcome = outcome
+    this.isConfirmed = outcome.type !== 'failed' && isCurrent(file.state, outcome)
+    if (outcome.type !== 'failed') file.state = withOrders(file.state, outcome)
+    const isNew = before?.type !== outcome.type
+    if (outcome.type === 'unverified') return
+    if (outcome.type === 'assigned') {
+      if (this.isConfirmed && !wasConfirmed) log('info', "following the shardmasters' orders")
+      else if (!this.isConfirmed && (isNew || wasConfirmed))
+        log('warn', 'ignoring orders that are older than the saved ones')
+      return
+    }
+    const { type, reason } = outcome
+    // Reasons may count down a wait.
+    const gist = (text: string): string => text.replace(/\d+/g, '')
+    if (!isNew && before !== null && 'reason' in before && gist(before.reason) === gist(reason))
+      return
+    if (type === 'failed') log('warn', 'no shardmaster has accepted the report', { reason })
+    else if (type === 'waiting') log('warn', 'waiting for admission', { reason })
+    else log('error', 'the cluster refuses this machine: running nothing', { reason })
+  }
+
+  private async act(): Promise<void> {
+    const { machine: address, file } = this.options
+    const { state } = file
+    await this.save()
+    const isListed = await this.attempt('list the directories', () => {
+      this.listed = this.directories.list()
+    })
+    if (!isListed && state.refusal === null) return
+    const { listed: directories, isConfirmed } = this
+    const plan = planMachine(state, { address, directories, isConfirmed })
+    if ((await this.children.stopOthers(plan)) > 0) this.hasNews = true
+    await this.closeForwarders(plan.forward)
+    await this.moveDirectories(plan)
+    let isDone = true
+    for (const replica of plan.replicas) {
+      const start = () => this.runReplica(replica, state.assignment?.record.epoch ?? 0)
+      isDone = (await this.attempt(`start ${replicaName(replica.gid)}`, start)) && isDone
+    }
+    for (const service of plan.services)
+      if (!this.isStopping && this.children.runService(service)) this.hasNews = true
+    if (isDone && !this.isStopping) file.state = withPlanDone(file.state, plan)
+    await this.save()
+    await this.openForwarders(plan.forward)
+    this.purging ??= this.attempt('delete data', () => this.directories.purge()).finally(() => {
+      this.purging = null
+    })
+  }
+
+  private async save(): Promise<void> {
+    const services = { archive: this.urlOf('archive'), dashboard: this.urlOf('dashboard') }
+    await this.attempt('save the orders', () => this.options.file.save(services))
+  }
+
+  private urlOf(service: Service): string | null {
+    const { machine, file } = this.options
+    const { assignment, firstStart } = file.state
+    if (assignment !== null) return assignment.services[service]
+    return firstStart?.services.includes(service) ? urlAt(machine, service) : null
+  }
+
+  private async moveDirectories(plan: Plan): Promise<void> {
+    const { directories } = this
+    const { log } = this.options
+    const each = async (
+      moved: readonly DirectoryOnDisk[],
+      move: (directory: DirectoryOnDisk) => Promise<void>,
+    ): Promise<void> => {
+      for (const directory of moved) {
+        await this.attempt(`move ${directory.path}`, async () => {
+          // The child of a killed agent runs on for a moment.
+          if (await isLocked(directory.path)) throw new Error('a process still uses it')
+          await move(directory)
+          this.hasNews = true
+        })
+      }
+    }
+    await each(plan.setAside, async directory => {
+      log('info', 'set a directory aside', { path: await directories.setAside(directory) })
+    })
+    await each(plan.bringBack, async directory => {
+      log('info', 'took a directory back', { path: await directories.bringBack(directory) })
+    })
+    await each(plan.remove, async directory => {
+      for (const path of await directories.discard(directory))
+        log('warn', 'kept quarantined data: delete it when you no longer need it', { path })
+      log('info', 'deleting a directory', { path: directory.path })
+    })
+    await each(plan.keep, async directory => {
+      const text = 'kept a directory from before a recovery: delete it when you no longer need it'
+      log('warn', text, { path: await directories.keep(directory) })
+    })
+  }
+
+  /** Starts it only in its own directory: a move that the plan relies on may have failed. */
+  private async runReplica(planned: PlannedReplica, recordEpoch: number): Promise<void> {
+    const { directories, children } = this
+    const { gid, replica, since } = planned
+    const owner = this.identity.id
+    if (this.isStopping) return
+    const found = directories.list().find(one => one.gid === gid && !one.isSetAside)
+    if (found === undefined && planned.isNew) {
+      this.options.file.checkPresent()
+      await directories.create(gid, { owner, replica, since, epoch: recordEpoch })
+    } else if (found === undefined || planned.isNew || !isSameReplica(found, planned)) {
+      throw new Error('its directory is not in place')
+    }
+    if (!this.isStopping && children.runReplica(planned)) this.hasNews = true
+    if (found === undefined) return
+    const epoch = Math.max(found.epoch, children.epochOf(planned))
+    if (found.owner === null || epoch > found.epoch) {
+      const mark = () => directories.mark(found.path, { ...found, owner, epoch })
+      await this.attempt(`mark ${found.path}`, mark)
+    }
+  }
+
+  private async closeForwarders(wanted: readonly Listener[]): Promise<void> {
+    for (const [listener, forwarder] of this.forwarders) {
+      if (wanted.includes(listener)) continue
+      this.forwarders.delete(listener)
+      await forwarder.close()
+    }
+  }
+
+  private async openForwarders(wanted: readonly Listener[]): Promise<void> {
+    const { machine, log } = this.options
+    for (const listener of wanted) {
+      if (this.forwarders.has(listener) || this.isStopping) continue
+      const address = listenAddress(machine, listener)
+      await this.attempt(`forward port ${address.port}`, async () => {
+        const targets = () => this.targetsOf(listener).filter(url => url !== urlAt(machine, listener))
+        const options = { ...this.options, listener, address, targets }
+        this.forwarders.set(listener, await Forwarder.open(options))
+        log('info', 'forwarding client requests', { port: address.port })
+      })
+    }
+  }
+
+  /** Any key/value node serves any key, so other groups stand in for one that has left. */
+  private targetsOf(listener: Listener): readonly string[] {
+    if (listener === 'agent') return []
+    if (typeof listener === 'string') return [this.urlOf(listener) ?? []].flat()
+    const { file } = this.options
+    if (listener === 0) return shardmastersOf(file.state).filter(Boolean)
+    const { 0: _, ...groups } = this.options.groups()
+    const known = { ...file.state.assignment?.groups, 0: [] }
+    const current = Object.keys(groups).length > 0 ? groups : known
+    const own = Object.entries(current).find(([gid]) => Number(gid) === listener)?.[1]
+    return (own ?? Object.values(current).flat()).filter(Boolean)
+  }
+
+  /** Resolves to whether the work succeeded. */
+  private async attempt(task: string, work: () => Promise<void> | void): Promise<boolean> {
+    const { log } = this.options
+    try {
+      await work()
+      if (this.failures.delete(task)) log('info', `can ${task} again`)
+      return true
+    } catch (cause) {
+      const error = describe(cause)
+      if (!this.failures.has(task)) log('error', `cannot ${task}`, { error })
+      this.failures.add(task)
+      return false
+    }
+  }
+}

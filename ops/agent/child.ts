@@ -1,0 +1,113 @@
+// Keeps one child process of the agent alive, and passes on its output.
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { describe, EXIT } from '../../server/process/lifecycle.ts'
+import type { Log } from '../../server/process/log.ts'
+
+export type ChildOptions = {
+  readonly name: string
+  /** Called for each start, so that a restart uses the newest addresses. */
+  readonly command: () => readonly string[]
+  readonly cwd: string
+  readonly env: NodeJS.ProcessEnv
+  readonly log: Log
+  readonly print: (line: string) => void
+  readonly onExit: () => void
+}
+
+const RESTART_MS = [200, 600, 1_000, 2_000, 5_000]
+/** After a refusal to start. The first may be due to a predecessor that still holds the port. */
+const REFUSED_RESTART_MS = [2_000, 5_000, 15_000, 60_000]
+/** A process that has run this long is restarted without backoff. */
+const STEADY_MS = 10_000
+/** A process ends by itself within 3 s of SIGTERM, unless it is stuck. */
+const KILL_AFTER_MS = 5_000
+/** Log lines, as text or JSON, already have a time and the process's name. */
+const LOG_LINE = /^(?:\d{4}-\S+Z \S+ (?:error|warn|info|debug) |\{"time":)/
+
+/** The pause before a restart, after this many quick exits in a row. */
+export function restartDelayMs(code: number | null, quickExits: number): number {
+  const delays = code === EXIT.refused ? REFUSED_RESTART_MS : RESTART_MS
+  return delays[Math.min(quickExits, delays.length - 1)] ?? 0
+}
+
+export class Child {
+  uncleanExits = 0
+  private readonly options: ChildOptions
+  private process: ChildProcess | null = null
+  private ended: Promise<void> = Promise.resolve()
+  private restartTimer: NodeJS.Timeout | undefined
+  private quickExits = 0
+  private isStopping = false
+
+  /** Starts the process. */
+  constructor(options: ChildOptions) {
+    this.options = options
+    this.start()
+  }
+
+  get isRunning(): boolean {
+    return this.process !== null
+  }
+
+  /** Passes on SIGHUP. An operator may have fixed a file, so a pending restart happens at once. */
+  reload(): void {
+    if (this.process !== null) this.process.kill('SIGHUP')
+    else if (!this.isStopping) this.start()
+  }
+
+  /** Resolves when the process has ended. */
+  async stop(): Promise<void> {
+    const { process, options } = this
+    if (!this.isStopping) process?.kill('SIGTERM')
+    this.isStopping = true
+    clearTimeout(this.restartTimer)
+    const killer = setTimeout(() => {
+      options.log('warn', 'killing a process that did not stop', { process: options.name })
+      process?.kill('SIGKILL')
+    }, KILL_AFTER_MS)
+    await this.ended
+    clearTimeout(killer)
+  }
+
+  private start(): void {
+    const { name, command, cwd, env, log, print } = this.options
+    clearTimeout(this.restartTimer)
+    const [program = '', ...args] = command()
+    const startedAt = performance.now()
+    const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
+    this.process = child
+    let lastLine = ''
+    child.on('error', error => {
+      lastLine = describe(error)
+    })
+    // The streams are missing if the system has run out of file descriptors.
+    for (const input of [child.stdout, child.stderr].filter(Boolean)) {
+      createInterface({ input }).on('line', line => {
+        lastLine = line
+        print(LOG_LINE.test(line) ? line : `${new Date().toISOString()} ${name} ${line}`)
+      })
+    }
+    log('info', 'started a process', { process: name, pid: child.pid ?? null })
+    this.ended = new Promise(resolve => {
+      child.on('close', (code, signal) => {
+        this.process = null
+        resolve()
+        if (performance.now() - startedAt >= STEADY_MS) this.quickExits = 0
+        if (!this.isStopping) this.restartLater(code, signal, lastLine)
+      })
+    })
+  }
+
+  private restartLater(code: number | null, signal: string | null, lastLine: string): void {
+    const { name, log, onExit } = this.options
+    if (code !== EXIT.stopped) this.uncleanExits += 1
+    const restartMs = restartDelayMs(code, this.quickExits++)
+    const fields = { process: name, restartMs }
+    if (code === EXIT.refused) log('error', 'a process refuses to start', { ...fields, lastLine })
+    else log('warn', 'a process exited', { ...fields, exit: signal ?? code })
+    this.restartTimer = setTimeout(() => this.start(), restartMs)
+    onExit()
+  }
+}

@@ -1,0 +1,201 @@
+// The replicas and services that run on a machine, and what their status says.
+
+import { join } from 'node:path'
+import type { ReplicaStatus } from '../../server/base/contract.ts'
+import { isRecord } from '../../server/base/json.ts'
+import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { serverNameError } from '../../server/client/connect.ts'
+import { Connections } from '../../server/client/connections.ts'
+import { dashboardToken } from '../../server/http/gate/auth.ts'
+import { formatHostPort } from '../../server/process/flag-values.ts'
+import type { Log } from '../../server/process/log.ts'
+import type {
+  MachinePlan,
+  PlannedReplica,
+  ReplicaProcess,
+} from '../../server/shardmaster/fleet/agent-plan.ts'
+import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
+import type { Service } from '../../server/shardmaster/fleet/registry.ts'
+import type { ReportedService } from '../../server/shardmaster/fleet/report.ts'
+import type { TlsContext } from '../../server/tls/tls-context.ts'
+import { ROOT } from '../local/foreman.ts'
+import { Child } from './child.ts'
+import { replicaName } from './directories.ts'
+import type { MachineFile } from './folder.ts'
+import {
+  argumentsOf,
+  listenAddress,
+  type Program,
+  replicaProgram,
+  type Surroundings,
+  serviceProgram,
+} from './programs.ts'
+
+export type ChildrenOptions = {
+  readonly folder: string
+  readonly machine: MachineFile
+  readonly tls: TlsContext
+  readonly peerToken: () => string
+  readonly log: Log
+  readonly surroundings: () => Surroundings
+  readonly onExit: () => void
+}
+
+type RunningReplica = {
+  planned: PlannedReplica
+  readonly child: Child
+  /** The status that has arrived since the last report. */
+  status: ReplicaStatus | null
+  epoch: number
+  polling: Promise<void> | null
+}
+
+const STATUS_TIMEOUT_MS = 5_000
+const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
+
+export class Children {
+  private readonly options: ChildrenOptions
+  private readonly connections: Connections
+  /** By gid. */
+  private readonly replicas = new Map<number, RunningReplica>()
+  private readonly services = new Map<Service, Child>()
+
+  constructor(options: ChildrenOptions) {
+    const { tls, machine } = options
+    this.options = options
+    // Children are polled where they listen. The machine's own address may lead through a NAT, or
+    // to another machine if this folder is a stray copy.
+    const checkServerIdentity = (_: string, certificate: Parameters<typeof serverNameError>[1]) =>
+      serverNameError(machine.host, certificate)
+    this.connections = new Connections({
+      perNode: 1,
+      tls: () => ({ ...tls.loaded.pem, checkServerIdentity }),
+    })
+  }
+
+  /** Ends the processes that the plan does not list, and those whose directory has gone. */
+  async stopOthers({ replicas, services }: Pick<MachinePlan, 'replicas' | 'services'>) {
+    const ending = [...this.replicas].filter(
+      ([, { planned }]) => !replicas.some(one => isSameReplica(one, planned) && !one.isNew),
+    )
+    const moved = [...this.services].filter(([service]) => !services.includes(service))
+    await Promise.all([
+      ...ending.map(([gid, { child }]) => child.stop().then(() => this.replicas.delete(gid))),
+      ...moved.map(([service, child]) => child.stop().then(() => this.services.delete(service))),
+    ])
+    return ending.length + moved.length
+  }
+
+  /** Returns whether it was not running before. */
+  runReplica(planned: PlannedReplica): boolean {
+    const { gid } = planned
+    const running = this.replicas.get(gid)
+    if (running !== undefined) {
+      running.planned = planned
+      return false
+    }
+    const child = this.start(replicaName(gid), surroundings =>
+      replicaProgram(surroundings, this.replicas.get(gid)?.planned ?? planned),
+    )
+    this.replicas.set(gid, { planned, child, status: null, epoch: 0, polling: null })
+    return true
+  }
+
+  /** Returns whether it was not running before. */
+  runService(service: Service): boolean {
+    if (this.services.has(service)) return false
+    const child = this.start(service, surroundings => serviceProgram(surroundings, service))
+    this.services.set(service, child)
+    return true
+  }
+
+  /** Asks each replica for its status, unless the previous request is still open. */
+  async poll(): Promise<void> {
+    const polls = [...this.replicas.values()].map(running => {
+      running.polling ??= this.fetchStatus(running).finally(() => {
+        running.polling = null
+      })
+      return running.polling
+    })
+    await Promise.all(polls)
+  }
+
+  /** The newest recovery epoch that the running replica has shown. */
+  epochOf(replica: Pick<PlannedReplica, 'gid' | 'replica' | 'since'>): number {
+    const running = this.replicas.get(replica.gid)
+    return running !== undefined && isSameReplica(running.planned, replica) ? running.epoch : 0
+  }
+
+  /** Each status is reported once. */
+  takeReport(): { processes: ReplicaProcess[]; services: ReportedService[] } {
+    const processes = [...this.replicas.values()].map(running => {
+      const { gid, replica, since } = running.planned
+      const { isRunning, uncleanExits } = running.child
+      const observed = isRunning && running.status !== null ? observe(running.status) : null
+      running.status = null
+      return { gid, replica, since, isRunning, uncleanExits, observed }
+    })
+    const services = [...this.services].map(([service, { isRunning, uncleanExits }]) => {
+      return { service, isRunning, uncleanExits }
+    })
+    return { processes, services }
+  }
+
+  reload(): void {
+    for (const { child } of this.replicas.values()) child.reload()
+    for (const child of this.services.values()) child.reload()
+  }
+
+  /** Resolves when all processes have ended. */
+  async stop(): Promise<void> {
+    await this.stopOthers({ replicas: [], services: [] })
+    await this.connections.close()
+  }
+
+  private start(name: string, program: (surroundings: Surroundings) => Program): Child {
+    const { folder: cwd, log, surroundings, onExit } = this.options
+    const env = {
+      NODE: process.execPath,
+      ...process.env,
+      SHARDGLASS_ENV_APPLIED: 'yes',
+      // A child watches this pid, and so ends even if the agent is killed.
+      SHARDGLASS_SUPERVISOR: String(process.pid),
+      SHARDGLASS_STARTER: undefined,
+    }
+    const script = join(ROOT, 'ops/shardglass.sh')
+    const command = () => ['/bin/sh', script, ...argumentsOf(program(surroundings()))]
+    const print = (line: string): void => void process.stdout.write(`${line}\n`)
+    return new Child({ name, command, cwd, env, log, print, onExit })
+  }
+
+  private async fetchStatus(running: RunningReplica): Promise<void> {
+    const { gid, replica } = running.planned
+    if (!running.child.isRunning) return
+    const { host, port } = listenAddress(this.options.machine, gid)
+    const url = `https://${formatHostPort({ host: LOOPBACK[host] ?? host, port })}`
+    const response = await callNode(url, {
+      path: '/v1/status',
+      token: dashboardToken(this.options.peerToken()),
+      timeoutMs: STATUS_TIMEOUT_MS,
+      connections: this.connections,
+    })
+    if (response.type !== 'answer' || response.status !== 200) return
+    const status = jsonOf(response.body)
+    if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
+    running.status = status
+    running.epoch = Math.max(running.epoch, epochOf(status))
+  }
+}
+
+export function isSameReplica(
+  one: Pick<PlannedReplica, 'gid' | 'replica' | 'since'>,
+  other: Pick<PlannedReplica, 'gid' | 'replica' | 'since'>,
+): boolean {
+  return one.gid === other.gid && one.replica === other.replica && one.since === other.since
+}
+
+/** The responder has the cluster's certificate, so only the outline is checked. */
+function isStatus(value: unknown): value is ReplicaStatus {
+  if (!isRecord(value)) return false
+  return isRecord(value.slots) && isRecord(value.machine) && Array.isArray(value.members)
+}

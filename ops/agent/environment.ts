@@ -1,0 +1,27 @@
+// A machine's `.env`, which applies to the agent and to all its children.
+
+import { join } from 'node:path'
+import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
+import type { MachineEnv } from '../deploy/machine-env.ts'
+import { readEnvFile } from '../local/env-file.ts'
+import { flagOf, PROCESS_VARIABLES } from '../local/variables.ts'
+import { FILES, type MachineFile } from './folder.ts'
+import { argumentsOf, replicaProgram, serviceProgram } from './programs.ts'
+
+export function readAgentEnv(folder: string, machine: MachineFile): MachineEnv {
+  const { settings, warnings } = readEnvFile(join(folder, FILES.env), PROCESS_VARIABLES)
+  const surroundings = { machine, id: '', shardmasters: [] }
+  const programs = [
+    ...[0, 1].map(gid => replicaProgram(surroundings, { gid, replica: 0, peers: [] })),
+    ...SERVICES.map(service => serviceProgram(surroundings, service)),
+  ]
+  const overridden = settings.flatMap(({ name, place }) => {
+    const flag = flagOf(name)
+    const names = programs.filter(one => argumentsOf(one).includes(flag)).map(one => one.command)
+    if (!PROCESS_VARIABLES.has(name) || names.length === 0) return []
+    const hint = flag === '--data' ? '; mount the disk at data/ instead' : ''
+    return [`${place}: ${name} has no effect on ${names.join(', ')}: ${flag} overrides it${hint}`]
+  })
+  const variables = Object.fromEntries(settings.map(({ name, value }) => [name, value]))
+  return { variables, warnings: [...warnings, ...overridden] }
+}

@@ -1,0 +1,88 @@
+// The flags of a machine's processes. Paths are relative to its folder.
+
+import { isIP } from 'node:net'
+import { formatHostPort } from '../../server/process/flag-values.ts'
+import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
+import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import type { Service } from '../../server/shardmaster/fleet/registry.ts'
+import { replicaName } from './directories.ts'
+import { FILES, type MachineFile } from './folder.ts'
+
+/** A subcommand of `shardglass` with its flags. */
+export type Program = {
+  readonly command: string
+  readonly flags: Readonly<Record<string, string | number>>
+}
+
+/** `shardmasters`: base URLs by replica id. */
+export type Surroundings = {
+  readonly machine: MachineFile
+  readonly id: string
+  readonly shardmasters: readonly string[]
+}
+
+const NAME_LENGTH_MAX = 64
+
+export function listenAddress(
+  machine: MachineFile,
+  listener: Listener,
+): { readonly host: string; readonly port: number } {
+  const { bind, host } = machine
+  // Many machines resolve their own name to a loopback address, which others cannot reach.
+  const own = isIP(host) !== 0 || host === 'localhost' ? host : '0.0.0.0'
+  return { host: bind ?? own, port: portOf(machine, listener) }
+}
+
+export function replicaProgram(
+  { machine, id, shardmasters }: Surroundings,
+  { gid, replica, peers }: Pick<PlannedReplica, 'gid' | 'replica' | 'peers'>,
+): Program {
+  const name = replicaName(gid)
+  const flags = {
+    cluster: machine.cluster,
+    name: `${name}-${machine.name.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX),
+    'machine-id': id,
+    replica,
+    peers: withIds(peers),
+    advertise: urlAt(machine, gid),
+    'services-file': FILES.services,
+    ...commonFlags(machine, gid, name),
+  }
+  if (gid > 0)
+    return { command: 'shardkv', flags: { ...flags, gid, shardmasters: withIds(shardmasters) } }
+  // Any host is safe: a node sends its token only to a server with a certificate of the cluster.
+  return { command: 'shardmaster', flags: { ...flags, shards: machine.shards, 'join-hosts': '*' } }
+}
+
+export function serviceProgram({ machine, shardmasters }: Surroundings, service: Service): Program {
+  const known = shardmasters.filter(Boolean)
+  const flags = {
+    shardmasters: (known.length > 0 ? known : machine.seeds).join(),
+    ...commonFlags(machine, service, service),
+    ...(service === 'dashboard' && {
+      advertise: urlAt(machine, service),
+      'services-file': FILES.services,
+    }),
+  }
+  return { command: service, flags }
+}
+
+export function argumentsOf({ command, flags }: Program): readonly string[] {
+  return [command, ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, `${value}`])]
+}
+
+function commonFlags(machine: MachineFile, listener: Listener, name: string): Program['flags'] {
+  return {
+    listen: formatHostPort(listenAddress(machine, listener)),
+    data: `${FILES.data}/${name}`,
+    'tokens-file': FILES.tokens,
+    'peer-token-file': FILES.peerToken,
+    'tls-cert': FILES.tlsCert,
+    'tls-key': FILES.tlsKey,
+    'tls-ca': FILES.tlsCa,
+  }
+}
+
+function withIds(urls: readonly string[]): string {
+  return urls.flatMap((url, id) => (url === '' ? [] : [`${id}=${url}`])).join()
+}

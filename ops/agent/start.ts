@@ -1,0 +1,140 @@
+// Starts the agent of a machine's folder: checks the folder, locks it, and opens the agent's port.
+
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
+import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { createApp } from '../../server/http/app.ts'
+import { jsonResponse, type Route } from '../../server/http/route.ts'
+import { healthRoutes } from '../../server/http/routes/status-routes.ts'
+import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
+import { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
+import { lockFolder } from '../../server/node/identity-lock.ts'
+import { whyNotMade } from '../../server/process/file-access.ts'
+import { formatHostPort } from '../../server/process/flag-values.ts'
+import {
+  describe,
+  type Lifecycle,
+  Refusal,
+  type Running,
+  runProcess,
+} from '../../server/process/lifecycle.ts'
+import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts'
+import { processTls, startTls } from '../../server/tls/process-tls.ts'
+import { followCluster } from '../membership/follow-cluster.ts'
+import { Agent, type AgentOptions } from './agent.ts'
+import { readAgentEnv } from './environment.ts'
+import { FILES, type MachineFile, readMachineFile } from './folder.ts'
+import { listenAddress } from './programs.ts'
+import { StateFile } from './state-file.ts'
+
+/** Space that the agent frees to save its orders on a full disk. */
+const RESERVE_BYTES = 512 * 1024
+const REQUESTS_MS = 200
+
+/** Runs until it is stopped, and then exits the process. `folder` is an absolute path. */
+export async function runAgent(folder: string): Promise<void> {
+  const machine = readMachineFile(folder)
+  const { variables, warnings } = readAgentEnv(folder, machine)
+  for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
+  // npm passes no signal on, so behind npx the end of the parent has to count as one.
+  if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
+  Object.assign(process.env, variables)
+  // The agent kills a child that does not stop, and must outlast it.
+  await runProcess('agent', lifecycle => start(folder, machine, lifecycle), { stopMsMax: null })
+}
+
+async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle): Promise<Running> {
+  const { log } = lifecycle
+  const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
+  readSecret(at('tokens'))
+  const peerTokens = followPeerTokens(at('peerToken'), lifecycle)
+  const tokens = new AcceptedTokens(at('tokens'), peerTokens, lifecycle)
+  const tlsFiles = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
+  await startTls(tlsFiles, { isPeer: true, host: machine.host }, lifecycle)
+  const tls = processTls()
+  if (tls === null) throw new Refusal('the TLS files were not loaded')
+  await prepareData(at('data'), lifecycle)
+  const file = new StateFile(folder, log)
+  const peerToken = (): string => peerTokens()[0]
+  const following = await followCluster(`agent ${machine.name}`, tokens, {
+    folder: at('data'),
+    shardmasters: machine.seeds,
+    // Any replica knows where the shardmasters are, even if all seeds have moved.
+    get nodes() {
+      return Object.values(file.state.assignment?.groups ?? {}).flat()
+    },
+    credential: peerToken,
+    log,
+  })
+  const options: AgentOptions = {
+    ...{ folder, machine, file, tls, peerToken, log },
+    auth: tokens.auth,
+    groups: following.groups,
+    onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
+  }
+  const agent = new Agent(options)
+  const server = await listen(options, routesOf(agent))
+  log('info', 'serving', { machine: machine.name, id: file.state.id })
+  if (file.state.refusal !== null)
+    log('error', 'the cluster has refused this machine', { reason: file.state.refusal })
+  lifecycle.onReload(() => agent.reload())
+  agent.start()
+  return {
+    stop: async () => {
+      following.stop()
+      await agent.stop()
+      await server.close({ graceMs: REQUESTS_MS })
+    },
+  }
+}
+
+function routesOf(agent: Agent): readonly Route[] {
+  return [
+    ...healthRoutes({ summary: 'The machine follows current orders', unready: () => agent.problem }),
+    {
+      method: 'GET',
+      path: '/v1/agent',
+      role: 'monitor',
+      isForPeers: true,
+      doc: { operationId: 'agent', summary: "The machine's name and id, and this start's id" },
+      handle: () => jsonResponse(agent.identity),
+    },
+  ]
+}
+
+/** Creates and locks the folder. On a full or read-only disk, the port serves as the lock. */
+async function prepareData(data: string, { log }: Lifecycle): Promise<void> {
+  try {
+    mkdirSync(data, { recursive: true, mode: 0o700 })
+  } catch (error) {
+    throw new Refusal(`${data} cannot be created: ${whyNotMade(data, error)}`)
+  }
+  const warn = (error: unknown): void =>
+    log('warn', `cannot write to ${data}`, { error: describe(error) })
+  if ((await lockFolder(data).catch(warn)) === null)
+    throw new Refusal(`${data} is in use: is this machine running already?`)
+  const missing = RESERVE_BYTES - reservedBytes(data)
+  if (missing > 0) await growReserve(data, missing).catch(warn)
+}
+
+async function listen(options: AgentOptions, routes: readonly Route[]): Promise<HttpServer> {
+  const address = listenAddress(options.machine, 'agent')
+  try {
+    return await startHttpServer({
+      ...address,
+      app: createApp(options, routes),
+      isPlainServed: false,
+      onPeerPost: async () => ({ status: 404, body: '{"detail":"an agent has no peers"}' }),
+      onUpgrade: (_, socket) => socket.destroy(),
+    })
+  } catch (cause) {
+    if (isCode(cause, 'EADDRINUSE'))
+      throw new Refusal(`${formatHostPort(address)} is in use: is this machine running already?`)
+    if (!isCode(cause, 'EADDRNOTAVAIL'))
+      throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
+    throw new Refusal(
+      `${address.host} is not an address of this machine: use its own folder, or init --bind 0.0.0.0 behind NAT`,
+    )
+  }
+}

@@ -1,0 +1,103 @@
+// `data/agent.json`, which holds the machine's id and its last orders, and `data/services.json`.
+
+import { randomBytes } from 'node:crypto'
+import { existsSync, renameSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import * as z from 'zod'
+import { accessProblem } from '../../server/process/file-access.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import type { Log } from '../../server/process/log.ts'
+import { type AgentState, initialState } from '../../server/shardmaster/fleet/agent-plan.ts'
+import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
+import type { Assignment } from '../../server/shardmaster/fleet/report.ts'
+import { assignment } from '../../server/shardmaster/fleet/schema.ts'
+import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { FILES, FIRST_START_FILE, readFirstStart, readJsonFile } from './folder.ts'
+
+const STATE_FILE = z.object({
+  format: z.literal(1),
+  id: z.string().regex(/^[\da-f]{16}$/),
+  firstStart: FIRST_START_FILE.nullable(),
+  founding: z.enum(['due', 'done', 'withheld']),
+  assignment: z
+    .unknown()
+    .transform(raw => assignment.decode(raw))
+    .nullable(),
+  unlisted: z.array(
+    z.object({
+      gid: z.int(),
+      replica: z.int(),
+      since: z.int(),
+      order: z.literal('run'),
+      founders: z.array(z.string()).nullable(),
+    }),
+  ),
+  refusal: z.string().nullable(),
+  served: z.array(z.union([z.int(), z.enum(SERVICES)])),
+})
+
+export class StateFile {
+  /** Newer than the file while a save fails. */
+  state: AgentState
+  private readonly folder: string
+  /** Path → the text that was last written there. */
+  private readonly written = new Map<string, string>()
+
+  /** Throws a Refusal if the file is damaged, or a new id cannot be saved. */
+  constructor(folder: string, log: Log) {
+    this.folder = folder
+    const file = join(folder, FILES.state)
+    const firstStart = readFirstStart(folder)
+    const saved = existsSync(file) ? readState(file) : null
+    this.state = saved ?? initialState(randomBytes(8).toString('hex'), null)
+    if (saved !== null) this.written.set(FILES.state, stateText(saved))
+    if (firstStart !== null && this.state.assignment === null)
+      this.state = { ...this.state, firstStart }
+    else if (firstStart !== null)
+      log('warn', `ignoring ${FILES.firstStart}: this machine is part of a cluster already`)
+    try {
+      this.write(FILES.state, stateText(this.state))
+    } catch (error) {
+      const cause = accessProblem(join(folder, FILES.data)) ?? describe(error)
+      throw new Refusal(`cannot write ${file}: ${cause}`)
+    }
+    if (firstStart !== null) this.markFirstStartUsed(log)
+  }
+
+  /** Throws if the disk has gone. What lies at its mount point must not take the machine's id. */
+  checkPresent(): void {
+    const file = join(this.folder, FILES.state)
+    if (!existsSync(file)) throw new Error(`${file} is gone: check the mount`)
+  }
+
+  /** Writes what has changed. After an error, the next call tries again. */
+  save(services: Assignment['services']): void {
+    this.checkPresent()
+    this.write(FILES.state, stateText(this.state))
+    this.write(FILES.services, `${JSON.stringify(services)}\n`)
+  }
+
+  private write(path: string, text: string): void {
+    if (this.written.get(path) === text) return
+    writeFileAtomically(join(this.folder, FILES.data), basename(path), text)
+    this.written.set(path, text)
+  }
+
+  private markFirstStartUsed(log: Log): void {
+    try {
+      renameSync(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
+    } catch (error) {
+      const text = `delete ${FILES.firstStart}, or it is used again if ${FILES.data}/ is ever empty`
+      log('warn', text, { error: describe(error) })
+    }
+  }
+}
+
+function readState(file: string): AgentState {
+  const { format: _, ...state } = readJsonFile(file, STATE_FILE)
+  return state
+}
+
+function stateText(state: AgentState): string {
+  return `${JSON.stringify({ format: 1, ...state }, null, 2)}\n`
+}
