@@ -297,7 +297,8 @@ export class Agent {
       if (this.forwarders.has(listener) || this.isStopping) continue
       const address = listenAddress(machine, listener)
       await this.attempt(`forward port ${address.port}`, async () => {
-        const targets = () => this.targetsOf(listener).filter(url => url !== urlAt(machine, listener))
+        const targets = () =>
+          this.targetsOf(listener).filter(url => url !== urlAt(machine, listener))
         const options = { ...this.options, listener, address, targets }
         this.forwarders.set(listener, await Forwarder.open(options))
         log('info', 'forwarding client requests', { port: address.port })

@@ -88,7 +88,8 @@ export class Forwarder {
 
   private serve(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const { path } = splitTarget(incoming.url ?? '')
-    const isWanted = isForwarded(this.options.listener, path) && !incoming.headers.via?.includes(VIA)
+    const isWanted =
+      isForwarded(this.options.listener, path) && !incoming.headers.via?.includes(VIA)
     const all = isWanted ? this.options.targets() : []
     const first = this.turn % all.length
     this.tryTargets([...all.slice(first), ...all.slice(0, first)], incoming, outgoing)

@@ -1,5 +1,6 @@
 // Sends an agent's report to whichever shardmaster responds.
 
+import { fromJson } from '../../server/shardmaster/config-schema.ts'
 import { jsonOf } from '../../server/client/call-node.ts'
 import { type Answer, Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
@@ -81,7 +82,7 @@ function outcomeOf(answer: Answer): ReportOutcome {
   if (answer.status !== 200)
     return { type: 'failed', reason: readProblem(answer.status, answer.body).detail }
   try {
-    return ordersSchema.decode(jsonOf(answer.body))
+    return fromJson(ordersSchema, jsonOf(answer.body))
   } catch (error) {
     return { type: 'failed', reason: `invalid orders: ${describe(error)}` }
   }

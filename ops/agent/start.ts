@@ -91,7 +91,10 @@ async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle)
 
 function routesOf(agent: Agent): readonly Route[] {
   return [
-    ...healthRoutes({ summary: 'The machine follows current orders', unready: () => agent.problem }),
+    ...healthRoutes({
+      summary: 'The machine follows current orders',
+      unready: () => agent.problem,
+    }),
     {
       method: 'GET',
       path: '/v1/agent',

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, renameSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
+import { fromJson } from '../../server/shardmaster/config-schema.ts'
 import { accessProblem } from '../../server/process/file-access.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
@@ -21,7 +22,7 @@ const STATE_FILE = z.object({
   founding: z.enum(['due', 'done', 'withheld']),
   assignment: z
     .unknown()
-    .transform(raw => assignment.decode(raw))
+    .transform(raw => fromJson(assignment, raw))
     .nullable(),
   unlisted: z.array(
     z.object({

@@ -1,0 +1,320 @@
+// A cluster of machines under agents, made and run by the real commands. Machines are numbered from
+// 1; each is a loopback address and a copy of its folder. Needs Linux, and a built dist/.
+
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { type Answer, Connections } from '../../../server/client/connections.ts'
+import { type Listener, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
+import {
+  type FleetView,
+  MACHINE_SILENT_MS,
+  type MachineView,
+} from '../../../server/shardmaster/fleet/view.ts'
+import { Child, ROOT } from './child.ts'
+import { freeBase, until } from './cluster.ts'
+import { shardctlSays } from './shardctl.ts'
+
+export const SHARDGLASS = join(ROOT, 'ops/shardglass.sh')
+/** Generous, since a dozen processes may share a core with other tests. */
+export const PATIENCE_MS = 180_000
+const MACHINES_MAX = 9
+const POLL_MS = 300
+
+export type ManagedOptions = {
+  /** Default: 3. */
+  readonly machines?: number
+  /** Default: 1. */
+  readonly groups?: number
+  /** Further flags of `shardglass init`. */
+  readonly flags?: readonly string[]
+}
+
+export class ManagedCluster {
+  readonly folder = mkdtempSync(join(tmpdir(), 'managed-'))
+  /** The folder that `init` writes. */
+  readonly out = join(this.folder, 'prod')
+  readonly admin = join(this.out, 'admin')
+  readonly basePort: number
+  private readonly net = `127.${64 + randomBelow(64)}.${randomBelow(256)}`
+  /** By folder. */
+  private readonly agents = new Map<string, Child>()
+  private readonly clients: { close(): Promise<void> }[] = []
+  private ownClient: ShardmasterClient | null = null
+  private lastView: FleetView | null = null
+
+  private constructor(basePort: number) {
+    this.basePort = basePort
+  }
+
+  /** Reserves addresses and a folder, for a test that runs `init` itself. */
+  static async empty(): Promise<ManagedCluster> {
+    return new ManagedCluster(await freeBase())
+  }
+
+  /** Writes the folders, and starts nothing. */
+  static async init({ machines = 3, groups = 1, flags = [] }: ManagedOptions = {}) {
+    const cluster = await ManagedCluster.empty()
+    const hosts = numbersTo(machines).map(number => cluster.host(number))
+    await cluster.shardglass(
+      ...['init', '--machines', hosts.join(), '--groups', `${groups}`, '--shards', '6'],
+      ...['--base-port', `${cluster.basePort}`, ...flags],
+    )
+    return cluster
+  }
+
+  /** Resolves at full strength. */
+  static async start(options: ManagedOptions = {}): Promise<ManagedCluster> {
+    const cluster = await ManagedCluster.init(options)
+    try {
+      for (const number of numbersTo(options.machines ?? 3)) cluster.start(number)
+      await cluster.fullStrength(numbersTo(options.groups ?? 1))
+      return cluster
+    } catch (error) {
+      const report = cluster.report()
+      await cluster.stop()
+      throw new Error(report, { cause: error })
+    }
+  }
+
+  /** Also the machine's name. */
+  host(number: number): string {
+    return `${this.net}.${number}`
+  }
+
+  numberOf({ name }: Pick<MachineView, 'name'>): number {
+    return Number(name.split('.').at(-1))
+  }
+
+  url(number: number, listener: Listener): string {
+    return urlAt({ host: this.host(number), basePort: this.basePort }, listener)
+  }
+
+  /** The folder on the machine. */
+  home(number: number): string {
+    return join(this.folder, 'machines', `${number}`)
+  }
+
+  get token(): string {
+    return readFileSync(join(this.admin, 'admin.token'), 'utf8').trim()
+  }
+
+  get ca(): string {
+    return readFileSync(join(this.admin, 'ca.crt'), 'utf8')
+  }
+
+  /** Copies the machine's folder from `out`, over whatever is there. */
+  install(number: number): void {
+    cpSync(join(this.out, this.host(number)), this.home(number), { recursive: true })
+  }
+
+  /** Boots the machine, and installs it first if it has no folder. */
+  start(number: number): Child {
+    if (!existsSync(this.home(number))) this.install(number)
+    return this.run(this.home(number))
+  }
+
+  /** `shardglass run` on any folder. */
+  run(folder: string): Child {
+    return this.agentIn(folder).run(['sh', SHARDGLASS, 'run', folder], { NODE: process.execPath })
+  }
+
+  /** Its output covers all boots, and the machine's children. */
+  agent(number: number): Child {
+    return this.agentIn(this.home(number))
+  }
+
+  /** The pids of the agent's children. */
+  children(number: number): readonly number[] {
+    return childrenOf(this.agent(number).pid)
+  }
+
+  /** As a loss of power: all of the machine's processes end at once. */
+  kill(number: number): Promise<void> {
+    return killWithChildren(this.agent(number))
+  }
+
+  /** As `systemctl stop`. Resolves to the exit code. */
+  async shutDown(number: number): Promise<number> {
+    await this.agent(number).kill('SIGTERM')
+    return this.agent(number).gone()
+  }
+
+  async reboot(number: number): Promise<void> {
+    await this.kill(number)
+    this.start(number)
+  }
+
+  /** Kills the machine and empties its disk. The rest of its folder stays. */
+  async wipe(number: number): Promise<void> {
+    await this.kill(number)
+    rmSync(join(this.home(number), 'data'), { recursive: true, force: true })
+  }
+
+  /** Runs `shardglass COMMAND FLAGS… --out OUT`. Resolves to its output; rejects if it fails. */
+  async shardglass(...args: readonly string[]): Promise<string> {
+    const command = ['sh', SHARDGLASS, ...args, '--out', this.out]
+    const child = new Child('shardglass').run(command, { NODE: process.execPath })
+    const code = await child.gone()
+    if (code !== 0) throw new Error(`shardglass ${args[0]} exited with ${code}: ${child.output}`)
+    return child.output
+  }
+
+  /** Runs shardctl with the admin folder as its context. Rejects if it fails. */
+  shardctl(...args: readonly string[]): Promise<string> {
+    return shardctlSays(['--context', this.admin, ...args], {})
+  }
+
+  /** Knows only the shardmasters that are in the admin folder now, as a user's program would. */
+  clerk(options: object = {}): Clerk {
+    const plan = JSON.parse(readFileSync(join(this.admin, 'cluster.json'), 'utf8'))
+    const shardmasters = plan.machines
+      .filter(({ gids }) => gids.includes(0))
+      .map(machine => urlAt(machine, 0))
+    const access = { token: this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
+    return this.keep(new Clerk({ shardmasters, ...access, ...options }))
+  }
+
+  /** Finds the shardmasters on whichever machines they are. */
+  get shardmasters(): ShardmasterClient {
+    const shardmasters = numbersTo(MACHINES_MAX).map(number => this.url(number, 0))
+    const access = { token: () => this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
+    this.ownClient ??= this.keep(new ShardmasterClient({ shardmasters, ...access }))
+    return this.ownClient
+  }
+
+  /** One request with the admin token. */
+  async request(url: string, path: string, more: object = {}): Promise<Answer> {
+    const connections = new Connections({ perNode: 1, tls: { ca: this.ca } })
+    const headers = { authorization: `Bearer ${this.token}` }
+    const request = { method: 'GET', path, headers, ...more } as const
+    const answer = await connections.exchange(url, request, { timeoutMs: 30_000 })
+    await connections.close()
+    return answer
+  }
+
+  async repairAfter(ms: number): Promise<void> {
+    await this.shardmasters.changeMachines({ op: 'repairAfter', ms })
+  }
+
+  /** Resolves to the first view of the fleet for which the condition holds. */
+  async untilFleet(
+    what: string,
+    condition: (view: FleetView) => boolean | Promise<boolean>,
+  ): Promise<FleetView> {
+    const holds = async (): Promise<boolean> => {
+      const view = await this.shardmasters.machines(200, { timeoutMs: 10_000 }).catch(() => null)
+      this.lastView = view ?? this.lastView
+      if (view !== null && (await condition(view))) return true
+      await new Promise(done => setTimeout(done, POLL_MS))
+      return false
+    }
+    await until(what, holds, PATIENCE_MS)
+    return this.lastView
+  }
+
+  /**
+   * Waits until the shardmasters and these groups, all joined, have `size` voters on running
+   * machines and no others, and both services run.
+   */
+  fullStrength(gids: readonly number[] = [1], size = 3): Promise<FleetView> {
+    return this.untilFleet(`full strength of groups ${gids.join(', ')}`, view => {
+      const up = view.machines.filter(
+        machine =>
+          machine.state !== 'retired' &&
+          machine.silentMs < MACHINE_SILENT_MS &&
+          this.agent(this.numberOf(machine)).isRunning,
+      )
+      const services = up.flatMap(({ last }) => last?.services ?? []).filter(one => one.isRunning)
+      const areServed = SERVICES.every(name => services.some(({ service }) => service === name))
+      return areServed && [0, ...gids].every(gid => isAtStrength(up, gid, size))
+    })
+  }
+
+  /** The end of each machine's output, and the last view of the fleet: for a failed test. */
+  report(charsEach = 4_000): string {
+    const outputs = [...this.agents].map(([folder, { output }]) => {
+      return `--- ${folder}\n${output.slice(-charsEach)}`
+    })
+    const { machines = [], history = [], ...rest } = this.lastView ?? {}
+    const lines = machines.map(({ name, id, state, silentMs, replicas, services }) => {
+      const held = replicas.map(({ gid, replica, order }) => `${gid}/${replica}:${order}`)
+      return [name, id, state, `silent ${silentMs} ms`, ...held, ...services].join(' ')
+    })
+    const steps = history.slice(0, 20).map(({ op, reason }) => `${op}: ${reason}`)
+    return [...outputs, '--- fleet', ...lines, JSON.stringify(rest), ...steps].join('\n')
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([...this.agents.values()].map(killWithChildren))
+    await Promise.all(this.clients.map(client => client.close()))
+    rmSync(this.folder, { recursive: true, force: true })
+  }
+
+  private agentIn(folder: string): Child {
+    const agent = this.agents.get(folder) ?? new Child(folder)
+    this.agents.set(folder, agent)
+    return agent
+  }
+
+  private keep<Client extends { close(): Promise<void> }>(client: Client): Client {
+    this.clients.push(client)
+    return client
+  }
+}
+
+/** Whether the process exists, and is no zombie. */
+export function isRunning(pid: number): boolean {
+  const stat = statOf(pid)
+  return stat !== null && stat.state !== 'Z'
+}
+
+export function childrenOf(parent: number | undefined): readonly number[] {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
+  return parent === undefined ? [] : pids.filter(pid => statOf(pid)?.parent === parent)
+}
+
+function isAtStrength(machines: readonly MachineView[], gid: number, size: number): boolean {
+  const observations = machines.flatMap(({ replicas, last }) =>
+    replicas
+      .filter(entry => entry.gid === gid && entry.order === 'run')
+      .map(({ since, founders }) => {
+        const found = last?.replicas.find(one => one.gid === gid && one.since === since)
+        return founders === null ? found?.observed : null
+      }),
+  )
+  const voters = observations.find(one => one?.role === 'leader')?.members ?? []
+  const isVoter = (one): boolean =>
+    ['leader', 'follower'].includes(one?.role) &&
+    voters.some(({ incarnation }) => incarnation === one.incarnation)
+  return voters.length === size && observations.length === size && observations.every(isVoter)
+}
+
+async function killWithChildren(agent: Child): Promise<void> {
+  // A stopped agent starts no child between the listing and the kill.
+  agent.signal('SIGSTOP')
+  const children = childrenOf(agent.pid)
+  for (const pid of children) process.kill(pid, 'SIGKILL')
+  await agent.kill()
+  await until('the children have ended', () => !children.some(isRunning))
+}
+
+function statOf(pid: number): { state: string; parent: number } | null {
+  try {
+    const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
+    const [state, parent] = text.slice(text.lastIndexOf(')') + 2).split(' ')
+    return { state, parent: Number(parent) }
+  } catch {
+    return null
+  }
+}
+
+function numbersTo(last: number): number[] {
+  return Array.from({ length: last }, (_, index) => index + 1)
+}
+
+function randomBelow(bound: number): number {
+  return Math.floor(Math.random() * bound)
+}
