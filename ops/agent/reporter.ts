@@ -1,10 +1,10 @@
 // Sends an agent's report to whichever shardmaster responds.
 
-import { fromJson } from '../../server/shardmaster/config-schema.ts'
 import { jsonOf } from '../../server/client/call-node.ts'
 import { type Answer, Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { describe } from '../../server/process/lifecycle.ts'
+import { fromJson } from '../../server/shardmaster/config-schema.ts'
 import type { MachineReport, Orders } from '../../server/shardmaster/fleet/report.ts'
 import { orders as ordersSchema } from '../../server/shardmaster/fleet/schema.ts'
 

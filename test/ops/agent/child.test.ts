@@ -1,0 +1,61 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Child, restartDelayMs } from '../../../ops/agent/child.ts'
+import { until } from '../../support/cluster/cluster.ts'
+
+const test = suite("an agent's child")
+
+function start(command: readonly string[]) {
+  const [lines, logged] = [[], []]
+  const child = new Child({
+    ...{ name: 'kv1', command: () => command, cwd: '.', env: process.env, onExit: () => {} },
+    log: (level, text, fields) => logged.push({ level, text, ...fields }),
+    print: line => lines.push(line),
+  })
+  return { child, lines, logged }
+}
+
+test('a process that fails is restarted and counted, and its output gets its name', async () => {
+  const line = '2026-01-01T00:00:00.000Z kv1-a info serving'
+  const { child, lines } = start(['sh', '-c', `echo ${line}; echo trouble; exit 70`])
+  await until('two exits', () => child.uncleanExits >= 2)
+  await child.stop()
+  assert.is(lines[0], line)
+  assert.match(lines[1], /^\S+Z kv1 trouble$/)
+})
+
+test('a program that does not exist counts as a failure', async () => {
+  const { child } = start(['/nonexistent/program'])
+  await until('two exits', () => child.uncleanExits >= 2)
+  await child.stop()
+  assert.not(child.isRunning)
+})
+
+test('a refusal to start is reported with its reason, and retried ever more rarely', async () => {
+  const { child, logged } = start(['sh', '-c', 'echo the port is in use; exit 78'])
+  await until('an exit', () => child.uncleanExits > 0)
+  await child.stop()
+  const { text, lastLine } = logged.find(({ level }) => level === 'error')
+  assert.equal([text, lastLine], ['a process refuses to start', 'the port is in use'])
+  assert.equal(
+    [0, 1, 2, 3, 99].map(exits => restartDelayMs(78, exits) / 1000),
+    [2, 5, 15, 60, 60],
+  )
+})
+
+test('SIGHUP is passed on, and a stop outlasts a process that ignores SIGTERM', async () => {
+  const script = `process.on('SIGTERM', () => {}).on('SIGHUP', () => console.log('reloaded'))
+    console.log('ready'); setTimeout(() => {}, 600_000)`
+  const { child, lines, logged } = start([process.execPath, '-e', script])
+  try {
+    await until('it is ready', () => lines.length === 1)
+    child.reload()
+    await until('it has reloaded', () => lines[1]?.endsWith('reloaded'))
+  } finally {
+    await child.stop()
+  }
+  assert.throws(() => process.kill(logged[0].pid, 0), /ESRCH/)
+  assert.is(child.uncleanExits, 0)
+})
+
+test.run()
