@@ -1,13 +1,16 @@
-// The entry point of `shardglass init`, `run`, `add`, `replace`, `remove` and `renew`: see
+// The entry point of `shardglass run` and of the commands that write a deployment's folder: see
 // docs/operate/deploy.md.
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
-import { add, init, remove, renew, replace } from './deploy/commands.ts'
+import { add, refresh, remove, replace } from './deploy/commands.ts'
+import { convert } from './deploy/convert.ts'
+import { init } from './deploy/init.ts'
 import { exportLines } from './deploy/machine-env.ts'
+import { renew } from './deploy/renew.ts'
 import { run } from './deploy/run.ts'
 
-const COMMANDS = new Map(Object.entries({ init, add, replace, remove, renew }))
+const COMMANDS = new Map(Object.entries({ init, add, replace, remove, refresh, convert, renew }))
 const [name = '', ...argv] = process.argv.slice(2)
 
 // `run` needs no guard against failed output: it only prints a log, and handles signals itself.

@@ -9,7 +9,9 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
                                        write certificates, secrets and settings for several machines
        shardglass run DIR/A            run one of those machines
        shardglass add|replace|remove   change the machines in DIR; --help lists the flags
-       shardglass renew --out DIR      renew their certificates
+       shardglass refresh --out DIR    update the addresses in DIR/admin from the cluster
+       shardglass convert --out DIR    give agents to the machines of release 0.3.0
+       shardglass renew --out DIR      renew the certificates
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
 The command-line client is shardctl: see shardctl --help'
@@ -43,7 +45,7 @@ case $command in
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
-  init | run | add | replace | remove | renew)
+  init | run | add | replace | remove | refresh | convert | renew)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

@@ -1,245 +1,290 @@
-// The commands that create and change a deployment's folder. They change nothing in a running
-// cluster: each returns the lines that tell the operator what to do next.
+// `shardglass add`, `replace`, `remove` and `refresh`. Each updates the admin folder from the
+// cluster, and returns the lines that tell the operator what to do next. A new machine joins by
+// being started, so only `remove` changes the cluster itself.
 
-import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
-import { type ConfigView, ShardmasterClient } from '../../server/client/clerk.ts'
-import { readSecret } from '../../server/credentials/secrets.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { addNextCa, dropOldCas, readBundle, switchToNextCa } from './authority.ts'
-import { ADD_FLAGS, INIT_FLAGS, REMOVE_FLAGS, RENEW_FLAGS, REPLACE_FLAGS } from './deploy-flags.ts'
-import { BACKUP_TOKEN_FILE, DeploymentFolder } from './folder.ts'
-import { quoted } from './machine-env.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import {
-  groupUrls,
-  machineOf,
-  type Plan,
-  serviceUrl,
-  urlOf,
-  withGroups,
-  withReplicas,
-} from './plan.ts'
-import { processesOf } from './processes.ts'
+  type FleetView,
+  MACHINE_SILENT_MS,
+  type MachineView,
+} from '../../server/shardmaster/fleet/view.ts'
+import { checkGrowth, checkMajorities, type GroupSize, refuseKnown } from './checks.ts'
+import {
+  askCluster,
+  askClusterIfUp,
+  type ClusterState,
+  type LastKnownState,
+  stateOf,
+  withCluster,
+} from './cluster.ts'
+import {
+  ADD_FLAGS,
+  type AddOptions,
+  type HostInZone,
+  REFRESH_FLAGS,
+  REMOVE_FLAGS,
+  REPLACE_FLAGS,
+  type ReplaceOptions,
+} from './deploy-flags.ts'
+import { DeploymentFolder } from './folder.ts'
+import { dealReplicas, foundingWarnings, nextGids } from './founding.ts'
+import {
+  addReplicaLines,
+  changeLines,
+  type Lines,
+  removeReplicaLines,
+  shardctl,
+  startLines,
+} from './instructions.ts'
+import { quoted } from './machine-env.ts'
+import { firstStartIn, urlsOf } from './machine-files.ts'
+import { gidsOf, groupUrls, type Machine, type ManagedPlan, machineOf } from './plan.ts'
+import { addUnmanaged, removeUnmanaged, replaceUnmanaged } from './unmanaged/commands.ts'
 
-type Lines = readonly string[]
+type KnownState = ClusterState | LastKnownState
 
-export function init(argv: Lines): Lines {
-  const {
-    machines: hosts,
-    out,
-    groups,
-    replicas: size,
-    ...settings
-  } = parseFlags('shardglass init', INIT_FLAGS, argv)
-  const cluster = settings.cluster ?? `shardglass-${randomBytes(3).toString('hex')}`
-  const empty: Plan = { format: 1, ...settings, cluster, lastGid: 0, machines: [] }
-  const folder = new DeploymentFolder(out)
-  refuseKnown(folder, empty, hosts)
-  const count = groups ?? Math.max(2, Math.ceil(hosts.length / size))
-  const plan = withGroups(empty, { hosts, count, size, shardmasters: null })
-  folder.create(plan)
-  if (size < 3) folder.warnings.add('a group of fewer than 3 replicas tolerates no failure')
-  return [
-    ...startLines(folder, plan, hosts),
-    `Then: ${shardctl(folder)} status`,
-    `Dashboard: ${serviceUrl(plan, 'dashboard')}, with the token in ${join(folder.admin, 'admin.token')}`,
-    `Backups: install ${join(folder.admin, 'backup')} on a machine outside the cluster.`,
-    `Alerts: add your receivers to ${join(folder.admin, 'prometheus/alertmanager.yml')}.`,
-    `Keep ${folder.admin} safe and off the machines: it has the CA's key.`,
-    ...changeLines(folder),
-  ]
-}
+/** `remove` waits this long for the controller, which needs a few steps for an empty machine. */
+const RETIREMENT_WAIT_MS = 20_000
+const POLL_MS = 250
 
 export async function add(argv: Lines): Promise<Lines> {
-  const {
-    machines: hosts,
-    out,
-    groups: count,
-    replicas: size,
-    extend,
-  } = parseFlags('shardglass add', ADD_FLAGS, argv)
-  if (count !== undefined && extend !== undefined)
-    throw new Refusal('give --groups or --extend, not both')
-  const folder = new DeploymentFolder(out)
-  const previous = folder.readPlan()
-  refuseKnown(folder, previous, hosts)
-  if (count !== undefined) {
-    const members = await membersOf(folder, previous)
-    const lastGid = Math.max(previous.lastGid, ...Object.keys(members).map(Number))
-    const plan = withGroups(
-      { ...previous, lastGid },
-      { hosts, count, size, shardmasters: members[0] ?? [] },
-    )
-    folder.update(previous, plan)
-    return [
-      ...startLines(folder, plan, hosts),
-      'The new groups join by themselves.',
-      ...changeLines(folder),
-    ]
+  const options = parseFlags('shardglass add', ADD_FLAGS, argv)
+  const { groups, extend, spare } = options
+  if ([groups !== undefined, extend !== undefined, spare].filter(Boolean).length > 1) {
+    throw new Refusal('give only one of --groups, --extend and --spare')
   }
-  const all = previous.machines.flatMap(({ replicas }) => replicas.map(({ gid }) => gid))
-  const gids = extend ?? [...new Set(all)]
-  const plan = withReplicas(previous, hosts, gids)
-  folder.update(previous, plan)
-  const commands = hosts.flatMap(host =>
-    gids.map(
-      gid => `  ${shardctl(folder)} members add ${gid} ${quoted(urlOf(plan, host, gid))} --wait`,
-    ),
-  )
-  return [
-    ...startLines(folder, plan, hosts),
-    'Then add the replicas:',
-    ...commands,
-    ...changeLines(folder),
-  ]
+  const folder = new DeploymentFolder(options.out)
+  const plan = folder.readPlan()
+  const lines = await (plan.format === 1
+    ? addUnmanaged(folder, plan, options)
+    : (groups === undefined ? addMachines : addGroups)(folder, plan, options))
+  return [...lines, ...changeLines(folder)]
 }
 
-/** The successor's replicas take the ids of the old ones, and register their address by themselves. */
 export async function replace(argv: Lines): Promise<Lines> {
-  const { machine, with: host, out } = parseFlags('shardglass replace', REPLACE_FLAGS, argv)
-  const folder = new DeploymentFolder(out)
-  const previous = folder.readPlan()
-  const old = machineOf(previous, machine)
-  if (host !== machine) refuseKnown(folder, previous, [host])
-  const members = old.replicas.some(({ id }) => id === null)
-    ? await membersOf(folder, previous)
-    : {}
-  const replicas = old.replicas.map(({ gid, id: known }) => {
-    if (groupUrls(previous, gid).length < 3) {
-      throw new Refusal(
-        `group ${gid} has no majority without ${machine}: add the new machine, then remove this one`,
-      )
-    }
-    const id = known ?? members[gid]?.indexOf(urlOf(previous, machine, gid)) ?? -1
-    if (id < 0)
-      throw new Refusal(`${machine} is not a member of group ${gid}: use remove, then add`)
-    return { gid, id, bootstrap: null }
-  })
-  const machines = previous.machines.map(one => (one === old ? { host, replicas } : one))
-  const plan = { ...previous, machines }
-  folder.update(previous, plan)
-  return [
-    `Stop the old ${machine} for good.`,
-    ...startLines(folder, plan, [host]),
-    `It is done when this lists ${host} as a voter in each of its groups: ${shardctl(folder)} members`,
-    ...changeLines(folder),
-  ]
+  const options = parseFlags('shardglass replace', REPLACE_FLAGS, argv)
+  const folder = new DeploymentFolder(options.out)
+  const plan = folder.readPlan()
+  const lines = await (plan.format === 1
+    ? replaceUnmanaged(folder, plan, options)
+    : replaceMachine(folder, plan, options))
+  return [...lines, ...changeLines(folder)]
 }
 
 export async function remove(argv: Lines): Promise<Lines> {
   const { machine, out } = parseFlags('shardglass remove', REMOVE_FLAGS, argv)
   const folder = new DeploymentFolder(out)
-  const previous = folder.readPlan()
-  const old = machineOf(previous, machine)
-  const members = await membersOf(folder, previous)
-  const commands = old.replicas.flatMap(({ gid }) => {
-    const id = members[gid]?.indexOf(urlOf(previous, machine, gid)) ?? -1
-    return id < 0 ? [] : [`  ${shardctl(folder)} members remove ${gid}/${id} --wait`]
-  })
-  if (commands.length > 0) {
-    throw new Refusal([`${machine} still has replicas; remove them first:`, ...commands].join('\n'))
-  }
-  folder.update(previous, { ...previous, machines: previous.machines.filter(one => one !== old) })
-  return [
-    `${machine} is no longer part of the deployment. Its folder was not deleted.`,
-    ...changeLines(folder),
-  ]
-}
-
-const AFTER_RENEWAL = {
-  none: [],
-  add: ['Give admin/ca.crt to all clients. When everybody has it, run renew --ca switch.'],
-  switch: ['When every machine has its new certificate, run renew --ca drop.'],
-  drop: ['Give admin/ca.crt to all clients, so that they stop trusting the old CA.'],
-}
-
-export function renew(argv: Lines): Lines {
-  const { out, days, newKeys, ca } = parseFlags('shardglass renew', RENEW_FLAGS, argv)
-  const folder = new DeploymentFolder(out)
   const plan = folder.readPlan()
-  if (ca === 'add') addNextCa(folder.admin)
-  if (ca === 'switch') switchToNextCa(folder.admin)
-  if (ca === 'drop')
-    dropOldCas(
-      folder.admin,
-      plan.machines.map(({ host }) => join(out, host, 'tls/node.crt')),
+  const lines = await (plan.format === 1
+    ? removeUnmanaged(folder, plan, machine)
+    : removeMachine(folder, plan, machine))
+  return [...lines, ...changeLines(folder)]
+}
+
+export async function refresh(argv: Lines): Promise<Lines> {
+  const folder = new DeploymentFolder(parseFlags('shardglass refresh', REFRESH_FLAGS, argv).out)
+  const previous = folder.readPlan()
+  if (previous.format === 1) {
+    throw new Refusal('this cluster does not know its machines: run shardglass convert first')
+  }
+  const { plan } = await askCluster(folder, previous)
+  folder.update(previous, plan)
+  const names = plan.machines.map(({ name }) => name)
+  return [`${folder.admin} lists these machines: ${names.join(', ')}`, ...changeLines(folder)]
+}
+
+/** Adds machines that start empty, and get replicas from the controller or from `members add`. */
+async function addMachines(
+  folder: DeploymentFolder,
+  previous: ManagedPlan,
+  { machines, extend, spare: isFilled }: AddOptions,
+): Promise<Lines> {
+  const state = await askClusterIfUp(folder, previous)
+  const names = machines.map(({ host }) => host)
+  refuseKnown(folder, state.plan, names)
+  const existing = state.members ? Object.keys(state.members).map(Number) : gidsOf(state.plan)
+  const gids = isFilled ? [] : [...(extend ?? existing)]
+  checkGrowth(gids, names.length, groupSizeIn(state))
+  const added = machines.map(one => ({ ...newMachine(state.plan, one), isFilled, gids }))
+  const plan = { ...state.plan, machines: [...state.plan.machines, ...added] }
+  const firstStarts = new Map(names.map(name => [name, null]))
+  folder.update(previous, plan, { newMachines: { seeds: seedsIn(state), firstStarts } })
+  const next = isFilled
+    ? [`The cluster then moves replicas there by itself: ${shardctl(folder)} machines`]
+    : addReplicaLines(folder, plan, names)
+  return [...startLines(folder, plan, names), ...next]
+}
+
+async function addGroups(
+  folder: DeploymentFolder,
+  previous: ManagedPlan,
+  { machines, groups: count = 0, replicas: size }: AddOptions,
+): Promise<Lines> {
+  const names = machines.map(({ host }) => host)
+  const state = await askCluster(folder, previous)
+  refuseKnown(folder, state.plan, names)
+  const empty = machines.map(one => newMachine(state.plan, one))
+  const groups = dealReplicas(empty, nextGids(state.plan.lastGid, count), size)
+  const added = empty.map(machine => {
+    const gids = groups.flatMap(({ gid, members }) => (members.includes(machine) ? [gid] : []))
+    return { ...machine, gids }
+  })
+  const lastGid = state.plan.lastGid + count
+  const plan = { ...state.plan, lastGid, machines: [...state.plan.machines, ...added] }
+  const urls = { 0: state.members[0] ?? [], ...urlsOf(groups) }
+  const firstStarts = new Map(added.map(one => [one.name, firstStartIn(urls, one)]))
+  folder.update(previous, plan, { newMachines: { seeds: seedsIn(state), firstStarts } })
+  for (const warning of foundingWarnings(groups)) folder.warnings.add(warning)
+  return [...startLines(folder, plan, names), 'The new groups join by themselves.']
+}
+
+/**
+ * Writes a folder whose first start orders the replacement. The old machine stays in the plan until
+ * the cluster has retired it, so naming the wrong one changes nothing.
+ */
+async function replaceMachine(
+  folder: DeploymentFolder,
+  previous: ManagedPlan,
+  { machine: name, with: target }: ReplaceOptions,
+): Promise<Lines> {
+  const state = await askClusterIfUp(folder, previous)
+  if (isRetired(state, name)) throw new Refusal(`${name} is retired already: use add --spare`)
+  const old = machineOf(state.plan, name)
+  const isInPlace = target.host === name
+  if (!isInPlace) refuseKnown(folder, state.plan, [target.host])
+  checkMajorities(old, groupSizeIn(state))
+  const zone = target.zone || old.zone
+  const successor = isInPlace
+    ? { ...old, zone }
+    : { ...newMachine(state.plan, target), zone, isFilled: old.isFilled, gids: old.gids }
+  const machines = isInPlace
+    ? state.plan.machines.map(one => (one === old ? successor : one))
+    : [...state.plan.machines, successor]
+  const plan = { ...state.plan, machines }
+  const seeds = seedsIn(state)
+  const records = state.fleet && recordsOf(state.fleet, name)
+  // The controller cannot replace a machine that has never run an agent.
+  const members = records?.length === 0 ? state.members : null
+  const firstStart = members
+    ? firstStartIn(members, { ...successor, services: old.services })
+    : { replicas: [], services: [], replaces: name, shardmasters: [...seeds] }
+  const firstStarts = new Map([[successor.name, firstStart]])
+  folder.update(previous, plan, { newMachines: { seeds, firstStarts } })
+  if (records?.some(({ last, silentMs }) => last !== null && silentMs < MACHINE_SILENT_MS)) {
+    folder.warnings.add(
+      `${name} is running: nothing moves until it stops. Is it the right machine?`,
     )
-  const renewal = ca === 'add' || ca === 'drop' ? 'nothing' : 'certificates'
-  folder.update(plan, { ...plan, days: days ?? plan.days }, newKeys ? 'keys' : renewal)
+  }
   return [
-    `Copy ${join(out, 'MACHINE/tls')} to each machine. Its processes reload it within 5 s.`,
-    ...changeLines(folder),
-    ...AFTER_RENEWAL[ca ?? 'none'],
+    `Stop the old ${name} for good.`,
+    ...startLines(folder, plan, [successor.name]),
+    ...(members && !isInPlace ? manualReplacementLines(folder, members, old, successor) : []),
+    `It is done when this lists ${successor.name} as a voter in each of its groups: ${shardctl(folder)} members`,
+    ...(isInPlace || members ? [] : afterReplacementLines(folder, name, successor.name)),
   ]
 }
 
-function refuseKnown(folder: DeploymentFolder, { machines }: Plan, hosts: Lines): void {
-  if (hosts.includes('admin'))
-    throw new Refusal('a machine cannot be called admin: use its full name')
-  const known = machines.find(({ host }) => hosts.includes(host))
-  if (known !== undefined) throw new Refusal(`${known.host} is a machine of this cluster already`)
-  folder.refuseExisting(hosts)
-}
-
-/** Replica ids are the running cluster's to assign. */
-async function membersOf({ admin }: DeploymentFolder, plan: Plan): Promise<ConfigView['groups']> {
-  const token = readSecret(join(admin, 'admin.token'))
-  const client = new ShardmasterClient({
-    shardmasters: groupUrls(plan, 0),
-    token,
-    ca: readBundle(admin),
-  })
-  try {
-    const { groups, addresses = {} } = await client.query()
-    const all = { 0: (await client.members())[0] ?? [], ...groups }
-    return Object.fromEntries(
-      Object.entries(all).map(([gid, urls]) => [gid, addresses[gid] ?? urls]),
-    )
-  } catch (error) {
-    const cause = error instanceof Error ? error.message : String(error)
-    throw new Refusal(`cannot ask the cluster for its members: ${cause}`)
-  } finally {
-    await client.close()
-  }
-}
-
-function startLines({ path }: DeploymentFolder, plan: Plan, hosts: Lines): Lines {
-  const rows = hosts.map(host => {
-    const names = processesOf(plan, machineOf(plan, host)).map(({ name }) => name)
-    return `  ${join(path, host)}  ${names.join(', ')}`
+function manualReplacementLines(
+  folder: DeploymentFolder,
+  members: ClusterState['members'],
+  old: Machine,
+  successor: Machine,
+): Lines {
+  const commands = firstStartIn(members, old).replicas.map(({ gid, replica }) => {
+    const url = quoted(urlAt(successor, gid))
+    return `  ${shardctl(folder)} members replace ${gid}/${replica} ${url} --wait`
   })
   return [
-    'Copy each folder to its machine, and start it there with: shardglass run FOLDER',
-    ...rows,
+    `${old.name} has never run an agent, so then move its replicas yourself:`,
+    ...commands,
+    `  shardglass remove --machine ${old.name} --out ${quoted(folder.path)}`,
   ]
 }
 
-function changeLines(folder: DeploymentFolder): Lines {
-  const { path, changed, warnings } = folder
-  const lines = [...warnings].map(text => `warning: ${text}`)
-  const hosts = changed.flatMap(file => /^(.*)\/Procfile$/.exec(file)?.[1] ?? [])
-  if (hosts.length > 0) {
-    lines.push(
-      `Afterwards copy the new Procfile and units to ${hosts.join(', ')}, and restart one machine at a time.`,
-    )
-  }
-  for (const part of ['admin/prometheus', 'admin/grafana', 'admin/backup']) {
-    if (changed.some(file => file.startsWith(part)))
-      lines.push(`${join(path, part)} has changed: install it again.`)
-  }
-  // Earlier releases wrote none, and the machines' tokens files are never changed.
-  const token = join(path, BACKUP_TOKEN_FILE)
-  if (!existsSync(token)) {
-    lines.push(
-      'The backup job needs a token. Once the cluster is upgraded, run:',
-      `  (umask 077; ${shardctl(folder)} token create backup --role backup > ${quoted(token)})`,
-    )
-  }
-  return lines
+function afterReplacementLines(folder: DeploymentFolder, old: string, successor: string): Lines {
+  const out = `--out ${quoted(folder.path)}`
+  return [
+    `Then update the addresses in ${folder.admin}: shardglass refresh ${out}`,
+    `To undo it before ${successor} is admitted, stop it, delete its folder, and run: shardglass remove --machine ${successor} ${out}`,
+    `To undo it later, until ${old} is retired: ${shardctl(folder)} machine recommission ${old}`,
+  ]
 }
 
-function shardctl({ admin }: DeploymentFolder): string {
-  return `shardctl --context ${quoted(admin)}`
+function removeMachine(
+  folder: DeploymentFolder,
+  previous: ManagedPlan,
+  name: string,
+): Promise<Lines> {
+  return withCluster(folder, previous, `remove ${name}`, async client => {
+    let state = await stateOf(client, previous)
+    if (!isRetired(state, name)) {
+      const commands = removeReplicaLines(folder, state.members, machineOf(state.plan, name))
+      const isRegistered = recordsOf(state.fleet, name).length > 0
+      if (commands.length > 0) {
+        const alternative = `or let the cluster move them to other machines:\n  ${shardctl(folder)} machine decommission ${name}`
+        const lines = [`${name} still has replicas; remove them first:`, ...commands]
+        throw new Refusal([...lines, ...(isRegistered ? [alternative] : [])].join('\n'))
+      }
+      if (isRegistered) state = await retire(client, state.plan, name)
+    }
+    if (recordsOf(state.fleet, name).length > 0) {
+      folder.update(previous, state.plan)
+      return [
+        `${name} is being decommissioned. Keep it running until it is retired: ${shardctl(folder)} machines`,
+      ]
+    }
+    const machines = state.plan.machines.filter(one => one.name !== name)
+    folder.update(previous, { ...state.plan, machines })
+    return [`${name} is no longer part of the deployment. Its folder was not deleted.`]
+  })
+}
+
+/** Returns the state once the machine is retired, or when the wait is over. */
+async function retire(
+  client: ShardmasterClient,
+  plan: ManagedPlan,
+  name: string,
+): Promise<ClusterState> {
+  await client.changeMachines({ op: 'decommission', name })
+  const deadline = performance.now() + RETIREMENT_WAIT_MS
+  for (;;) {
+    const state = await stateOf(client, plan)
+    if (recordsOf(state.fleet, name).length === 0 || performance.now() >= deadline) return state
+    await sleep(POLL_MS)
+  }
+}
+
+function newMachine({ basePort, revision }: ManagedPlan, { host, zone }: HostInZone): Machine {
+  return {
+    name: host,
+    host,
+    basePort,
+    zone,
+    isFilled: false,
+    gids: [],
+    services: [],
+    since: revision,
+  }
+}
+
+/** The registry's records of that name, without the retired ones. */
+function recordsOf({ machines }: FleetView, name: string): readonly MachineView[] {
+  return machines.filter(one => one.name === name && one.state !== 'retired')
+}
+
+function isRetired({ plan, fleet }: KnownState, name: string): boolean {
+  const isNamed = (one: { readonly name: string }): boolean => one.name === name
+  return fleet !== null && fleet.machines.some(isNamed) && !plan.machines.some(isNamed)
+}
+
+function groupSizeIn({ plan, members }: KnownState): GroupSize {
+  return gid => (members ? (members[gid] ?? []) : groupUrls(plan, gid)).filter(Boolean).length
+}
+
+function seedsIn({ plan, members }: KnownState): readonly string[] {
+  return (members?.[0] ?? groupUrls(plan, 0)).filter(Boolean)
 }

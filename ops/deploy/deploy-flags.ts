@@ -1,4 +1,4 @@
-// Flags of `shardglass init`, `add`, `replace`, `remove` and `renew`.
+// Flags of `shardglass init`, `add`, `replace`, `remove`, `refresh`, `convert` and `renew`.
 
 import { isIP } from 'node:net'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
@@ -10,28 +10,38 @@ import {
   path,
   valueKind,
 } from '../../server/process/flag-values.ts'
-import { flag, repeated, toggle } from '../../server/process/flags.ts'
+import { flag, type OptionsOf, repeated, toggle } from '../../server/process/flags.ts'
+import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
+import { MANAGED_GID_MAX } from '../../server/shardmaster/fleet/ports.ts'
 import { CA_DAYS } from './openssl.ts'
-import { GROUPS_MAX, parseHost, REPLICAS_MAX } from './plan.ts'
+import { parseHost, REPLICAS_MAX } from './plan.ts'
 
+/** `zone` is '' if none was given. */
+export type HostInZone = { readonly host: string; readonly zone: string }
+
+const ZONE = `an optional @ZONE of up to ${ZONE_CHARS_MAX} characters of A-Z a-z 0-9 . _ -`
 const host = valueKind('a host name or IP address, without a port', parseHost)
+const hostInZone = valueKind(
+  `a host name or IP address, without a port and with ${ZONE}`,
+  parseHostInZone,
+)
 const hosts = listKind(
-  'a list of different host names or IP addresses, without ports',
-  parseHost,
-  areDistinct,
+  `a list of different host names or IP addresses, without ports and each with ${ZONE}`,
+  parseHostInZone,
+  items => areDistinct(items.map(({ host }) => host)),
 )
 const gids = listKind(
   'a list of different group ids',
   item => (/^\d+$/.test(item) ? Number(item) : null),
   areDistinct,
 )
-const groupCount = integer(1, GROUPS_MAX).optional()
+const groupCount = integer(1, MANAGED_GID_MAX).optional()
 const days = integer(1, CA_DAYS)
 
 const out = flag('<dir>', "the deployment's folder", path)
 const machines = repeated(
   'all',
-  flag('<list>', 'names or addresses at which the new machines are reached', hosts),
+  flag('<list>', 'names or addresses of the new machines, each as HOST or HOST@ZONE', hosts),
 )
 const replicas = flag(
   '<n>',
@@ -78,17 +88,27 @@ export const ADD_FLAGS = {
       gids.optional(),
     ),
   ),
+  spare: toggle('or let the cluster move replicas to the machines'),
 }
 
 export const REMOVE_FLAGS = {
-  machine: repeated('refused', flag('<host>', 'the machine that goes', host)),
+  machine: repeated('refused', flag('<host>', 'the machine to take out', host)),
   out,
 }
 
 export const REPLACE_FLAGS = {
   ...REMOVE_FLAGS,
-  with: repeated('refused', flag('<host>', 'its successor, which may have the same address', host)),
+  with: repeated(
+    'refused',
+    flag('<host>', 'its successor, as HOST or HOST@ZONE; may have the same address', hostInZone),
+  ),
 }
+
+export const REFRESH_FLAGS = { out }
+export const CONVERT_FLAGS = { out }
+
+export type AddOptions = OptionsOf<typeof ADD_FLAGS>
+export type ReplaceOptions = OptionsOf<typeof REPLACE_FLAGS>
 
 // Only the command line can ask for a secret to be replaced.
 export const RENEW_FLAGS = {
@@ -103,6 +123,12 @@ export const RENEW_FLAGS = {
     ),
     hasVariable: false,
   }),
+}
+
+function parseHostInZone(text: string): HostInZone | null {
+  const [, hostText = '', zone = ''] = /^([^@]+)(?:@([\w.-]+))?$/.exec(text) ?? []
+  const host = parseHost(hostText)
+  return host === null || zone.length > ZONE_CHARS_MAX ? null : { host, zone }
 }
 
 function areDistinct(items: readonly unknown[]): boolean {

@@ -1,24 +1,42 @@
-// A deployment's folder: admin/, and one folder per machine. Derived files follow the plan; a secret
-// is written only where there is none, or on request.
+// A deployment's folder: admin/, and one folder per machine. Derived files follow the plan. A secret
+// or a machine.json is written only if it is missing, or on request.
 
 import { X509Certificate } from 'node:crypto'
-import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+} from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import * as z from 'zod'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
-import { describe, Refusal } from '../../server/process/lifecycle.ts'
-import { readTextFile } from '../../server/process/text-file.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
+import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
+import { machineFile, SUPERVISOR_FILES } from './machine-files.ts'
 import { createCa, DAY_MS, issueCertificate } from './openssl.ts'
-import { PLAN, type Plan } from './plan.ts'
-import { processesOf, supervisorFiles } from './processes.ts'
+import { groupUrls, type Machine, type ManagedPlan, machinesOf, PLAN, type Plan } from './plan.ts'
+import { unmanagedFiles } from './unmanaged/processes.ts'
 
 /** What to replace although it exists. */
 export type Renewal = 'nothing' | 'certificates' | 'keys'
+
+/** The machines that get a new machine.json. */
+export type NewMachines = {
+  /** The shardmasters' base URLs. */
+  readonly seeds: readonly string[]
+  /** By name; null for a machine that starts without orders. */
+  readonly firstStarts: ReadonlyMap<string, FirstStartFile | null>
+}
+
+export type UpdateOptions = { readonly renewal?: Renewal; readonly newMachines?: NewMachines }
 
 const PLAN_FILE = 'admin/cluster.json'
 export const BACKUP_TOKEN_FILE = 'admin/backup/backup.token'
@@ -48,22 +66,24 @@ export class DeploymentFolder {
     const file = join(this.path, PLAN_FILE)
     if (!existsSync(file))
       throw new Refusal(`${file} does not exist: --out must be the folder that init wrote`)
-    try {
-      return PLAN.parse(JSON.parse(readTextFile(file)))
-    } catch (error) {
-      const cause = error instanceof z.ZodError ? z.prettifyError(error) : describe(error)
-      throw new Refusal(`cannot read ${file}: ${cause.replace(/\s+/g, ' ')}`)
-    }
+    return readJsonFile(file, PLAN)
   }
 
   refuseExisting(names: readonly string[]): void {
+    if (names.includes('admin'))
+      throw new Refusal('a machine cannot be called admin: use its full name')
+    this.refuseTaken(names)
+  }
+
+  private refuseTaken(names: readonly string[]): void {
     const taken = names.map(name => join(this.path, name)).find(path => existsSync(path))
     if (taken === undefined) return
     throw new Refusal(`${taken} exists already and may hold secrets or data: nothing was written`)
   }
 
-  create(plan: Plan): void {
-    this.refuseExisting(['admin', ...plan.machines.map(({ host }) => host)])
+  create(plan: ManagedPlan, newMachines: NewMachines): void {
+    this.refuseTaken(['admin'])
+    this.refuseExisting(plan.machines.map(({ name }) => name))
     const ca = createCa()
     mkdirSync(this.path, { recursive: true, mode: 0o700 })
     // Fails for the second of two concurrent runs.
@@ -76,25 +96,43 @@ export class DeploymentFolder {
     this.write('admin/ca.key', ca.key)
     this.write('admin/ca.crt', ca.cert)
     this.write('admin/peer.token', `${newToken()}\n`)
-    this.write('admin/tokens.json', `${JSON.stringify(tokens, null, 2)}\n`)
-    this.update(plan, plan)
+    this.write('admin/tokens.json', jsonText(tokens))
+    this.update(plan, plan, { newMachines })
   }
 
   /** Everything is prepared before the first write, so a failure of openssl changes nothing. */
-  update(previous: Plan, plan: Plan, renewal: Renewal = 'nothing'): void {
-    const credentials = plan.machines.flatMap(({ host }) =>
-      below(host, this.credentials(host, plan.days, renewal)),
+  update(previous: Plan, plan: Plan, options: UpdateOptions = {}): void {
+    const { renewal = 'nothing', newMachines } = options
+    const planText = jsonText(PLAN.parse(plan))
+    const credentials = machinesOf(plan).flatMap(one =>
+      below(one.name, this.credentials(one, plan.days, renewal)),
     )
     const [before, after] = [derivedFiles(previous), derivedFiles(plan)]
     for (const [path, text] of credentials) this.write(path, text)
     for (const job of ['prometheus', 'backup'])
       this.write(`admin/${job}/ca.crt`, readBundle(this.admin))
+    if (plan.format === 2) this.writeMachineFiles(plan, newMachines)
     for (const [path, text] of after) this.writeDerived(path, text, before.get(path))
-    this.write(PLAN_FILE, `${JSON.stringify(PLAN.parse(plan), null, 2)}\n`)
+    // A conversion ends the units of single processes. A machine that is gone keeps its folder.
+    if (previous.format !== plan.format) {
+      for (const [path, text] of before) if (!after.has(path)) this.removeDerived(path, text)
+    }
+    this.write(PLAN_FILE, planText)
   }
 
-  private credentials(host: string, days: number, renewal: Renewal): Record<string, string> {
-    const stored = (name: string): string | undefined => this.read(join(host, name))
+  private writeMachineFiles(plan: ManagedPlan, newMachines: NewMachines | undefined): void {
+    const seeds = newMachines?.seeds ?? groupUrls(plan, 0)
+    for (const machine of plan.machines) {
+      const path = join(machine.name, FILES.machine)
+      const firstStart = newMachines?.firstStarts.get(machine.name)
+      if (firstStart === undefined && this.read(path) !== undefined) continue
+      if (firstStart) this.write(join(machine.name, FILES.firstStart), jsonText(firstStart))
+      this.write(path, jsonText(machineFile(plan, machine, seeds)))
+    }
+  }
+
+  private credentials(machine: Machine, days: number, renewal: Renewal): Record<string, string> {
+    const stored = (name: string): string | undefined => this.read(join(machine.name, name))
     const files: Record<string, string> = { 'tls/ca.crt': readBundle(this.admin) }
     if (stored('.env') === undefined) files['.env'] = ENV
     for (const name of ['peer.token', 'tokens.json']) {
@@ -108,11 +146,11 @@ export class DeploymentFolder {
       const date = new Date(caEnd).toISOString()
       this.warnings.add(`the CA is valid only until ${date}: replace it with renew --ca add`)
     }
-    const issued = issueCertificate(ca, host, { days, key })
+    const issued = issueCertificate(ca, machine.host, { days, key })
     return { ...files, 'tls/node.key': issued.key, 'tls/node.crt': issued.cert }
   }
 
-  /** An operator's edit stays until the plan changes that file, and is then kept beside it. */
+  /** An operator's edit stays until the plan changes that file, and is then kept as `.bak`. */
   private writeDerived(path: string, text: string, previous: string | undefined): void {
     const stored = this.read(path)
     if (text === stored) return
@@ -127,7 +165,7 @@ export class DeploymentFolder {
     this.write(path, text)
   }
 
-  /** An edit cannot be told from an earlier release's output, such as outdated alert rules: say so once. */
+  /** Writes `.new` beside a file that was edited, or is an earlier release's output, and warns once. */
   private offer(path: string, text: string): void {
     if (!path.startsWith('admin/') || this.read(`${path}.new`) === text) return
     const file = join(this.path, path)
@@ -136,6 +174,15 @@ export class DeploymentFolder {
     this.warnings.add(
       `${file} was edited, or written by an earlier release: compare it with ${basename(file)}.new`,
     )
+  }
+
+  /** Deletes a derived file that the plan no longer has. An edited one is kept as `.bak`. */
+  private removeDerived(path: string, previous: string): void {
+    const [stored, file] = [this.read(path), join(this.path, path)]
+    if (stored === undefined) return
+    if (stored === previous) return rmSync(file)
+    renameSync(file, `${file}.bak`)
+    this.warnings.add(`${file} was edited, and is no longer used: it is now ${basename(file)}.bak`)
   }
 
   private read(path: string): string | undefined {
@@ -155,10 +202,15 @@ export class DeploymentFolder {
 }
 
 function derivedFiles(plan: Plan): ReadonlyMap<string, string> {
-  const machines = plan.machines.flatMap(one =>
-    below(one.host, supervisorFiles(processesOf(plan, one))),
-  )
+  const machines =
+    plan.format === 1
+      ? plan.machines.flatMap(one => below(one.host, unmanagedFiles(plan, one)))
+      : plan.machines.flatMap(({ name }) => below(name, SUPERVISOR_FILES))
   return new Map([...machines, ...below('admin', adminFiles(plan))])
+}
+
+function jsonText(value: unknown): string {
+  return `${JSON.stringify(value, null, 2)}\n`
 }
 
 function below(folder: string, files: Record<string, string>): (readonly [string, string])[] {

@@ -1,31 +1,26 @@
-// Which replicas run on which machine, and on which ports. Kept as admin/cluster.json; everything
-// else in a deployment's folder but its secrets is derived from it.
+// What a deployment's admin folder knows about its cluster, kept as admin/cluster.json. The files
+// for shardctl, the backup job and Prometheus are derived from it.
+//
+// The cluster's registry is the list of machines. The plan holds its last known copy, for commands
+// that run while the cluster is down, and the machines that have a folder but have not started yet.
 
 import { isIPv6 } from 'node:net'
 import * as z from 'zod'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
+import { MANAGED_GID_MAX, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { SERVICES, type Service } from '../../server/shardmaster/fleet/registry.ts'
+import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
 
-/** Each has a port between base + 100 and the archive's. */
-export const GROUPS_MAX = 99
 export const REPLICAS_MAX = 9
 
-const replica = z.strictObject({
-  gid: z.int().min(0).max(GROUPS_MAX),
-  /** Null: the cluster assigns it, and the node looks it up by its address. */
-  id: z.int().nullable(),
-  /** URLs by replica id with which the group was created; null for a replica that joins later. */
-  bootstrap: z
-    .strictObject({ peers: z.array(z.string()), shardmasters: z.array(z.string()) })
-    .nullable(),
-})
+const gid = z.int().min(0).max(MANAGED_GID_MAX)
 const host = z.string().refine(text => parseHost(text) === text)
-const machine = z.strictObject({ host, replicas: z.array(replica) })
 
-export const PLAN = z.strictObject({
-  format: z.literal(1),
+const settings = {
   cluster: z.string(),
+  /** Of new machines. */
   basePort: z.int(),
   shards: z.int(),
   /** Validity of new certificates. */
@@ -33,16 +28,57 @@ export const PLAN = z.strictObject({
   bind: z.string().nullable(),
   /** Group ids are not used twice. */
   lastGid: z.int(),
-  /** The first one also runs the archive and the dashboard. */
+}
+
+const machine = z.strictObject({
+  /** Also the name of its folder. */
+  name: z.string().refine(isFolderName),
+  host,
+  basePort: z.int(),
+  zone: z.string(),
+  isFilled: z.boolean(),
+  /** The groups of which it has a replica, or is about to get one. */
+  gids: z.array(gid),
+  services: z.array(z.enum(SERVICES)),
+  /** The registry's revision when it was listed. An earlier retirement was of a namesake. */
+  since: z.int(),
+})
+
+const managedPlan = z.strictObject({
+  format: z.literal(2),
+  ...settings,
+  /** The registry's revision when the cluster last responded. */
+  revision: z.int(),
   machines: z.array(machine),
 })
 
-export type Plan = z.infer<typeof PLAN>
-export type Machine = z.infer<typeof machine>
-/** A group id, 0 for the shardmasters, or one of the two services. */
-export type Service = number | 'archive' | 'dashboard'
+const unmanagedReplica = z.strictObject({
+  gid,
+  /** Null: the cluster assigns it, and the node looks it up by its address. */
+  id: z.int().nullable(),
+  /** URLs by replica id with which the group was created; null for a replica that joins later. */
+  bootstrap: z
+    .strictObject({ peers: z.array(z.string()), shardmasters: z.array(z.string()) })
+    .nullable(),
+})
 
-/** One spelling of a host at which a replica may be, without brackets; null if it is none. */
+/** Written by release 0.3.0, whose machines have no agent: this is their only list. */
+const unmanagedPlan = z.strictObject({
+  format: z.literal(1),
+  ...settings,
+  /** The first one also runs the archive and the dashboard. */
+  machines: z.array(z.strictObject({ host, replicas: z.array(unmanagedReplica) })),
+})
+
+export const PLAN = z.discriminatedUnion('format', [unmanagedPlan, managedPlan])
+
+export type Plan = z.infer<typeof PLAN>
+export type ManagedPlan = z.infer<typeof managedPlan>
+export type UnmanagedPlan = z.infer<typeof unmanagedPlan>
+export type Machine = z.infer<typeof machine>
+export type UnmanagedMachine = UnmanagedPlan['machines'][number]
+
+/** Returns the canonical spelling of a host, without brackets; null if no replica may be there. */
 export function parseHost(text: string): string | null {
   const bare = text.replace(/^\[(.*)\]$/, '$1')
   if (!isIPv6(bare) && !/^[\w.-]+$/.test(bare)) return null
@@ -51,82 +87,80 @@ export function parseHost(text: string): string | null {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
-export function portOf({ basePort }: Plan, service: Service): number {
-  if (typeof service === 'string') return basePort + { archive: 200, dashboard: 300 }[service]
-  return basePort + (service === 0 ? 1 : 100 + service)
+/** Whether a machine's name is safe as the name of a folder beside `admin`. */
+export function isFolderName(name: string): boolean {
+  return /^[\w:][\w.:-]*$/.test(name) && name !== 'admin'
 }
 
-export function urlOf(plan: Plan, host: string, service: Service): string {
-  return `https://${formatHostPort({ host, port: portOf(plan, service) })}`
+/** The machines of a plan of either format. */
+export function machinesOf(plan: Plan): readonly Machine[] {
+  if (plan.format === 2) return plan.machines
+  return plan.machines.map(({ host, replicas }, index) => ({
+    name: host,
+    host,
+    basePort: plan.basePort,
+    zone: '',
+    isFilled: false,
+    gids: replicas.map(({ gid }) => gid),
+    services: index === 0 ? [...SERVICES] : [],
+    since: 0,
+  }))
 }
 
-export function serviceUrl(plan: Plan, service: 'archive' | 'dashboard'): string {
-  return urlOf(plan, plan.machines[0]?.host ?? '', service)
+export function machineOf(plan: Plan, name: string): Machine {
+  const machines = machinesOf(plan)
+  const found = machines.find(one => one.name === name)
+  if (found !== undefined) return found
+  throw new Refusal(`there is no machine ${name}, only ${machines.map(one => one.name).join(', ')}`)
+}
+
+export function gidsOf(plan: Plan): readonly number[] {
+  return [...new Set(machinesOf(plan).flatMap(({ gids }) => gids))].sort((a, b) => a - b)
 }
 
 export function groupUrls(plan: Plan, gid: number): string[] {
-  const members = plan.machines.filter(({ replicas }) => replicas.some(one => one.gid === gid))
-  return members.map(({ host }) => urlOf(plan, host, gid))
+  return machinesOf(plan).flatMap(one => (one.gids.includes(gid) ? [urlAt(one, gid)] : []))
 }
 
 /** One shardkv node of each machine that has one. */
 export function endpointUrls(plan: Plan): readonly string[] {
-  return plan.machines.flatMap(({ host, replicas }) => {
-    const first = replicas.find(({ gid }) => gid > 0)
-    return first === undefined ? [] : [urlOf(plan, host, first.gid)]
+  return machinesOf(plan).flatMap(one => {
+    const first = one.gids.find(gid => gid > 0)
+    return first === undefined ? [] : [urlAt(one, first)]
   })
 }
 
-export function machineOf({ machines }: Plan, host: string): Machine {
-  const found = machines.find(one => one.host === host)
-  if (found !== undefined) return found
-  throw new Refusal(`there is no machine ${host}, only ${machines.map(one => one.host).join(', ')}`)
+/** Falls back to the first machine while the service is assigned to none. */
+export function serviceUrl(plan: Plan, service: Service): string {
+  const machines = machinesOf(plan)
+  const machine = machines.find(({ services }) => services.includes(service)) ?? machines[0]
+  if (machine === undefined) throw new Refusal('the deployment has no machine')
+  return urlAt(machine, service)
 }
 
-export type NewGroups = {
-  readonly hosts: readonly string[]
-  readonly count: number
-  /** Replicas per group. */
-  readonly size: number
-  /** By replica id; null: they are placed too. */
-  readonly shardmasters: readonly string[] | null
-}
-
-/** Deals the replicas of new groups to new machines in turn, so no machine has two of one group. */
-export function withGroups(plan: Plan, { hosts, count, size, shardmasters }: NewGroups): Plan {
-  if (size > hosts.length) {
-    throw new Refusal(
-      `${size} replicas per group need ${size} machines: name more, or set --replicas`,
-    )
-  }
-  const lastGid = plan.lastGid + count
-  if (lastGid > GROUPS_MAX) throw new Refusal(`group ids end at ${GROUPS_MAX}`)
-  const gids = Array.from({ length: count }, (_, index) => plan.lastGid + 1 + index)
-  if (shardmasters === null) gids.unshift(0)
-  const machines = hosts.map((host): Machine => ({ host, replicas: [] }))
-  let masters = shardmasters
-  for (const [index, gid] of gids.entries()) {
-    const first = (index * size) % machines.length
-    const members = [...machines, ...machines].slice(first, first + size)
-    const peers = members.map(({ host }) => urlOf(plan, host, gid))
-    masters ??= peers
-    const bootstrap = { peers, shardmasters: [...masters] }
-    for (const [id, { replicas }] of members.entries()) replicas.push({ gid, id, bootstrap })
-  }
-  const idle = machines.find(({ replicas }) => replicas.length === 0)
-  if (idle !== undefined) throw new Refusal(`${idle.host} would run nothing: raise --groups`)
-  return { ...plan, lastGid, machines: [...plan.machines, ...machines] }
-}
-
-/** Each new machine gets one more replica of each of these groups. */
-export function withReplicas(plan: Plan, hosts: readonly string[], gids: readonly number[]): Plan {
-  for (const gid of gids) {
-    const { length } = groupUrls(plan, gid)
-    if (length === 0) throw new Refusal(`there is no group ${gid}`)
-    if (length + hosts.length > REPLICAS_MAX) {
-      throw new Refusal(`group ${gid} would have more than ${REPLICAS_MAX} replicas`)
+/**
+ * Updates the plan from the registry. A machine leaves the plan only by its retirement: one that the
+ * registry lacks may not have started yet, or the shardmasters may still be learning it back.
+ */
+export function withFleet(plan: ManagedPlan, fleet: FleetView): ManagedPlan {
+  const records = fleet.machines.filter(({ name }) => isFolderName(name))
+  const assigned = records.flatMap(({ state, services }) => (state === 'retired' ? [] : services))
+  const names = new Set([...plan.machines, ...records].map(({ name }) => name))
+  const machines = [...names].flatMap((name): Machine[] => {
+    const listed = plan.machines.find(one => one.name === name)
+    const namesakes = records.filter(one => one.name === name)
+    // A machine that has lost its disk has two records, until the old one is retired.
+    const current = namesakes.filter(({ state }) => state !== 'retired')
+    const record = current.find(({ state }) => state === 'active') ?? current[0]
+    if (record === undefined) {
+      if (listed === undefined || namesakes.some(one => one.revision > listed.since)) return []
+      return [{ ...listed, services: listed.services.filter(one => !assigned.includes(one)) }]
     }
-  }
-  const replicas = gids.map(gid => ({ gid, id: null, bootstrap: null }))
-  return { ...plan, machines: [...plan.machines, ...hosts.map(host => ({ host, replicas }))] }
+    const { host, basePort, zone, isFilled } = record
+    const running = current.flatMap(({ replicas }) => replicas.filter(one => one.order === 'run'))
+    const gids = [...new Set(running.map(({ gid }) => gid))].sort((a, b) => a - b)
+    const services = current.flatMap(one => one.services)
+    return [{ name, host, basePort, zone, isFilled, gids, services, since: listed?.since ?? 0 }]
+  })
+  return { ...plan, revision: fleet.revision, machines }
 }

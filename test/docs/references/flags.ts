@@ -26,6 +26,8 @@ export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   add: deploy.ADD_FLAGS,
   replace: deploy.REPLACE_FLAGS,
   remove: deploy.REMOVE_FLAGS,
+  refresh: deploy.REFRESH_FLAGS,
+  convert: deploy.CONVERT_FLAGS,
   renew: deploy.RENEW_FLAGS,
   shardmaster: SHARDMASTER_FLAGS,
   shardkv: SHARDKV_FLAGS,

@@ -17,17 +17,27 @@ import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { groupUrls, parseHost, withGroups } from '../../../ops/deploy/plan.ts'
+import { readFirstStart, readMachineFile } from '../../../ops/agent/folder.ts'
+import { dealReplicas, foundingWarnings } from '../../../ops/deploy/founding.ts'
+import { parseHost, withFleet } from '../../../ops/deploy/plan.ts'
 import { optionsInContext } from '../../../ops/shardctl/context.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { issuersOf, readCertificates } from '../../../server/tls/certificates.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { ROOT } from '../../support/cluster/child.ts'
+import { freeBase } from '../../support/cluster/cluster.ts'
+import { prepare } from '../../support/prepare.ts'
 
 const test = suite("a deployment's folder")
 const folder = mkdtempSync(join(tmpdir(), 'deploy-'))
 const at = (...parts) => join(folder, 'prod', ...parts)
-const HOSTS = ['db1.example', '127.0.0.2', '::1']
+const HOSTS = ['localhost', '127.0.0.2', '::1']
+/** Nothing listens there, so every command finds the cluster down. */
+let base = 0
+
+prepare(test, async () => {
+  base = await freeBase()
+})
 
 test.after(() => rmSync(folder, { recursive: true }))
 
@@ -54,16 +64,65 @@ async function assertUsable(host) {
   await TlsContext.open({ tlsCert, tlsKey, tlsCa }, { isPeer: true, host })
 }
 
+const dealt = (zones, size = 3) =>
+  dealReplicas(
+    [...zones].map((zone, index) => ({ index, zone: zone.trim() })),
+    [0, 1, 2, 3, 4],
+    size,
+  )
+
 test('replicas spread evenly, and no machine has two of one group', () => {
-  for (let length = 3; length <= 12; length++) {
-    const hosts = Array.from({ length }, (_, index) => `m${index}`)
-    const plan = withGroups(
-      { basePort: 4100, lastGid: 0, machines: [] },
-      { hosts, count: 4, size: 3, shardmasters: null },
-    )
-    for (const gid of [0, 1, 2, 3, 4]) assert.is(groupUrls(plan, gid).length, 3)
-    const loads = plan.machines.map(({ replicas }) => replicas.length)
+  for (let length = 3; length <= 18; length++) {
+    const groups = dealt(' '.repeat(length))
+    for (const { members } of groups) assert.is(new Set(members).size, 3)
+    const all = groups.flatMap(({ members }) => members)
+    const loads = Array.from({ length }, (_, at) => all.filter(({ index }) => index === at).length)
     assert.ok(Math.max(...loads) - Math.min(...loads) <= 1)
+  }
+})
+
+test('a group uses as many zones as it can, and a zone with its majority is named', () => {
+  for (const [zones, size, spread, warning] of [
+    ['aabbcc', 3, '1,1,1', /^$/],
+    ['aaaabc', 3, '1,1,1', /^$/],
+    ['abcd', 3, '1,1,1', /^$/],
+    ['aaabbbccc', 5, '1,2,2', /^$/],
+    ['aaab', 3, '1,2', /^a group loses its majority if zone a fails[^,]*$/],
+    ['abc', 2, '1,1', /tolerates no failure/],
+  ]) {
+    const groups = dealt(zones, size)
+    for (const { members } of groups) {
+      const counts = [...new Set(zones)].map(
+        zone => members.filter(one => one.zone === zone).length,
+      )
+      assert.is(counts.filter(Boolean).sort().join(), spread, zones)
+    }
+    assert.match(foundingWarnings(groups).join(), warning, zones)
+  }
+})
+
+test('the registry overrides the list of machines, which only a retirement shortens', () => {
+  const address = { name: 'm', host: 'm', basePort: 4100, zone: '', isFilled: true }
+  const listed = { ...address, gids: [1], services: ['archive'], since: 5 }
+  const record = (state, revision, orders = [], more = {}) => {
+    const replicas = orders.map((order, gid) => ({ gid, order }))
+    return { ...address, state, revision, replicas, services: [], ...more }
+  }
+  const other = record('active', 7, [], { name: 'n', services: ['archive'] })
+  for (const [what, machines, records, expected] of [
+    ['not started yet', [listed], [], ['m 1 archive']],
+    ['its service is elsewhere', [listed], [other], ['m 1', 'n archive']],
+    ['moved replicas', [listed], [record('active', 7, ['run', 'stop', 'run'])], ['m 0 2']],
+    ['being replaced', [listed], [record('decommissioning', 7, ['run'])], ['m 0']],
+    ['retired', [listed], [record('retired', 7)], []],
+    ['added again after its retirement', [listed], [record('retired', 5)], ['m 1 archive']],
+    ['on a new disk', [listed], [record('retired', 7), record('active', 7, ['run'])], ['m 0']],
+    ['added from another workstation', [], [other], ['n archive']],
+    ['a name that is no folder', [], [record('active', 7, [], { name: '../m' })], []],
+  ]) {
+    const plan = withFleet({ machines }, { revision: 9, machines: records })
+    const rows = plan.machines.map(one => [one.name, ...one.gids, ...one.services].join(' '))
+    assert.equal(rows, expected, what)
   }
 })
 
@@ -93,7 +152,9 @@ test('init names a mistake and writes nothing', () => {
     ['a,,b,c', 'an empty item'],
     ['a,b', 'need 3 machines'],
     ['a,b,admin', 'cannot be called admin'],
-    ['a,b,c,d,e,f,g --groups 1', 'g would run nothing'],
+    ['a@x,a@y,b', 'different host names'],
+    ['a@,b,c', 'the item "a@"'],
+    ['a@x@y,b,c', 'the item "a@x@y"'],
     ['a,b,c', 'openssl is not installed', { PATH: folder }],
   ]) {
     assert.match(shardglass(`init --out prod --machines ${flags}`, 78, env), cause)
@@ -102,13 +163,26 @@ test('init names a mistake and writes nothing', () => {
 })
 
 test("machines get their own certificate, and neither the CA's key nor a client token", async () => {
-  shardglass('init --out prod --machines DB1.example,127.0.0.2,[0::1]')
+  shardglass(`init --out prod --machines LocalHost@a,127.0.0.2@b,[0::1]@c --base-port ${base}`)
   for (const host of HOSTS) await assertUsable(host)
   for (const name of Object.keys(secrets())) assert.is(statSync(at(name)).mode & 0o077, 0, name)
   const onMachines = Object.values(contents(/^(?!admin)/)).join()
   for (const secret of Object.values(contents(/ca\.key|(admin|reader|backup)\.token/)))
     assert.not.match(onMachines, secret.trim())
   assert.not.match(Object.values(contents(/^admin/)).join(), '127.0.0.1:4')
+})
+
+test('a folder names its machine, and its founding replicas', () => {
+  const masters = ['localhost', '127.0.0.2', '[::1]'].map(host => `https://${host}:${base + 1}`)
+  const { name, zone, isFilled, seeds } = readMachineFile(at('::1'))
+  assert.equal([name, zone, isFilled, seeds], ['::1', 'c', true, masters])
+  const { replicas, services, shardmasters } = readFirstStart(at('::1'))
+  assert.equal([services, shardmasters], [[], masters])
+  assert.equal(
+    replicas.map(({ gid, replica, founders }) => [gid, founders[replica]]),
+    [1, 101, 102].map((offset, gid) => [gid, `https://[::1]:${base + offset}`]),
+  )
+  assert.equal(readFirstStart(at('localhost')).services, ['archive', 'dashboard'])
 })
 
 test('each job gets a token of its own role', () => {
@@ -123,8 +197,10 @@ test('a refused command changes nothing', () => {
   const before = contents()
   for (const [line, cause] of [
     ['init --machines x,y,z', 'exists already'],
-    ['add --machines db1.example', 'of this cluster already'],
+    ['add --machines localhost', 'of this cluster already'],
     ['add --machines x --extend 7', 'no group 7'],
+    ['add --machines x --extend 1 --spare', 'only one of'],
+    ['add --machines admin', 'cannot be called admin'],
     ['replace --machine x --with y', 'no machine x'],
     ['renew --ca switch', '--ca add first'],
   ]) {
@@ -163,15 +239,28 @@ test('in each step to a new CA, updated machines and the others trust each other
   assert.is(issuersOf(first, read()[1]), null)
 })
 
-test('replacing the first machine moves the archive, and keeps secrets and edits', async () => {
+test('add and replace work while the cluster is down, and change no other machine', async () => {
   appendFileSync(at('::1/Procfile'), '# mine\n')
-  const before = secrets()
-  const output = shardglass('replace --machine db1.example --with db4.example --out prod')
-  assert.match(output, 'units to 127.0.0.2, ::1')
-  assert.equal({ ...secrets(), ...before }, secrets())
-  assert.match(contents()['::1/Procfile.bak'], '# mine')
-  assert.match(contents()['::1/Procfile'], '--archive https://db4.example:4300')
-  await assertUsable('db4.example')
+  const before = contents(/^(?!admin)/)
+  for (const [line, host, said, isFilled, replaces] of [
+    ['add --extend 2 --machines 127.0.0.4@d', '127.0.0.4', 'members add 2 https', false, undefined],
+    ['add --spare --machines 127.0.0.5@d', '127.0.0.5', 'by itself', true, undefined],
+    ['replace --machine localhost --with 127.0.0.6@d', '127.0.0.6', 'To undo', true, 'localhost'],
+  ]) {
+    const output = shardglass(`${line} --out prod`)
+    for (const text of [said, 'using the last known list']) assert.match(output, text)
+    const machine = readMachineFile(at(host))
+    assert.equal([machine.zone, machine.isFilled], ['d', isFilled], line)
+    assert.is(readFirstStart(at(host))?.replaces, replaces, line)
+    await assertUsable(host)
+  }
+  assert.equal({ ...contents(/^(?!admin)/), ...before }, contents(/^(?!admin)/))
+})
+
+test('a machine that replaces itself keeps its zone, and founds nothing again', () => {
+  shardglass('replace --machine ::1 --with ::1 --out prod')
+  const { replicas, replaces } = readFirstStart(at('::1'))
+  assert.equal([readMachineFile(at('::1')).zone, replicas, replaces], ['c', [], '::1'])
 })
 
 test('a folder of an earlier release keeps its secrets and files, and is told what is new', () => {
@@ -187,21 +276,22 @@ test('a folder of an earlier release keeps its secrets and files, and is told wh
   assert.equal([contents()[config], contents()[`${config}.new`]], [earlier, current])
   assert.equal(secrets(), before)
   assert.ok(existsSync(at('admin/backup/shardglass-backup.service')))
-  assert.not.match(shardglass('renew --out prod'), 'warning')
-  shardglass('add --machines db5.example --out prod')
+  assert.not.match(shardglass('renew --out prod'), 'prometheus.yml')
+  shardglass('add --machines 127.0.0.7 --out prod')
   assert.match(
-    shardglass('replace --machine db4.example --with db6.example --out prod'),
+    shardglass('replace --machine 127.0.0.2 --with 127.0.0.8 --out prod'),
     'backup has changed',
   )
   assert.match(contents()[config], 'alerting:')
-  assert.match(contents()['admin/backup/context.json'], 'db6.example')
+  assert.match(contents()['admin/backup/context.json'], '127.0.0.8')
 })
 
 test('run names a Procfile that foreman cannot read', () => {
-  const procfile = contents()['::1/Procfile']
+  const procfile = 'kv1: true\n'
+  mkdirSync(join(folder, 'old'))
   for (const text of [`\ufeff${procfile}`, `  --log-level debug\n${procfile}`]) {
-    writeFileSync(at('::1/Procfile'), text)
-    assert.match(shardglass('run prod/::1', 78), 'Procfile:1 must be NAME: COMMAND')
+    writeFileSync(join(folder, 'old/Procfile'), text)
+    assert.match(shardglass('run old', 78), 'Procfile:1 must be NAME: COMMAND')
   }
 })
 

@@ -1,0 +1,102 @@
+// Asks a deployment's cluster for its members and machines, and updates the plan from them.
+
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
+import { readBundle } from './authority.ts'
+import type { DeploymentFolder } from './folder.ts'
+import { endpointUrls, gidsOf, groupUrls, type ManagedPlan, type Plan, withFleet } from './plan.ts'
+
+/** Base URLs by gid and replica id. Gid 0 is the shardmasters, and '' an unused id. */
+export type Members = Readonly<Record<string, readonly string[]>>
+
+export type ClusterState = {
+  /** The plan, updated from the registry. */
+  readonly plan: ManagedPlan
+  readonly members: Members
+  readonly fleet: FleetView
+}
+
+/** Stands in for `ClusterState` while the cluster does not respond. */
+export type LastKnownState = {
+  readonly plan: ManagedPlan
+  readonly members: null
+  readonly fleet: null
+}
+
+const CONNECT_TIMEOUT_MS = 3_000
+
+/** Runs `work` with a client of the shardmasters. A failure becomes "cannot `purpose`: cause". */
+export async function withCluster<Result>(
+  { admin }: DeploymentFolder,
+  plan: Plan,
+  purpose: string,
+  work: (client: ShardmasterClient) => Promise<Result>,
+): Promise<Result> {
+  const client = new ShardmasterClient({
+    shardmasters: groupUrls(plan, 0),
+    endpoints: endpointUrls(plan),
+    token: readSecret(join(admin, 'admin.token')),
+    ca: readBundle(admin),
+  })
+  try {
+    return await work(client)
+  } catch (error) {
+    throw error instanceof Refusal ? error : new Refusal(`cannot ${purpose}: ${describe(error)}`)
+  } finally {
+    await client.close()
+  }
+}
+
+export async function membersOf(client: ShardmasterClient): Promise<Members> {
+  const { groups, addresses = {} } = await client.query()
+  const all = { 0: (await client.members())[0] ?? [], ...groups }
+  return Object.fromEntries(Object.entries(all).map(([gid, urls]) => [gid, addresses[gid] ?? urls]))
+}
+
+export async function stateOf(client: ShardmasterClient, plan: ManagedPlan): Promise<ClusterState> {
+  const members = await membersOf(client)
+  const fleet = await client.machines(0)
+  const updated = withFleet(plan, fleet)
+  const lastGid = Math.max(plan.lastGid, ...gidsOf(updated), ...Object.keys(members).map(Number))
+  return { plan: { ...updated, lastGid }, members, fleet }
+}
+
+/** Refuses if the cluster does not respond. */
+export function askCluster(folder: DeploymentFolder, plan: ManagedPlan): Promise<ClusterState> {
+  return withCluster(folder, plan, 'ask the cluster for its machines', one => stateOf(one, plan))
+}
+
+/** Falls back to the plan as it is, with a warning, if the cluster does not respond. */
+export async function askClusterIfUp(
+  folder: DeploymentFolder,
+  plan: ManagedPlan,
+): Promise<ClusterState | LastKnownState> {
+  try {
+    // The client would retry until its timeout.
+    await Promise.any([...groupUrls(plan, 0), ...endpointUrls(plan)].map(probe)).catch(() => {
+      throw new Refusal('no node of the cluster can be reached')
+    })
+    return await askCluster(folder, plan)
+  } catch (error) {
+    folder.warnings.add(`${describe(error)}; using the last known list of machines`)
+    return { plan, members: null, fleet: null }
+  }
+}
+
+/** Resolves if the URL's port accepts a connection. */
+async function probe(url: string): Promise<void> {
+  const { hostname, port } = new URL(url)
+  const socket = connect(Number(port), hostname.replace(/^\[|\]$/g, '')).unref()
+  const timer = setTimeout(() => socket.destroy(new Error('timed out')), CONNECT_TIMEOUT_MS)
+  try {
+    await once(socket, 'connect')
+  } finally {
+    clearTimeout(timer)
+    socket.destroy()
+  }
+}
