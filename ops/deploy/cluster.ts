@@ -9,7 +9,7 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
 import { readBundle } from './authority.ts'
 import type { DeploymentFolder } from './folder.ts'
-import { endpointUrls, gidsOf, groupUrls, type ManagedPlan, type Plan, withFleet } from './plan.ts'
+import { endpointUrls, groupUrls, type ManagedPlan, type Plan, withFleet } from './plan.ts'
 
 /** Base URLs by gid and replica id. Gid 0 is the shardmasters, and '' an unused id. */
 export type Members = Readonly<Record<string, readonly string[]>>
@@ -61,9 +61,8 @@ export async function membersOf(client: ShardmasterClient): Promise<Members> {
 export async function stateOf(client: ShardmasterClient, plan: ManagedPlan): Promise<ClusterState> {
   const members = await membersOf(client)
   const fleet = await client.machines(0)
-  const updated = withFleet(plan, fleet)
-  const lastGid = Math.max(plan.lastGid, ...gidsOf(updated), ...Object.keys(members).map(Number))
-  return { plan: { ...updated, lastGid }, members, fleet }
+  const lastGid = Math.max(plan.lastGid, fleet.lastGid, ...Object.keys(members).map(Number))
+  return { plan: { ...withFleet(plan, fleet), lastGid }, members, fleet }
 }
 
 /** Refuses if the cluster does not respond. */

@@ -54,7 +54,8 @@ ProtectSystem=strict
 
 /** Path in the folder → content. They are the same on every machine. */
 export const SUPERVISOR_FILES: Readonly<Record<string, string>> = {
-  Procfile: `agent: exec "\${SHARDGLASS:-shardglass}" run .\n`,
+  // Without the flag, release 0.3.0 or a missing machine.json would make this line run itself.
+  Procfile: `agent: exec "\${SHARDGLASS:-shardglass}" run --agent-only .\n`,
   'systemd/shardglass.service': SERVICE_UNIT,
   'systemd/shardglass.target': TARGET_UNIT,
 }

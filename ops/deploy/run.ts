@@ -20,11 +20,13 @@ const PROCFILE_LINE = /^(?:$|#|[\w-]+:\s*\S)/
 
 /** Resolves with the exit code when all processes have stopped. */
 export async function run(argv: readonly string[]): Promise<number> {
-  const [folder = ''] = new Command('shardglass run')
+  const command = new Command('shardglass run')
     .argument('<dir>', "this machine's folder, as shardglass init wrote it")
+    .option('--agent-only', 'refuse a folder without machine.json, instead of running its Procfile')
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT.refused))
-    .parse(argv, { from: 'user' }).args
-  if (isManaged(folder)) {
+    .parse(argv, { from: 'user' })
+  const [folder = ''] = command.args
+  if (isManaged(folder) || command.opts().agentOnly === true) {
     await runAgent(resolve(folder))
     return EXIT.stopped
   }

@@ -71,6 +71,7 @@ export const MACHINES_DOC: OperationDoc = {
         revision: integer,
         repairAfterMs: integer,
         pausedBy: typed(['string', 'null']),
+        lastGid: typed('integer'),
         standstill: typed(['string', 'null'], 'why the controller moves nothing'),
         work: listOf(
           objectOf({

@@ -108,10 +108,10 @@ export class Fleet {
   /** The machines as this replica sees them. Only the leader hears from them. */
   view(now: Now, historyLimit: number): FleetView {
     const { fleet } = this.state
-    const { revision, repairAfterMs, pausedBy, machines } = fleet.registry
+    const { revision, repairAfterMs, pausedBy, lastGid, machines } = fleet.registry
     return {
       ...(this.driver?.status ?? { standstill: null, work: [] }),
-      ...{ revision, repairAfterMs, pausedBy },
+      ...{ revision, repairAfterMs, pausedBy, lastGid },
       machines: machines.map(record => this.viewOf(record, now)).sort(byName),
       applicants: this.admission.applicants(now.micros),
       history: fleet.newestFirst(Math.min(historyLimit, FLEET_HISTORY_MAX)),

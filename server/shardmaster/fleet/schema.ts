@@ -267,6 +267,7 @@ export const fleetView = object<FleetView>({
     }),
     LISTED_MAX,
   ),
+  lastGid: uint,
   applicants: list(
     object<Applicant>({ name, id: machineId, state: oneOf('waiting', 'refused'), reason: words }),
     APPLICANTS_MAX,

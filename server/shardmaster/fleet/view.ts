@@ -50,6 +50,8 @@ export type FleetView = ControllerStatus & {
   readonly revision: number
   readonly repairAfterMs: number
   readonly pausedBy: string | null
+  /** The highest group id that was ever assigned. */
+  readonly lastGid: number
   /** Ordered by name. Empty in a cluster without agents. */
   readonly machines: readonly MachineView[]
   readonly applicants: readonly Applicant[]

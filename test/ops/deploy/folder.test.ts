@@ -43,7 +43,11 @@ test.after(() => rmSync(folder, { recursive: true }))
 
 function shardglass(line, expected = 0, env = process.env) {
   const args = [join(ROOT, 'dist/ops/deploy.js'), ...line.split(' ')]
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, env })
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: folder,
+    env,
+    timeout: 120_000,
+  })
   assert.is(status, expected, `${line}: ${stderr}`)
   return `${stdout}${stderr}`
 }
@@ -315,6 +319,12 @@ test('a process gets the same .env under run and under systemd, with the same wa
     assert.match(output, "zone: it's # here")
     assert.match(output, '.env:2: SHARDGLASS_DATA has no effect on kv1')
   }
+})
+
+test('a Procfile without its machine.json does not start itself again', () => {
+  const [, line] = /^agent: .* (run .*) \.\n$/.exec(contents()['127.0.0.4/Procfile'])
+  writeFileSync(join(folder, 'old/Procfile'), 'agent: true\n')
+  assert.match(shardglass(`${line} old`, 78), /cannot read \S+machine\.json/)
 })
 
 test('run names a wrong folder and an exposed key', () => {

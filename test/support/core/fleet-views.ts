@@ -21,7 +21,7 @@ export function machineView(name: string, replica: number, gids: number[], more 
 
 export function fleetOf(machines: object[], more = {}) {
   return {
-    ...{ revision: 1, repairAfterMs: 300_000, pausedBy: null, standstill: null },
+    ...{ revision: 1, repairAfterMs: 300_000, pausedBy: null, lastGid: 1, standstill: null },
     ...{ work: [], applicants: [], history: [], machines, ...more },
   }
 }
