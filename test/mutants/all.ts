@@ -36,6 +36,7 @@ import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
 import { READ_MUTANTS } from './reads-and-snapshots.ts'
 import { REBUILD_MUTANTS } from './rebuild.ts'
+import { REGISTRY_MUTANTS } from './registry.ts'
 import { RELEASE_MUTANTS } from './releases.ts'
 import { REPLACING_MUTANTS } from './replacing.ts'
 import { RESTORE_MUTANTS } from './restore.ts'
@@ -75,6 +76,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...GROUP_RECOVERY_MUTANTS,
   ...LIFE_MUTANTS,
   ...REBUILD_MUTANTS,
+  ...REGISTRY_MUTANTS,
   ...ADDRESS_MUTANTS,
   ...REPLACING_MUTANTS,
   ...STORE_COPY_MUTANTS,

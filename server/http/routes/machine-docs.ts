@@ -2,6 +2,7 @@
 
 import { FLEET_HISTORY_DEFAULT, FLEET_HISTORY_MAX } from '../../shardmaster/fleet/limits.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
+import type { MachineReport } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
 import { jsonWith, type OperationDoc } from '../route.ts'
 
@@ -132,17 +133,34 @@ export function actionDoc(schema: object): OperationDoc {
   }
 }
 
+const REPORT: MachineReport = {
+  ...{ name: 'example', host: '127.0.0.1', basePort: 4000, zone: '', isFilled: false },
+  ...{ id: '0123456789abcdef', boot: '1', firstStart: null, record: null, retired: [] },
+  ...{ replicas: [], services: [], freeBytes: 0, totalBytes: 0 },
+  ...{ wallMs: 0, certificateEnd: 0, version: '0.4.0' },
+}
+
+const ORDERS = {
+  type: 'object',
+  required: ['type'],
+  properties: {
+    type: { enum: ['assigned', 'waiting', 'refused'] },
+    assignment: typed('object', "the machine's record, and the addresses of groups and services"),
+    reason: typed('string', 'why the machine is waiting or refused'),
+  },
+}
+
 export const REPORT_DOC: OperationDoc = {
   operationId: 'report-machine',
   summary: "Internal: an agent's report, sent with the peer token",
   description:
     'Before it admits an agent, the shardmaster connects to the address in the report, and ' +
     'checks that the same agent responds there.',
-  requestBody: { required: true, content: { 'application/json': { schema: { type: 'object' } } } },
+  requestBody: { required: true, content: { 'application/json': { schema: { type: 'object' }, example: REPORT } } },
   responses: {
     200: {
-      description: 'its orders: an `assignment`, or a `reason`',
-      ...jsonWith({ type: { enum: ['assigned', 'waiting', 'refused'] } }),
+      description: 'its orders',
+      content: { 'application/json': { schema: ORDERS } },
     },
   },
 }

@@ -22,6 +22,7 @@ const ACCESS = {
   'monitor reader writer': [
     ...['/metrics', '/v1/targets', '/v1/upgrade', '/v1/archive/status', '/v1/audit'],
     ...['/v1/config/{num}', '/v1/config/history', '/v1/config/watch', '/v1/config/handoffs'],
+    'GET /v1/machines',
   ],
   'reader writer': [
     ...['GET /v1/kv', 'GET /v1/kv/{key}', '/v1/keys', '/v1/watch', '/v1/batch', '/v1/atomic'],

@@ -90,6 +90,7 @@ export class ShardmasterNode {
       version: '0.1.0',
       auth: createAuth(AUTH_OPTIONS),
       onFault,
+      probeAgent: async () => ({ type: 'failed', cause: 'this node has no network' }),
       ...more,
     })
   }

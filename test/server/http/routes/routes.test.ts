@@ -18,6 +18,7 @@ const CALLERS = [
   [TOKENS.admin, 3],
 ] as const
 const PUBLIC = ['/docs', '/healthz', '/openapi.json', '/readyz']
+const FOR_PEERS = ['/v1/machines/report']
 
 const newNodes = () => [new KvNode(), new ShardmasterNode()]
 
@@ -39,7 +40,8 @@ test('each route lets in the roles from its own on, and nobody else', async () =
       for (const [token, rank] of CALLERS) {
         const status = await statusFor(node, route, token)
         const name = `${route.method} ${route.path} by rank ${rank}: ${status}`
-        if (rank >= RANK[route.role]) assert.not([401, 403].includes(status), name)
+        const isPeer = token === TOKENS.peer && FOR_PEERS.includes(route.path)
+        if (isPeer || rank >= RANK[route.role]) assert.not([401, 403].includes(status), name)
         else assert.is(status, rank === 0 ? 401 : 403, name)
       }
     }
