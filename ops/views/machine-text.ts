@@ -1,5 +1,6 @@
 // What `shardctl machines` and the dashboard say about machines and the controller's work.
 
+import { periodText } from '../../server/base/duration.ts'
 import type { AssignedReplica } from '../../server/shardmaster/fleet/registry.ts'
 import type { HistoryEntry } from '../../server/shardmaster/fleet/step.ts'
 import {
@@ -7,7 +8,7 @@ import {
   MACHINE_SILENT_MS,
   type MachineView,
 } from '../../server/shardmaster/fleet/view.ts'
-import { bytesText, durationText, plural } from './format.ts'
+import { bytesText, plural } from './format.ts'
 
 const DAY_MS = 86_400_000
 
@@ -101,8 +102,4 @@ export function historyKind({ op, purpose }: HistoryEntry): string {
   return purpose ?? op
 }
 
-/** Whole seconds, without a last part that is zero: `0 s`, `90 s`, `5 min`, `2 h 30 min`. */
-export function periodText(ms: number): string {
-  const seconds = Math.round(ms / 1_000)
-  return seconds < 120 ? `${seconds} s` : durationText(seconds * 1e6).replace(/ 0 (s|min)$/, '')
-}
+export { periodText }

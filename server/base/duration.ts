@@ -66,18 +66,13 @@ export function microsIn(text: string, unit: number): number | null {
   return Number.isFinite(micros) && micros >= 0 ? micros : null
 }
 
-/** Formats ms in whole seconds, with at most two units: `90 s`, `5 min`, `2 h 30 min`, `30 d`. */
+/** Formats ms in whole seconds, without a last part that is zero: `90 s`, `5 min`, `2 h 30 min`. */
 export function periodText(ms: number): string {
-  const micros = Math.round(ms / 1_000) * SECOND
-  if (micros < 2 * MINUTE) return `${micros / SECOND} s`
-  const units = { d: DAY, h: HOUR, min: MINUTE, s: SECOND }
-  const parts = Object.entries(units).map(([name, size], index, all) => {
-    const count = Math.floor((micros % (all[index - 1]?.[1] ?? Number.POSITIVE_INFINITY)) / size)
-    return count === 0 ? '' : `${count} ${name}`
-  })
-  const first = parts.findIndex(Boolean)
-  return parts
-    .slice(first, first + 2)
-    .join(' ')
-    .trim()
+  const inParts = (count: number, large: string, small: string): string =>
+    `${Math.floor(count / 60)} ${large}${count % 60 === 0 ? '' : ` ${count % 60} ${small}`}`
+  const seconds = Math.round(ms / 1_000)
+  const minutes = Math.round(seconds / 60)
+  if (seconds < 120) return `${seconds} s`
+  if (seconds < 7_200) return inParts(seconds, 'min', 's')
+  return minutes < 2_880 ? inParts(minutes, 'h', 'min') : `${Math.round(minutes / 1_440)} days`
 }

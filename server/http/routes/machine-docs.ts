@@ -156,7 +156,10 @@ export const REPORT_DOC: OperationDoc = {
   description:
     'Before it admits an agent, the shardmaster connects to the address in the report, and ' +
     'checks that the same agent responds there.',
-  requestBody: { required: true, content: { 'application/json': { schema: { type: 'object' }, example: REPORT } } },
+  requestBody: {
+    required: true,
+    content: { 'application/json': { schema: { type: 'object' }, example: REPORT } },
+  },
   responses: {
     200: {
       description: 'its orders',

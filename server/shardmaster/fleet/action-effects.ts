@@ -51,10 +51,13 @@ function setAll(records: readonly MachineRecord[], fields: Partial<MachineRecord
   return changed.length === 0 ? null : { records: changed.map(one => ({ ...one, ...fields })) }
 }
 
-/** Runs the newest directory of each group again. The controller stops those that have no seat. */
+/**
+ * Runs the newest directory of each group again, even one that was to be deleted: a silent machine
+ * has not received that order. The controller stops those that their groups do not need.
+ */
 function asReadmitted(record: MachineRecord): MachineRecord {
   const newest = new Map<number, AssignedReplica>()
-  for (const entry of record.replicas) if (entry.order === 'stop') newest.set(entry.gid, entry)
+  for (const entry of record.replicas) if (entry.founders === null) newest.set(entry.gid, entry)
   const replicas = record.replicas.map(
     (entry): AssignedReplica =>
       newest.get(entry.gid) === entry ? { ...entry, order: 'run' } : entry,

@@ -109,7 +109,11 @@ test('a first start runs in a joined group only where it has a claim to its seat
     masters.change({ op: 'join', gid: 1, servers: FOUNDERS, seats })
     const agent = new Agent(3, { firstStart: firstStart(replica) })
     agent.report(masters)
-    assert.equal([entriesOf(agent.record)[1], agent.record.replicas[1].founders], [expected, null], name)
+    assert.equal(
+      [entriesOf(agent.record)[1], agent.record.replicas[1].founders],
+      [expected, null],
+      name,
+    )
   }
 })
 
@@ -187,6 +191,7 @@ test('a retired machine is refused until it is readmitted, and then runs its dir
   masters.seat(1, [gone, second, third]).run(1, [gone])
   const [{ since }] = gone.record.replicas
   masters.take({ op: 'place', ...seatingOf(1, [null, second, third, spare]) })
+  for (const op of ['stop', 'delete']) masters.take({ op, machine: gone.id, gid: 1, since })
   masters.take({ op: 'retire', machine: gone.id })
   const { type, reason } = gone.report(masters)
   assert.equal([type, masters.view().applicants[0].state], ['refused', 'refused'])

@@ -29,7 +29,7 @@ function history() {
 /** Shardmasters that have only the first slots of the lost ones' log. */
 function survivorsOf(lost, kept) {
   const masters = new Shardmasters()
-  masters.log.push(...lost.log.slice(1, kept))
+  masters.log.push(...lost.log.slice(1, kept).map(entry => ({ ...entry, waiter: null })))
   masters.wallMs = lost.wallMs + 60_000
   return masters.settle()
 }
@@ -44,7 +44,11 @@ const contentOf = ({ revision: _, ...record }) => record
 
 test('every agent gets its own record back, from any part of the log and in any order', () => {
   for (const isEmpty of [true, false]) {
-    for (const order of [[0, 1, 2, 3], [3, 2, 1, 0], [1, 0, 3, 2]]) {
+    for (const order of [
+      [0, 1, 2, 3],
+      [3, 2, 1, 0],
+      [1, 0, 3, 2],
+    ]) {
       const { lost, agents, kept } = history()
       const masters = rebuilt(survivorsOf(lost, isEmpty ? 1 : kept), lost)
       const [gone, ...rest] = agents

@@ -23,7 +23,7 @@ const entryOn = (masters, agent) => {
 
 test('without machines, the fleet has no timer and adds nothing to the log or the store', () => {
   const masters = new Shardmasters()
-  const wakeAt = masters.first.machine.wakeAt()
+  const wakeAt = masters.pass(1).first.machine.wakeAt()
   masters.join(1)
   assert.equal(masters.view().machines, [])
   assert.is(masters.first.machine.wakeAt(), wakeAt)
