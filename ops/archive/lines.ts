@@ -22,6 +22,7 @@ export const TIMELINE_NAMES: readonly string[] = [
   SPAN.leadership,
   SPAN.members,
   SPAN.change,
+  SPAN.fleet,
   SPAN.reconfiguration,
   SPAN.recovery,
   SPAN.snapshot,

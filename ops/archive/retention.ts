@@ -49,6 +49,7 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   SPAN.leadership,
   SPAN.members,
   SPAN.change,
+  SPAN.fleet,
   SPAN.reconfiguration,
   SPAN.handoff,
   SPAN.snapshot,

@@ -29,6 +29,10 @@ export function timelineText(span: ArchivedSpan): string {
       const moved = phrase(ATTR.moved, ', ', ' shards move')
       return `${phrase(ATTR.op)} created configuration ${phrase(ATTR.config)}${moved}${by}`
     }
+    case SPAN.fleet: {
+      const what = phrase(ATTR.purpose, '', ', ') + phrase(ATTR.op) + phrase(ATTR.actor, ' by ')
+      return `${what}${phrase(ATTR.slot, ' in slot ')}${phrase(ATTR.reason, ': ')}`
+    }
     case SPAN.reconfiguration: {
       const changed = phrase(ATTR.gained, ', gained ') + phrase(ATTR.lost, ', lost ')
       return `group ${span.gid ?? '?'} settled configuration ${phrase(ATTR.config)}${changed}`

@@ -3,21 +3,13 @@
 import { periodText } from '../../server/base/duration.ts'
 import type { AssignedReplica } from '../../server/shardmaster/fleet/registry.ts'
 import type { HistoryEntry } from '../../server/shardmaster/fleet/step.ts'
-import {
-  type FleetView,
-  MACHINE_SILENT_MS,
-  type MachineView,
-} from '../../server/shardmaster/fleet/view.ts'
+import { type FleetView, isSilent, type MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { bytesText, plural } from './format.ts'
 
 const DAY_MS = 86_400_000
 
 export const NO_AGENTS =
   'this cluster has no agents, so it does not know its machines: deploy it with shardglass init, or change replicas with shardctl members'
-
-export function isSilent({ silentMs }: MachineView): boolean {
-  return silentMs >= MACHINE_SILENT_MS
-}
 
 /** Such as `active`, `active, silent` or `active, spare, drained for 12 min`. */
 export function stateText(machine: MachineView, nowMs: number): string {

@@ -14,20 +14,20 @@ const SERVICES = z.object({
   dashboard: url.nullable().default(null),
 })
 
+export type ServiceUrls = Readonly<z.infer<typeof SERVICES>>
+
+const NO_SERVICES: ServiceUrls = { archive: null, dashboard: null }
+
 /**
- * Returns a function that gives the archive's current base URL: the one in the services file, or
- * else `archive`. A missing file names no service, and an invalid one keeps the previous URL.
+ * Returns a function that gives the services' current base URLs. A missing file names no service,
+ * and an invalid one keeps the previous URLs.
  */
-export function followArchive(
-  flags: {
-    readonly servicesFile?: string | null | undefined
-    readonly archive?: string | null | undefined
-  },
-  log: Log,
-): () => string | null {
-  const { servicesFile: file = null, archive = null } = flags
-  if (file === null) return () => archive
-  let current: string | null = null
+export function followServices(
+  file: string | null | undefined,
+  log: Log = () => undefined,
+): () => ServiceUrls {
+  if (file === null || file === undefined) return () => NO_SERVICES
+  let current = NO_SERVICES
   const onError = (error: unknown): void => {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return
     const reason = error instanceof z.ZodError ? z.prettifyError(error) : describe(error)
@@ -37,16 +37,28 @@ export function followArchive(
     })
   }
   // Never throws, even at startup: a replica must start although it cannot be traced.
-  const read = (): string | null => {
+  const read = (): ServiceUrls => {
     try {
-      const next = SERVICES.parse(JSON.parse(readFileSync(file, 'utf8'))).archive
-      if (next !== null && next !== current) log('info', 'using the trace archive', { url: next })
+      const next = SERVICES.parse(JSON.parse(readFileSync(file, 'utf8')))
+      if (next.archive !== null && next.archive !== current.archive)
+        log('info', 'using the trace archive', { url: next.archive })
       current = next
     } catch (error) {
       onError(error)
     }
     return current
   }
-  const named = reloadedFile(file, read, onError)
-  return () => named() ?? archive
+  return reloadedFile(file, read, onError)
+}
+
+/** Returns a function that gives the archive's base URL: from the file, or else `archive`. */
+export function followArchive(
+  flags: {
+    readonly servicesFile?: string | null | undefined
+    readonly archive?: string | null | undefined
+  },
+  log: Log,
+): () => string | null {
+  const services = followServices(flags.servicesFile, log)
+  return () => services().archive ?? flags.archive ?? null
 }

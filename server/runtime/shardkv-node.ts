@@ -1,6 +1,7 @@
 // Assembles a node that is one replica of a shardkv group: its state machine, routes, metrics and
 // background tasks. A process may start several nodes.
 
+import { followServices } from '../credentials/services-file.ts'
 import { createShardkvApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import {
@@ -67,6 +68,7 @@ export async function startShardkv(
           shardmasters: () => addresses.of(0) ?? [],
           config,
           leavers: () => ({}),
+          services: followServices(options.servicesFile),
         }),
       ],
       addresses,

@@ -1,6 +1,7 @@
 // Assembles a node that is one shardmaster: its state machine, routes, metrics and
 // background tasks. A process may start several nodes.
 
+import { followServices } from '../credentials/services-file.ts'
 import { createShardmasterApp } from '../http/app.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
 import { Roster } from '../http/tokens/roster.ts'
@@ -66,14 +67,23 @@ export async function startShardmaster(
       machine,
       calls: shardmasterCalls,
       overloaded: { type: 'overloaded' },
-      ownMetrics: ({ events: { shards: events } }) =>
+      ownMetrics: ({ events: { shards: events }, nowMicros }) =>
         shardmasterSources({
           config,
           sessions: () => machine.status().sessions,
           lastBackup: () => machine.status().lastBackup,
+          fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),
           events,
         }),
-      moreRoutes: [targetsRoute({ cluster, shardmasters: masters, config, leavers })],
+      moreRoutes: [
+        targetsRoute({
+          cluster,
+          shardmasters: masters,
+          config,
+          leavers,
+          services: followServices(options.servicesFile),
+        }),
+      ],
       flagConflict,
       onEvents: () => {
         warnOfFlagConflict()

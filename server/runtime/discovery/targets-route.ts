@@ -1,9 +1,12 @@
 // `GET /v1/targets` on every node: the nodes that Prometheus should scrape, in its http_sd format.
 // The list follows joins and leaves. It comes from this replica's applied state, without the
-// leader, so that discovery keeps working when a quorum is lost.
+// leader, so that discovery keeps working when a quorum is lost. Under an agent it also has the
+// archive and the dashboard, which may move.
 
+import type { ServiceUrls } from '../../credentials/services-file.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
+import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import { idsIn } from './addresses.ts'
 
 export type TargetGroup = {
@@ -31,6 +34,7 @@ export type TargetOptions = {
   readonly config: () => Config | null
   /** Groups that have left the configuration but still hold shards. */
   readonly leavers: () => Config['groups']
+  readonly services?: () => ServiceUrls
 }
 
 export function targetsRoute(options: TargetOptions): Route {
@@ -40,7 +44,7 @@ export function targetsRoute(options: TargetOptions): Route {
     role: 'monitor',
     doc: {
       operationId: 'targets',
-      summary: 'All nodes of the cluster, as service discovery for Prometheus (http_sd)',
+      summary: 'All processes of the cluster, as service discovery for Prometheus (http_sd)',
       responses: {
         200: {
           description: 'a list of targets with their labels',
@@ -55,7 +59,7 @@ export function targetsRoute(options: TargetOptions): Route {
   }
 }
 
-/** Shardmasters, and the replicas of all groups that are in the configuration or hold shards. */
+/** Shardmasters, the groups that are in the configuration or hold shards, and the services. */
 export function targetsOf(options: TargetOptions): readonly TargetGroup[] {
   const { cluster, shardmasters, config, leavers } = options
   const known = config()
@@ -65,7 +69,9 @@ export function targetsOf(options: TargetOptions): readonly TargetGroup[] {
     const urls = known === null ? null : placesOf(known, Number(group))
     return inGroup(group, 'shardkv', urls ?? last)
   })
-  return [...inGroup('0', 'shardmaster', shardmasters()), ...members]
+  const located = options.services?.()
+  const services = SERVICES.flatMap(role => inGroup('0', role, [located?.[role] ?? '']))
+  return [...inGroup('0', 'shardmaster', shardmasters()), ...members, ...services]
 }
 
 function target(url: string, labels: Readonly<Record<string, string>>): TargetGroup {

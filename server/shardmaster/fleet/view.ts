@@ -58,3 +58,19 @@ export type FleetView = ControllerStatus & {
   /** Newest first. */
   readonly history: readonly HistoryEntry[]
 }
+
+export function isSilent({ silentMs }: MachineView): boolean {
+  return silentMs >= MACHINE_SILENT_MS
+}
+
+/** ms until the repair of a silent machine is due; null if it responds, or runs nothing. */
+export function repairDelayMs(
+  machine: MachineView,
+  { repairAfterMs }: Pick<FleetView, 'repairAfterMs'>,
+  wallMs: number,
+): number | null {
+  const { replicas, services, silentMs, drainedUntil } = machine
+  const isUsed = services.length > 0 || replicas.some(({ order }) => order === 'run')
+  if (!isUsed || !isSilent(machine)) return null
+  return Math.max(0, repairAfterMs - silentMs, drainedUntil - wallMs)
+}

@@ -78,10 +78,7 @@ export function shardmasterLine(event: ShardmasterEvent): Line {
     const fields = { tokenName: event.name, actor: event.actor }
     return byLeader(event, event.isRevoked ? 'revoked a token' : 'created a token', fields)
   }
-  if (event.type === 'fleetChanged') {
-    const { op, actor, reason, revision } = event.entry
-    return byLeader(event, 'changed the machines', { op, actor, reason, revision })
-  }
+  if (event.type === 'fleetChanged') return onFleetChanged(event)
   if (event.type === 'historyMissing') {
     const { gid, config, latest } = event
     if (gid === 0)
@@ -94,6 +91,14 @@ export function shardmasterLine(event: ShardmasterEvent): Line {
   const { op, kind, actor, config } = event
   const level = event.isLeader ? warn : debug
   return level('rejected a configuration change', { op, kind, actor, config })
+}
+
+function onFleetChanged(event: Extract<ShardmasterEvent, { type: 'fleetChanged' }>): Line {
+  const { op, purpose, actor, reason, revision, slot } = event.entry
+  const fields = { op, ...(event.gid !== null && { gid: event.gid }), reason, revision, slot }
+  if (purpose === null) return byLeader(event, 'changed the machines', { actor, ...fields })
+  if (op !== 'note') return byLeader(event, 'the controller took a step', { purpose, ...fields })
+  return (event.isLeader ? warn : debug)('the controller cannot act', { purpose, ...fields })
 }
 
 function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>): Line {

@@ -57,13 +57,14 @@ export class EventMetrics {
         return this.shards.onDecided(event)
       case 'changeRefused':
         return this.shards.onRefused(event)
+      case 'fleetChanged':
+        return this.shards.onFleetChanged(event)
       case 'statesCompared':
       case 'stateDiffers':
         return this.paxos.onCompared(event)
       case 'copyDiffers': // these are only logged
       case 'dataMissing':
       case 'tokenChanged':
-      case 'fleetChanged':
       case 'historyMissing':
       case 'rulesChanged': // a gauge reads the cluster version from the status
         return

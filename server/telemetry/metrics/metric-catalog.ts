@@ -3,6 +3,7 @@
 // compile (metric-sources.ts).
 
 import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
+import { FLEET_FAMILIES } from './families-fleet.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'
 import { KEY_FAMILIES } from './families-keys.ts'
 import { PAXOS_FAMILIES } from './families-paxos.ts'
@@ -19,6 +20,7 @@ export const FAMILIES = {
   ...STORAGE_FAMILIES,
   ...HEALTH_FAMILIES,
   ...SHARD_FAMILIES,
+  ...FLEET_FAMILIES,
   ...KEY_FAMILIES,
   ...PROCESS_FAMILIES,
   ...DASHBOARD_FAMILIES,

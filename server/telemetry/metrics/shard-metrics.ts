@@ -36,6 +36,8 @@ export class ShardMetrics {
   /** Configuration changes, by operation and result. */
   readonly changes = new NamedCounts()
   movedShards = 0
+  /** The controller's steps while this replica led, by op and purpose. */
+  readonly steps = new NamedCounts()
   /** Outgoing handoffs that were cancelled. */
   cancelled = 0
   /** Retried requests that their session deduplicated. */
@@ -188,6 +190,10 @@ export class ShardMetrics {
     if (cause.op === 'init') return
     this.changes.add(`${cause.op} decided`)
     this.movedShards += movedShards
+  }
+
+  onFleetChanged({ entry, isLeader }: Extract<ShardmasterEvent, { type: 'fleetChanged' }>): void {
+    if (isLeader && entry.purpose !== null) this.steps.add(`${entry.op} ${entry.purpose}`)
   }
 
   /**

@@ -1,9 +1,12 @@
-// The sources of the metrics that only shardmasters have: configurations, changes and backups.
+// The sources of the metrics that only shardmasters have: configurations, changes, backups and
+// machines.
 
 import type { Config } from '../../shardmaster/config.ts'
+import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
 import { countShards } from '../../shardmaster/rebalance.ts'
 import { isRestoring } from '../../shardmaster/restore.ts'
+import { fleetSources } from './fleet-metrics.ts'
 import { OWNER_SERIES_MAX } from './metric-family.ts'
 import { by } from './metric-sources.ts'
 import { named } from './named-counts.ts'
@@ -15,6 +18,8 @@ export type ShardmasterNumbers = {
   readonly config: () => Config | null
   readonly sessions: () => number
   readonly lastBackup?: () => LastBackup | undefined
+  /** Returns null unless this replica leads. */
+  readonly fleet?: () => FleetView | null
   readonly events: ShardMetrics
 }
 
@@ -45,6 +50,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
     master_shard_spread: () => spreadOf(config()),
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,
+    ...fleetSources(() => numbers.fleet?.() ?? null, events.steps),
   }
   return { kind: 'shardmaster', sources }
 }

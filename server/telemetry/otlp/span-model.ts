@@ -4,6 +4,7 @@
 
 import * as crypto from 'node:crypto'
 import { withoutLabel } from '../../replica/session-label.ts'
+import type { HistoryEntry } from '../../shardmaster/fleet/step.ts'
 
 /** Span names. A name is also the span's kind in the archive. */
 export const SPAN = {
@@ -49,6 +50,8 @@ export const SPAN = {
   comparison: 'audit.comparison',
   /** A moved shard's checksums at its source and at its destination. */
   checksum: 'audit.checksum',
+  /** A step of the controller, an operator's action on machines, or a machine's admission. */
+  fleet: 'shardmaster.fleet',
 } as const
 
 export const AUDIT_CHECKS = ['quorum', 'ownership', 'configuration', 'state', 'handoff'] as const
@@ -115,6 +118,8 @@ export const ATTR = {
   /** The operation of a configuration change (`join`, `leave`, `move`, …) or of a request. */
   op: 'shardglass.op',
   actor: 'shardglass.actor',
+  /** Why the controller took a step: `repair`, `spread`, … */
+  purpose: 'shardglass.purpose',
   moved: 'shardglass.shards.moved',
   groups: 'shardglass.groups',
   // Attributes of requests. A key appears only as a keyed hash.
@@ -314,6 +319,11 @@ export function atomicIds(
 /** One trace for a configuration: the change that made it, and each group's progress through it. */
 export function configTraceId(cluster: string, config: number): string {
   return digest('config', cluster, config).slice(0, 32)
+}
+
+/** The trace of an entry in the fleet's history. Revisions may repeat after a recovery. */
+export function fleetTraceId(cluster: string, { revision, at }: HistoryEntry): string {
+  return digest('fleet', cluster, revision, at).slice(0, 32)
 }
 
 /** One trace for all of the audit's evidence about a subject. */

@@ -4,7 +4,7 @@
 import type { ShardkvEvent } from '../../shardkv/event.ts'
 import type { Cause } from '../../shardmaster/config.ts'
 import type { ShardmasterEvent } from '../../shardmaster/event.ts'
-import { ATTR, configTraceId, EVENT, SPAN, spanIdOf } from '../otlp/span-model.ts'
+import { ATTR, configTraceId, EVENT, SPAN, spanIdOf, type TraceIds } from '../otlp/span-model.ts'
 import type { HeldSpans } from './held-spans.ts'
 import type { Instances } from './instances.ts'
 import {
@@ -95,10 +95,8 @@ export class Configurations {
   onDecided(event: Of<'configDecided'>): void {
     if (this.context.isOld(event.loggedMs)) return
     const { num, cause, movedShards, groups, slot, isLeader } = event
-    const traceId = configTraceId(this.context.cluster, num)
     this.emitChange(event, {
-      traceId,
-      spanId: changeSpanId(traceId),
+      ...changeIds(this.context.cluster, num),
       attributes: {
         ...ofCause(cause),
         [ATTR.config]: num,
@@ -151,6 +149,12 @@ export class Configurations {
       }),
     )
   }
+}
+
+/** The ids of the span of the change that made a configuration. */
+export function changeIds(cluster: string, config: number): TraceIds {
+  const traceId = configTraceId(cluster, config)
+  return { traceId, spanId: changeSpanId(traceId) }
 }
 
 function changeSpanId(traceId: string): string {

@@ -9,6 +9,7 @@ import { AuditSpans } from './audit-spans.ts'
 import { CatchingUp } from './catching-up.ts'
 import { Configurations } from './configurations.ts'
 import { Elections } from './elections.ts'
+import { FleetSteps } from './fleet-steps.ts'
 import { Handoffs } from './handoffs.ts'
 import { HeldSpans } from './held-spans.ts'
 import { Instances } from './instances.ts'
@@ -41,6 +42,7 @@ export class EventSpans {
   private readonly catchingUp: CatchingUp
   private readonly handoffs: Handoffs
   private readonly configurations: Configurations
+  private readonly fleet: FleetSteps
   private readonly transactions: TransactionSpans
   private readonly audit: AuditSpans
   private readonly held: HeldSpans
@@ -57,6 +59,7 @@ export class EventSpans {
     this.catchingUp = new CatchingUp(context, startedAt)
     this.handoffs = new Handoffs(context, this.held)
     this.configurations = new Configurations(context, this.held, this.instances)
+    this.fleet = new FleetSteps(context, this.held, this.instances)
     this.transactions = new TransactionSpans(context, this.instances)
   }
 
@@ -177,7 +180,10 @@ export class EventSpans {
         return this.configurations.onSettled(event)
       case 'configDecided':
         this.audit.onConfig(event.num, event)
+        this.fleet.onDecided(event)
         return this.configurations.onDecided(event)
+      case 'fleetChanged':
+        return this.fleet.onChanged(event)
       case 'changeRefused':
         return this.configurations.onRefused(event)
       case 'atomicBegun':
@@ -207,7 +213,6 @@ export class EventSpans {
       case 'transactionResolved':
       case 'dataMissing':
       case 'tokenChanged':
-      case 'fleetChanged':
       case 'historyMissing':
         return
       default:

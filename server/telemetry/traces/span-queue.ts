@@ -116,5 +116,6 @@ export function emptySpanCounters(): SpanCounters {
     [SPAN.configuration]: none(),
     [SPAN.comparison]: none(),
     [SPAN.checksum]: none(),
+    [SPAN.fleet]: none(),
   }
 }

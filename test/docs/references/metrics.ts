@@ -1,5 +1,6 @@
 // The reference of metrics, from the catalog that the registries are built from.
 
+import { MACHINE_SERIES_MAX } from '../../../server/telemetry/metrics/families-fleet.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import {
   OWNER_SERIES_MAX,
@@ -19,7 +20,8 @@ export function metricsPage(): string {
       '`replica`. A histogram is exported as `NAME_bucket`, `NAME_sum` and `NAME_count`. The ' +
       '`process_*` and `nodejs_*` families of prom-client are not listed.',
     `Per-shard series are omitted above ${SHARD_SERIES_MAX} shards, and per-owner series above ` +
-      `${OWNER_SERIES_MAX} groups.`,
+      `${OWNER_SERIES_MAX} groups. Metrics on machines, services and the controller come from the ` +
+      `shardmasters' leader, in a cluster with agents, for at most ${MACHINE_SERIES_MAX} machines.`,
     ...sections.flatMap(processes => [
       `## Exported by ${processes}`,
       table(

@@ -1,7 +1,11 @@
 // Series stay few where shards and groups are many, and targets are named however their URLs look.
 
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { followServices } from '../../../../server/credentials/services-file.ts'
 import { Traffic } from '../../../../server/http/traffic.ts'
 import { targetsOf } from '../../../../server/runtime/discovery/targets-route.ts'
 import type { ShardkvStatus } from '../../../../server/shardkv/status.ts'
@@ -134,6 +138,25 @@ test('targets keep the scheme and the path of their URLs', () => {
       },
     },
   ])
+})
+
+test('targets follow the archive and the dashboard in the services file', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'services-'))
+  const file = join(folder, 'services.json')
+  const services = followServices(file)
+  const listed = () =>
+    targetsOf({ shardmasters: () => [], leavers: () => ({}), config: () => null, services }).map(
+      ({ targets, labels }) => `${labels.role} ${labels.__scheme__} ${targets}`,
+    )
+  try {
+    assert.equal(listed(), [])
+    writeFileSync(file, '{"archive": "https://a:4300", "dashboard": "https://a:4400"}')
+    assert.equal(listed(), ['archive https a:4300', 'dashboard https a:4400'])
+    writeFileSync(file, '{"archive": "https://b:4300", "dashboard": null}')
+    assert.equal(listed(), ['archive https b:4300'])
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
 })
 
 test.run()

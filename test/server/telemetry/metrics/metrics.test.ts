@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FLEET_FAMILIES } from '../../../../server/telemetry/metrics/families-fleet.ts'
 import { CATALOG, type CatalogEntry } from '../../../../server/telemetry/metrics/metric-catalog.ts'
 import { PREFIX } from '../../../../server/telemetry/metrics/metric-family.ts'
 import { instanceTraceId } from '../../../../server/telemetry/otlp/span-model.ts'
@@ -139,7 +140,15 @@ test('every family is exported where the catalog says, with its type, and has a 
     )
     for (const one of own(exposition)) seen.add(familyOf(one.name)?.name ?? one.name)
   }
-  const nodes = CATALOG.filter(({ on }) => on.some(kind => kind.startsWith('shard')))
+  const fleet = Object.keys(FLEET_FAMILIES).map(name => PREFIX + name)
+  assert.equal(
+    fleet.filter(name => seen.has(name)),
+    [],
+    'this cluster has no agents',
+  )
+  const nodes = CATALOG.filter(
+    ({ name, on }) => on.some(kind => kind.startsWith('shard')) && !fleet.includes(name),
+  )
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name)),
     [`${PREFIX}snapshot_duration_seconds`, `${PREFIX}tls_expiry_timestamp_seconds`],

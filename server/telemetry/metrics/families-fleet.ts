@@ -1,0 +1,70 @@
+// Machines and the controller. Only the shardmasters' leader exports series of these families, and
+// only in a cluster with agents.
+
+import { MANAGED_GID_MAX } from '../../shardmaster/fleet/ports.ts'
+import { SERVICES } from '../../shardmaster/fleet/registry.ts'
+import { PURPOSES } from '../../shardmaster/fleet/step.ts'
+import { counter, gauge, type LabelValues, MASTERS } from './metric-family.ts'
+
+/** The most machines that have series of their own. Silent machines come first. */
+export const MACHINE_SERIES_MAX = 256
+
+export const MACHINE_STATES = ['active', 'decommissioning', 'retired'] as const
+export const WORK_STATES = ['running', 'waiting', 'blocked'] as const
+const STEP_OPS = ['place', 'found', 'join', 'stop', 'delete', 'forget', 'serve', 'retire', 'note']
+
+const machine: LabelValues = { bound: 'name of a machine', max: MACHINE_SERIES_MAX }
+/** A group has at most nine replica ids. */
+const process: LabelValues = {
+  bound: 'role, group and replica of a process',
+  max: 9 * (MANAGED_GID_MAX + 1) + SERVICES.length,
+}
+
+export const FLEET_FAMILIES = {
+  machines: gauge(MASTERS, 'Registered machines', { state: MACHINE_STATES }),
+  machines_silent: gauge(MASTERS, 'Machines that are not retired and have not reported for 5 s'),
+  machine_silence_seconds: gauge(
+    MASTERS,
+    "Time since the machine's last report, or since the leader's election if there was none",
+    { machine },
+  ),
+  machine_repair_delay_seconds: gauge(
+    MASTERS,
+    'For a silent machine with replicas or services: time until their repair is due',
+    { machine },
+  ),
+  machine_applicants: gauge(
+    MASTERS,
+    'Agents that report and are not admitted; refused: a copy of a folder in another place',
+    { machine, state: ['waiting', 'refused', 'retired'] },
+  ),
+  machine_free_bytes: gauge(MASTERS, "Free space in the machine's data folder", { machine }),
+  machine_certificate_expiry_timestamp_seconds: gauge(
+    MASTERS,
+    "When the certificate of the machine's agent expires",
+    { machine },
+  ),
+  machine_process_is_up: gauge(
+    MASTERS,
+    '1 if a process that a responding machine should run is up; process: ROLE-GROUP-REPLICA',
+    { machine, process },
+  ),
+  machine_unclean_exits_total: counter(
+    MASTERS,
+    "Unclean exits of such a process since the start of the machine's agent",
+    { machine, process },
+  ),
+  service_is_running: gauge(MASTERS, '1 if a responding machine runs the service', {
+    service: SERVICES,
+  }),
+  controller_work: gauge(MASTERS, 'Work that the controller has begun, waits for, or cannot do', {
+    purpose: PURPOSES,
+    state: WORK_STATES,
+  }),
+  controller_is_at_standstill: gauge(MASTERS, '1 while the controller moves nothing at all'),
+  controller_is_paused: gauge(MASTERS, '1 while the controller is paused'),
+  controller_steps_total: counter(MASTERS, 'Steps that the controller took on this replica', {
+    op: STEP_OPS,
+    purpose: PURPOSES,
+  }),
+} as const
