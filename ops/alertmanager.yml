@@ -30,6 +30,34 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassRestarting"']
     target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaNotReady"']
     equal: [cluster, role, group, replica]
+  # A process that keeps crashing is down, and never gets ready.
+  - source_matchers: ['alertname =~ "ShardglassProcessCrashing"']
+    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassArchiveDown"']
+    equal: [cluster, role, group, replica]
+  # Its agent counts the same restarts.
+  - source_matchers: ['alertname =~ "ShardglassRestarting|ShardglassReplicaCorrupt|ShardglassDiskFull"']
+    target_matchers: ['alertname =~ "ShardglassProcessCrashing"']
+    equal: [cluster, role, group, replica]
+  # The processes of a silent machine are down, and their replacements begin as learners.
+  - source_matchers: ['alertname =~ "ShardglassMachineSilent"']
+    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaSilent|ShardglassReplicaHasNoVote|ShardglassOneFailureFromLoss|ShardglassNoArchive|ShardglassArchiveDown"']
+    equal: [cluster]
+  # A machine that has started without its data is silent under its old id.
+  - source_matchers: ['alertname =~ "ShardglassMachineWaiting"']
+    target_matchers: ['alertname =~ "ShardglassMachineSilent|ShardglassUnusedMachineSilent"']
+    equal: [cluster, machine]
+  # An archive that does not run cannot be scraped, and stores no spans.
+  - source_matchers: ['alertname =~ "ShardglassNoArchive"']
+    target_matchers: ['alertname =~ "ShardglassArchiveDown|ShardglassSpansLost|ShardglassArchiveSilent"']
+    equal: [cluster]
+  # The controller stands still during a restore.
+  - source_matchers: ['alertname =~ "ShardglassRestoreUnfinished"']
+    target_matchers: ['alertname =~ "ShardglassControllerStandstill"']
+    equal: [cluster]
+  # The controller never touches a group without quorum.
+  - source_matchers: ['alertname =~ "ShardglassQuorumLost"']
+    target_matchers: ['alertname =~ "ShardglassControllerBlocked"']
+    equal: [cluster]
   # Unassigned shards are not served.
   - source_matchers: ['alertname =~ "ShardglassShardsUnassigned"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetBurnsFast|ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassShardNoOwner"']

@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down"
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
-          action: "Read the end of its log, then start it again with its data directory."
+          action: "Read the end of its log, then start it again with its data directory. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
       - alert: ShardglassNoTargets
@@ -35,7 +35,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum"
           description: "The next voter failure will make the group unavailable. No data has been lost."
-          action: "Restore the missing voter, and restart no other replica until then."
+          action: "Restore the missing voter, and restart no other replica until then. With agents: Restart no other replica; shardctl machines shows when the controller replaces the missing voter."
           panel: "overview: Fault tolerance of the weakest group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassonefailurefromloss"
       - alert: ShardglassQuorumLost
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} had a corrupt store, which differed from the majority and was quarantined"
           description: "It copies the state of its group when it restarts. The other replicas agree, but its disk or memory may be faulty."
-          action: "Restart it if it is down, test its disk and memory, then delete store-differed-* in its data directory."
+          action: "Restart it if it is down, test its disk and memory, then delete store-differed-* in its data directory. With agents: Test the disk and memory of its machine, then delete store-differed-* in its data directory, or decommission the machine."
           panel: "runtime-and-tracing: Corrupt replicas"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicacorrupt"
       - alert: ShardglassStatesDiffer
@@ -196,6 +196,128 @@ groups:
           action: "Restart one of the replicas that compete for leadership."
           panel: "paxos: Rejected Paxos messages"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassduellingproposers"
+  - name: shardglass-machines
+    rules:
+      - alert: ShardglassMachineSilent
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_repair_delay_seconds unless on (cluster, role, group, replica, instance) up == 0)) and max by (cluster, machine) ((shardglass_machine_silence_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 5
+        for: 45s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machine {{ $labels.machine }} is silent"
+          description: "Its agent does not report. Repair is due in {{ $value | humanizeDuration }}: the controller then moves its replicas and services to other machines."
+          action: "Start it again if you can; shardctl machines shows what the controller does."
+          panel: "overview: Silent machines"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinesilent"
+      - alert: ShardglassUnusedMachineSilent
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_silence_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10 unless max by (cluster, machine) ((shardglass_machine_repair_delay_seconds unless on (cluster, role, group, replica, instance) up == 0))
+        for: 3600s
+        labels:
+          severity: info
+        annotations:
+          summary: "Machine {{ $labels.machine }} is silent, and no group or service depends on it"
+          description: "It is a spare, or its replicas were repaired elsewhere. Repair cannot use it."
+          action: "Start it again, or run shardctl machine decommission {{ $labels.machine }}."
+          panel: "overview: Silent machines"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassunusedmachinesilent"
+      - alert: ShardglassMachineWaiting
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_applicants{state="waiting"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machine {{ $labels.machine }} waits to be admitted"
+          description: "It has started without its data, or replaces a machine that still responds. Without its data, its replicas are rebuilt once repair is due."
+          action: "Check the mount of its data folder; shardctl machines says what it waits for."
+          panel: "overview: Machines that are not admitted"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinewaiting"
+      - alert: ShardglassMachineRefused
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_applicants{state="refused"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "An agent that claims to be machine {{ $labels.machine }} is refused"
+          description: "The machine's address does not lead to this agent, so it is probably a stray copy of the folder. It is given no replicas."
+          action: "Stop the stray copy of its folder; shardctl machines gives the reason."
+          panel: "overview: Machines that are not admitted"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinerefused"
+      - alert: ShardglassRetiredMachineRuns
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_applicants{state="retired"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 3600s
+        labels:
+          severity: info
+        annotations:
+          summary: "Machine {{ $labels.machine }} is retired, but its agent still runs"
+          description: "It is given no replicas, but still has the credentials of the cluster."
+          action: "Switch it off."
+          panel: "overview: Machines that are not admitted"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassretiredmachineruns"
+      - alert: ShardglassProcessCrashing
+        expr: |
+          max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) (increase(shardglass_machine_unclean_exits_total[5m]) >= 3 or ((shardglass_machine_unclean_exits_total unless on (cluster, role, group, replica, instance) up == 0) >= 3 and (shardglass_machine_process_is_up unless on (cluster, role, group, replica, instance) up == 0) == 0)), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing on machine {{ $labels.machine }}"
+          description: "Its agent has restarted it after at least three unclean exits. It may exit too early to be scraped."
+          action: "Read the log of that machine's agent for the reason."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocesscrashing"
+      - alert: ShardglassNoArchive
+        expr: |
+          max by (cluster) ((shardglass_service_is_running{service="archive"} unless on (cluster, role, group, replica, instance) up == 0)) == 0 unless on (cluster) up{role="archive"} == 1
+        for: 55s
+        labels:
+          severity: warning
+        annotations:
+          summary: "No machine runs the trace archive, so nothing is traced or audited"
+          description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
+          action: "Run shardctl machines to see which machine should run it, and why it does not."
+          panel: "overview: Services"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassnoarchive"
+      - alert: ShardglassControllerBlocked
+        expr: |
+          max by (cluster, purpose) ((shardglass_controller_work{state="blocked"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controller cannot finish its work ({{ $labels.purpose }})"
+          description: "It needs an operator, usually because no machine has room. A group that awaits repair stays a replica short."
+          action: "Run shardctl machines for the reason; usually, add a machine."
+          panel: "overview: Work of the controller"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerblocked"
+      - alert: ShardglassControllerPaused
+        expr: |
+          max by (cluster) ((shardglass_controller_is_paused unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 3600s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controller is paused, so nothing is repaired"
+          description: "An operator or a recovery of the shardmasters paused it over an hour ago."
+          action: "Run shardctl repair resume once the maintenance is over."
+          panel: "overview: State of the controller"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerpaused"
+      - alert: ShardglassControllerStandstill
+        expr: |
+          max by (cluster) ((shardglass_controller_is_at_standstill unless on (cluster, role, group, replica, instance) up == 0)) == 1 unless max by (cluster) ((shardglass_controller_is_paused unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 600s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controller stands still, so nothing is repaired"
+          description: "Half or more of the machines with voters are silent, or a restore is unfinished."
+          action: "Run shardctl repair status for the reason."
+          panel: "overview: State of the controller"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerstandstill"
   - name: shardglass-releases
     rules:
       - alert: ShardglassReleasesDiffer
@@ -295,7 +417,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} was frozen for at least {{ $value | humanizePercentage }} of the last 15 s"
           description: "It neither ran nor waited for a CPU. It responds in between, but requests are slow whenever they depend on it."
-          action: "Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it."
+          action: "Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it. With agents: Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or decommission its machine."
           panel: "runtime-and-tracing: Time frozen"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessfrozen"
       - alert: ShardglassEventLoopSaturated
@@ -371,7 +493,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a slow disk: the median fsync takes {{ $value | humanizeDuration }}"
           description: "The threshold is 0.1 s. Writes are slow whenever the quorum depends on this replica."
-          action: "Stop what else uses that disk, or replace it."
+          action: "Stop what else uses that disk, or replace it. With agents: Stop what else uses that disk, or decommission its machine."
           panel: "runtime-and-tracing: Median of recent fsyncs"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskslow"
       - alert: ShardglassFsyncSlow
@@ -560,7 +682,7 @@ groups:
         annotations:
           summary: "{{ $value }} shards belong to no group"
           description: "All groups have left. The last owners keep the data frozen until a group joins."
-          action: "Add a group with shardctl join."
+          action: "Add a group with shardctl join. With agents: Add a group with shardctl group add, unless shardctl machines shows one that is about to join."
           panel: "shards-and-handoff: Shards per group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardsunassigned"
       - alert: ShardglassUnbalanced
@@ -681,14 +803,14 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassspanslost"
       - alert: ShardglassArchiveDown
         expr: |
-          up{role="archive"} == 0
+          up{role="archive"} == 0 unless on (cluster) up{role="archive"} == 1
         for: 60s
         labels:
           severity: warning
         annotations:
           summary: "The trace archive is down"
           description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
-          action: "Start it again before the nodes have to drop spans; clients are not affected."
+          action: "Start it again before the nodes have to drop spans; clients are not affected. With agents: Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machines."
           panel: "runtime-and-tracing: Span export queue"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivedown"
       - alert: ShardglassArchiveFull

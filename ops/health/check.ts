@@ -1,7 +1,7 @@
 // Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { newestTargets } from '../observe/target-file.ts'
+import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { HealthMonitor } from './monitor.ts'
 import { roleOf, scrape, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
@@ -9,6 +9,7 @@ import { unknown, type Verdict, verdictOf } from './verdict.ts'
 export type HealthCheckOptions = {
   /** The shardmasters' base URLs. */
   readonly shardmasters: readonly string[]
+  /** Used unless the cluster lists an archive. */
   readonly archive: string | null
   readonly token: string
   /** Known nodes. They supply names for findings, and list the cluster if no shardmaster does. */
@@ -23,8 +24,24 @@ const NODES_QUERIED_MAX = 12
  * until it is confirmed or gone (see conditions.ts).
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
-  const { archive, token } = options
-  const replicas = await discover(options)
+  const { replicas, archive } = await discover(options)
+  const verdict = await verdictOn(replicas, archive, options.token)
+  if (archive !== null) return verdict
+  const note = unknown({
+    condition: 'NoArchive',
+    level: 'note',
+    text: 'The trace archive and its audit were not checked.',
+    action: 'Pass --archive if the cluster has one.',
+    since: verdict.at,
+  })
+  return { ...verdict, notes: [...verdict.notes, note] }
+}
+
+async function verdictOn(
+  replicas: readonly Target[],
+  archive: string | null,
+  token: string,
+): Promise<Verdict> {
   if (replicas.length === 0) {
     const since = Date.now()
     const action = 'Check the addresses, the token and the CA.'
@@ -44,12 +61,11 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
   }
 }
 
-/** Lists the cluster's replicas. If no node responds, returns just the given shardmasters. */
-async function discover({
-  shardmasters,
-  nodes,
-  token,
-}: HealthCheckOptions): Promise<readonly Target[]> {
+/** Lists the replicas and the archive. If no node responds, returns those that were given. */
+async function discover({ shardmasters, nodes, archive, token }: HealthCheckOptions): Promise<{
+  readonly replicas: readonly Target[]
+  readonly archive: string | null
+}> {
   const discoverFrom = (urls: readonly string[]) =>
     newestTargets({ token: () => token, shardmasters: urls.slice(0, NODES_QUERIED_MAX) })
   const targetOf = (url: string, gid: number, replica: number): Target => {
@@ -61,13 +77,13 @@ async function discover({
   if (!listed?.some(({ labels }) => labels.role === 'shardkv')) {
     listed = (await discoverFrom(nodes.map(({ url }) => url))) ?? listed
   }
-  if (listed === null) return shardmasters.map((url, replica) => targetOf(url, 0, replica))
-  return listed.map(({ targets: [host], labels }) => {
-    const path = labels.__metrics_path__?.replace(/\/metrics$/, '')
-    return targetOf(
-      `${labels.__scheme__}://${host}${path}`,
-      Number(labels.group),
-      Number(labels.replica),
-    )
-  })
+  if (listed === null)
+    return { replicas: shardmasters.map((url, id) => targetOf(url, 0, id)), archive }
+  const current = listed.find(({ labels }) => labels.role === 'archive')
+  return {
+    replicas: listed
+      .filter(isNode)
+      .map(one => targetOf(urlOfTarget(one), Number(one.labels.group), Number(one.labels.replica))),
+    archive: current === undefined ? archive : urlOfTarget(current),
+  }
 }

@@ -123,7 +123,7 @@ function findingOf(condition: Condition, observation: Observation): Finding {
     condition: alert.name,
     level: levelOf(condition, observation),
     text: `${evidence.render(alert.summary)}.`,
-    action: evidence.render(alert.action),
+    action: evidence.render((evidence.isManaged && alert.managedAction) || alert.action),
     gid,
     nodes: target === undefined ? [] : [target.url],
     since,

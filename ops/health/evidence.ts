@@ -14,6 +14,10 @@ export const DETAIL_QUERIES = {
   unservedShards: `sum(group:shardglass_configured:max) - sum(max by (group) (shardglass_shards{phase="serving"}))`,
   movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
+  machines: 'shardglass_machines > 0',
+  blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',
+  standstill: 'shardglass_controller_is_at_standstill == 1',
+  paused: 'shardglass_controller_is_paused == 1',
 } as const
 
 export type Detail = keyof typeof DETAIL_QUERIES
@@ -57,6 +61,11 @@ export class Evidence {
   get process(): string {
     const { role, replica, peer = replica } = this.series.labels
     return this.gid === null ? `The ${role}` : `${this.group}: ${this.nameOf(peer)}`
+  }
+
+  /** Whether agents run the cluster. False while the shardmasters have no leader to say so. */
+  get isManaged(): boolean {
+    return this.observation.details('machines').length > 0
   }
 
   get down(): readonly Scraped[] {

@@ -1,7 +1,8 @@
 // Builds the text of findings that need more data than their alert's own series.
 
 import { durationText, plural } from '../views/format.ts'
-import type { Evidence } from './evidence.ts'
+import { periodText } from '../views/machine-text.ts'
+import type { Detail, Evidence } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
@@ -55,6 +56,26 @@ export function quorumLost(evidence: Evidence): Explanation {
       : 'Check that the replicas reach each other and have their data.'
   const action = `${start} If the disks are lost, run shardctl recover ${gid}.`
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
+}
+
+export function machineSilent({ series, observation }: Evidence): Explanation {
+  const holds = (detail: Detail): boolean => observation.details(detail).length > 0
+  if (holds('paused'))
+    return { action: 'The controller is paused: start the machine, or run shardctl repair resume.' }
+  if (holds('standstill'))
+    return { action: 'The controller stands still, and repairs nothing: start the machine.' }
+  if (series.value > 0) {
+    const delay = periodText(Math.ceil(series.value) * 1000)
+    return { action: `Repair begins in ${delay}, unless you start the machine before.` }
+  }
+  if (holds('blockedRepairs'))
+    return { action: 'Repair is blocked: start it, or add a machine; shardctl machines says why.' }
+  return { action: 'The controller is repairing it; follow that with shardctl machines.' }
+}
+
+export function controllerBlocked({ series: { labels, value } }: Evidence): Explanation {
+  if (labels.purpose !== 'repair') return {}
+  return { text: `Repair is blocked in ${plural(value, 'case')}.` }
 }
 
 export function diskFull(evidence: Evidence): Explanation {

@@ -109,8 +109,12 @@ function gapsOf({ at: since, targets, details }: Observation): readonly Finding[
     return [unknown({ condition: 'MetricsDenied', text, action, nodes, since })]
   }
   if (details('voters').some(({ labels }) => labels.role === 'shardkv')) return []
+  const howToAdd =
+    details('machines').length > 0
+      ? 'Run shardctl machines to see what the first groups wait for.'
+      : 'Add one with shardctl join.'
   const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
-    ? ['No group is known to have joined, so no keys are served.', 'Add one with shardctl join.']
+    ? ['No group is known to have joined, so no keys are served.', howToAdd]
     : [
         'The groups were not checked: no shardmaster lists them.',
         'Run shardctl health --endpoints URL with any node.',

@@ -5,12 +5,14 @@ import { BACKUP_ALERTS } from './alerts-backups.ts'
 import { CHECK_ALERTS } from './alerts-checks.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { KEY_ALERTS } from './alerts-keys.ts'
+import { MACHINE_ALERTS } from './alerts-machines.ts'
 import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
 import { SHARD_ALERTS, TRACE_ALERTS } from './alerts-shards.ts'
 
 export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-quorum', alerts: QUORUM_ALERTS },
   { name: 'shardglass-replicas', alerts: REPLICA_ALERTS },
+  { name: 'shardglass-machines', alerts: MACHINE_ALERTS },
   { name: 'shardglass-releases', alerts: RELEASE_ALERTS },
   { name: 'shardglass-clients', alerts: CLIENT_ALERTS },
   { name: 'shardglass-processes', alerts: PROCESS_ALERTS },

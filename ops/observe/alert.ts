@@ -31,6 +31,8 @@ export type Alert = {
   readonly description: string
   /** What to do, in a sentence or two. */
   readonly action: string
+  /** Replaces `action` in a cluster with agents, which start and replace processes themselves. */
+  readonly managedAction?: string
   readonly kind: (typeof KINDS)[number]
   /**
    * How long `expr` must hold before it is shown as a finding; default `forSeconds`. It is often

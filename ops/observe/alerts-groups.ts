@@ -23,6 +23,8 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     description:
       'Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader.',
     action: 'Read the end of its log, then start it again with its data directory.',
+    managedAction:
+      'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines.',
     explain: replicaDown,
     panel: ['overview', 'Replicas that are down'],
   },
@@ -48,6 +50,8 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     summary: '{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum',
     description: 'The next voter failure will make the group unavailable. No data has been lost.',
     action: 'Restore the missing voter, and restart no other replica until then.',
+    managedAction:
+      'Restart no other replica; shardctl machines shows when the controller replaces the missing voter.',
     panel: ['overview', 'Fault tolerance of the weakest group'],
   },
   {
@@ -149,6 +153,8 @@ export const REPLICA_ALERTS: readonly Alert[] = [
       'It copies the state of its group when it restarts. The other replicas agree, but its disk or memory may be faulty.',
     action:
       'Restart it if it is down, test its disk and memory, then delete store-differed-* in its data directory.',
+    managedAction:
+      'Test the disk and memory of its machine, then delete store-differed-* in its data directory, or decommission the machine.',
     panel: ['runtime-and-tracing', 'Corrupt replicas'],
   },
   {

@@ -122,6 +122,8 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     description:
       'It neither ran nor waited for a CPU. It responds in between, but requests are slow whenever they depend on it.',
     action: 'Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it.',
+    managedAction:
+      'Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or decommission its machine.',
     isMerged: true,
     panel: ['runtime-and-tracing', 'Time frozen'],
   },
@@ -203,6 +205,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     description:
       'The threshold is 0.1 s. Writes are slow whenever the quorum depends on this replica.',
     action: 'Stop what else uses that disk, or replace it.',
+    managedAction: 'Stop what else uses that disk, or decommission its machine.',
     isMerged: true,
     panel: ['runtime-and-tracing', 'Median of recent fsyncs'],
   },

@@ -163,6 +163,8 @@ export const SHARD_ALERTS: readonly Alert[] = [
     summary: '{{ $value }} shards belong to no group',
     description: 'All groups have left. The last owners keep the data frozen until a group joins.',
     action: 'Add a group with shardctl join.',
+    managedAction:
+      'Add a group with shardctl group add, unless shardctl machines shows one that is about to join.',
     page: '/reconfigure',
     panel: ['shards-and-handoff', 'Shards per group'],
   },
@@ -198,7 +200,8 @@ export const TRACE_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassArchiveDown',
-    expr: 'up{role="archive"} == 0',
+    // An archive that has moved may still be a target at its old address.
+    expr: 'up{role="archive"} == 0 unless on (cluster) up{role="archive"} == 1',
     forSeconds: 60,
     findingSeconds: 4,
     kind: 'telemetry',
@@ -207,6 +210,8 @@ export const TRACE_ALERTS: readonly Alert[] = [
     description:
       'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
     action: 'Start it again before the nodes have to drop spans; clients are not affected.',
+    managedAction:
+      'Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machines.',
     page: '/traces',
     panel: ['runtime-and-tracing', 'Span export queue'],
   },

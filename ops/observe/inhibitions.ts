@@ -78,6 +78,61 @@ export const CAUSES: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
+    why: 'A process that keeps crashing is down, and never gets ready.',
+    causes: ['ShardglassProcessCrashing'],
+    effects: [
+      'ShardglassReplicaDown',
+      'ShardglassReplicaNotReady',
+      'ShardglassReplicaHasNoVote',
+      'ShardglassArchiveDown',
+    ],
+    equal: REPLICA,
+  },
+  {
+    why: 'Its agent counts the same restarts.',
+    causes: ['ShardglassRestarting', 'ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
+    effects: ['ShardglassProcessCrashing'],
+    equal: REPLICA,
+  },
+  {
+    why: 'The processes of a silent machine are down, and their replacements begin as learners.',
+    causes: ['ShardglassMachineSilent'],
+    effects: [
+      'ShardglassReplicaDown',
+      'ShardglassReplicaSilent',
+      'ShardglassReplicaHasNoVote',
+      'ShardglassOneFailureFromLoss',
+      'ShardglassNoArchive',
+      'ShardglassArchiveDown',
+    ],
+    // Replicas have no machine label. A lost quorum is never suppressed.
+    equal: CLUSTER,
+  },
+  {
+    why: 'A machine that has started without its data is silent under its old id.',
+    causes: ['ShardglassMachineWaiting'],
+    effects: ['ShardglassMachineSilent', 'ShardglassUnusedMachineSilent'],
+    equal: ['cluster', 'machine'],
+  },
+  {
+    why: 'An archive that does not run cannot be scraped, and stores no spans.',
+    causes: ['ShardglassNoArchive'],
+    effects: ['ShardglassArchiveDown', 'ShardglassSpansLost', 'ShardglassArchiveSilent'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'The controller stands still during a restore.',
+    causes: ['ShardglassRestoreUnfinished'],
+    effects: ['ShardglassControllerStandstill'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'The controller never touches a group without quorum.',
+    causes: ['ShardglassQuorumLost'],
+    effects: ['ShardglassControllerBlocked'],
+    equal: CLUSTER,
+  },
+  {
     why: 'Unassigned shards are not served.',
     causes: ['ShardglassShardsUnassigned'],
     effects: [...ERRORS, 'ShardglassShardNoOwner'],

@@ -34,7 +34,7 @@ function alertText(alert: Alert, pages: string): string {
   const annotations = {
     summary: alert.summary,
     description: alert.description,
-    action: alert.action,
+    action: [alert.action, alert.managedAction].filter(Boolean).join(' With agents: '),
     panel: `${board}: ${title}`,
     runbook_url: `${pages}/runbook#${anchorOf(alert.name)}`,
   }

@@ -79,7 +79,12 @@ function nodesIn(path: string): readonly string[] {
   })
 }
 
-/** The base URL of the node that a target stands for. */
+/** Whether a target is a replica. A cluster with agents also lists its archive and dashboard. */
+export function isNode({ labels }: TargetGroup): boolean {
+  return labels.role !== 'archive' && labels.role !== 'dashboard'
+}
+
+/** The base URL of the process that a target stands for. */
 export function urlOfTarget({ targets: [host], labels }: TargetGroup): string {
   return `${labels.__scheme__}://${host}${labels.__metrics_path__?.replace(/\/metrics$/, '')}`
 }

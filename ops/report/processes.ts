@@ -1,8 +1,10 @@
-// Adds the status and metrics of each node, and the archive's data, to a support report.
+// Adds the status and metrics of each node, the machines, and the archive's data to a support report.
 
 import { callNode } from '../../server/client/call-node.ts'
+import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import { FLEET_HISTORY_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { ArchiveClient } from '../archive/client.ts'
-import { newestTargets, urlOfTarget } from '../observe/target-file.ts'
+import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { readStatus, statusTable } from '../views/cluster-view.ts'
 import { retentionText } from '../views/retention.ts'
 import type { Bundle } from './bundle.ts'
@@ -29,7 +31,7 @@ export async function addNodes(
   if (targets === null) {
     bundle.addMissing('list of nodes', 'no known node gave it; name any live node with --endpoints')
   }
-  const urls = [...new Set([...(targets ?? []).map(urlOfTarget), ...seeds])]
+  const urls = [...new Set([...(targets ?? []).filter(isNode).map(urlOfTarget), ...seeds])]
   const views = await Promise.all(
     urls.map(async (url, at) => {
       const view = await readStatus(url, access)
@@ -44,6 +46,18 @@ export async function addNodes(
     }),
   )
   await bundle.addText('status.txt', statusTable(views))
+}
+
+/** Adds the view of the fleet, unless the cluster has no agents. */
+export async function addMachines(bundle: Bundle, shardmasters: ShardmasterClient): Promise<void> {
+  try {
+    const fleet = await shardmasters.machines(FLEET_HISTORY_MAX)
+    if (fleet.machines.length + fleet.applicants.length > 0)
+      await bundle.addJson('machines.json', fleet)
+  } catch (error) {
+    const isOlderRelease = error instanceof ShardglassError && error.status === 404
+    if (!isOlderRelease) throw error
+  }
 }
 
 export async function addArchive(

@@ -1,6 +1,6 @@
 // `shardctl health`: runs the dashboard's health check directly against the nodes.
 
-import { unknown, type Verdict } from '../health/verdict.ts'
+import type { Verdict } from '../health/verdict.ts'
 import { verdictText } from '../health/verdict-text.ts'
 import { localCluster } from '../local/defaults.ts'
 import { CODE, type Session, show } from './session.ts'
@@ -29,14 +29,5 @@ export async function healthOf(session: Session): Promise<Verdict> {
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )
   const archive = isKnown.archive ? archiveUrl : null
-  const verdict = await checkHealth({ shardmasters, nodes, archive, token })
-  if (archive !== null) return verdict
-  const note = unknown({
-    condition: 'NoArchive',
-    level: 'note',
-    text: 'The trace archive and its audit were not checked.',
-    action: 'Pass --archive if the cluster has one.',
-    since: verdict.at,
-  })
-  return { ...verdict, notes: [...verdict.notes, note] }
+  return checkHealth({ shardmasters, nodes, archive, token })
 }

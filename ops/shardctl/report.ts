@@ -5,10 +5,11 @@ import { escaped } from '../../server/process/log.ts'
 import { versionText } from '../../server/process/version.ts'
 import { verdictText } from '../health/verdict-text.ts'
 import { Bundle, type MissingPart } from '../report/bundle.ts'
-import { addArchive, addNodes } from '../report/processes.ts'
+import { addArchive, addMachines, addNodes } from '../report/processes.ts'
 import { redactConfigurations } from '../report/redaction.ts'
 import type { TraceSelection } from '../report/traces.ts'
 import { bytesText, plural } from '../views/format.ts'
+import { locateArchive } from './archive-location.ts'
 import { healthOf } from './health.ts'
 import { buildFile } from './output-file.ts'
 import { Progress } from './progress.ts'
@@ -22,6 +23,7 @@ const CONFIGURATIONS_MAX = 20
 const CONTENTS = `health.txt, health.json  findings: causes, symptoms and what to do
 status.txt               one line per node
 configurations.json      the latest ${CONFIGURATIONS_MAX} configurations
+machines.json            with agents: the machines, the controller's work and its history
 nodes/                   each node's status and Prometheus metrics
 archive/                 the trace archive's status, metrics and audit
 traces.db                SQLite; docs/on-call/trace-archive.md has its tables and example queries
@@ -59,7 +61,7 @@ export async function report(
 
 /** Collects all parts of the report, in parallel so that dead processes' timeouts do not add up. */
 async function collect(bundle: Bundle, session: Session, selection: TraceSelection): Promise<void> {
-  const { token, timeoutMs, isKnown, archiveUrl } = session
+  const { token, timeoutMs, isKnown } = session
   const access = { token, timeoutMs }
   const seeds = [...(isKnown.shardmasters ? session.givenMasters : []), ...session.knownNodes]
   await Promise.all([
@@ -72,10 +74,11 @@ async function collect(bundle: Bundle, session: Session, selection: TraceSelecti
       const history = await session.shardmasters.history(CONFIGURATIONS_MAX)
       await bundle.addJson('configurations.json', redactConfigurations(history))
     }),
+    bundle.attempt('machines', () => addMachines(bundle, session.shardmasters)),
     bundle.attempt('nodes', () => addNodes(bundle, seeds, access)),
     bundle.attempt('archive', async () => {
-      if (!isKnown.archive) throw new Error('pass --archive to include traces')
-      await addArchive(bundle, archiveUrl, access, selection)
+      if (!(await locateArchive(session))) throw new Error('pass --archive to include traces')
+      await addArchive(bundle, session.archiveUrl, access, selection)
     }),
   ])
 }

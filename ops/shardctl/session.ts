@@ -57,8 +57,10 @@ export type Session = {
   readonly token: string
   readonly timeoutMs: number
   readonly isJson: boolean
-  /** Base URL of the trace archive, which may not be running. */
-  readonly archiveUrl: string
+  /** Base URL of the trace archive, which may not be running. `locateArchive` updates it. */
+  archiveUrl: string
+  /** The nodes to ask where the archive is. None if only an archive was named, and no cluster. */
+  readonly archiveListers: readonly string[]
   /** The shardmasters' base URLs, from the flags or the local cluster's defaults. */
   readonly givenMasters: readonly string[]
   /**
@@ -130,6 +132,7 @@ export function openSession(options: GlobalOptions): Session {
     timeoutMs,
     isJson: options.json === true,
     archiveUrl: archives[0] ?? local.archive.url,
+    archiveListers: isLocal && archives.length === 0 ? shardmasters : named,
     givenMasters: shardmasters,
     isKnown: { shardmasters: !usesEndpoints, archive: isLocal || Boolean(options.archive?.trim()) },
     knownNodes: others,

@@ -44,7 +44,9 @@ export function addTraceCommands(program: Command, run: Run): void {
     .description('show a request and the instances that decided it, by trace id or traceparent')
     .action(run(async (session, id: string) => (await loaded()).request(session, id)))
   interval(
-    group.command('timeline').description('list elections, configurations, starts and snapshots'),
+    group
+      .command('timeline')
+      .description("list elections, configurations, starts, snapshots and the controller's steps"),
   )
     .option('--since <time>', SINCE, '24h')
     .action(

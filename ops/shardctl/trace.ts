@@ -12,6 +12,7 @@ import { columns, nodeViews } from '../views/cluster-view.ts'
 import { bytesText, durationText, timeText } from '../views/format.ts'
 import { retentionText } from '../views/retention.ts'
 import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
+import { locateArchive } from './archive-location.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 /** The timeout for the shardmasters, which are only needed to list the moves in progress. */
@@ -196,6 +197,7 @@ export async function withArchive(
   session: Session,
   work: (archive: ArchiveClient) => Promise<number>,
 ): Promise<number> {
+  await locateArchive(session)
   const { archiveUrl, token, timeoutMs } = session
   const archive = new ArchiveClient({ url: archiveUrl, token, timeoutMs })
   try {

@@ -3,6 +3,7 @@
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { ALERT_PANELS, HEALTH } from './health.ts'
+import { MACHINES } from './machines.ts'
 import { PROBES } from './probes.ts'
 
 const requests: readonly Panel[] = [
@@ -234,6 +235,7 @@ export const OVERVIEW: Board = {
     { title: 'Alerts', panels: ALERT_PANELS },
     { title: 'Requests', panels: requests },
     PROBES,
+    MACHINES,
     { title: 'Reads, batches, versions', panels: readsAndVersions },
   ],
 }

@@ -194,6 +194,21 @@ test('stamps from before a restart prove nothing', () => {
   assert.equal(found(), [])
 })
 
+test('an audit that starts empty in an old cluster finds nothing, and misses nothing', () => {
+  const [one, two] = [new Leader(1), new Leader(2)]
+  thrice(() => one.report([0, 1, 2], { slot: 9_000 }).send())
+  // The old archive is lost. These reports wait in the node's queue, with its stamps.
+  const queued = one.report([0, 1, 2], { slot: 9_000 }).evidence()
+  auditor = new Auditor('moved', 0)
+  const moved = { config: 40, digest: 'forty' }
+  thrice(() => two.report([2, 3], { slot: 500, ...moved }).send())
+  auditor.observe(queued, 0)
+  one.decide(9_001).send()
+  thrice(() => one.report([0, 1], { slot: 9_001, ...moved }).send())
+  assert.equal(summaryOf(auditor.report(0)), { status: 'clean', text: 'No violations found.' })
+  assert.equal(counts('quorum'), { checked: 1, unseen: 0, open: 0 })
+})
+
 test('two clusters of one name, as during a restore, are not compared', () => {
   const [old, restored] = [new Leader(1), new Leader(1, 'other')]
   for (const leader of [old, restored]) leader.adopt(0, 'zero')

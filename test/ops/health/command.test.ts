@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { suite } from 'uvu'
+import { locateArchive } from '../../../ops/shardctl/archive-location.ts'
 import { healthOf } from '../../../ops/shardctl/health.ts'
 import { openSession } from '../../../ops/shardctl/session.ts'
 import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
@@ -13,6 +14,8 @@ let server = null
 let base = ''
 /** Path prefix → the gid that responds there. */
 let running = {}
+/** Path prefix of the archive that the nodes list. */
+let listed = null
 
 const metricsOf = gid =>
   ['paxos_is_voter', 'paxos_is_leader', `node_info{gid="${gid}"}`]
@@ -25,7 +28,9 @@ test.before(async () => {
     if (gid === undefined) return socket.destroy()
     if (headers.authorization !== 'Bearer right') return response.writeHead(401).end()
     const config = () => ({ groups: { 1: [`${base}/kv`] }, addresses: {} })
-    const targets = targetsOf({ shardmasters: () => [`${base}/sm`], config, leavers: () => ({}) })
+    const services = () => (listed ? { archive: `${base}/${listed}`, dashboard: `${base}/ui` } : {})
+    const sources = { shardmasters: () => [`${base}/sm`], config, services }
+    const targets = targetsOf({ ...sources, leavers: () => ({}) })
     response.end(url.endsWith('/metrics') ? metricsOf(gid) : JSON.stringify(targets))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -34,6 +39,7 @@ test.before(async () => {
 
 test.before.each(() => {
   running = { sm: 0, kv: 1, archive: 0 }
+  listed = null
 })
 
 test.after(() => server.close())
@@ -49,6 +55,28 @@ test('shardctl health finds the cluster from a shardmaster or any node, and says
   assert.deepEqual(await checked(), ['good'])
   assert.deepEqual(await checked({ shardmasters: '', endpoints: `${base}/kv` }), ['good'])
   assert.deepEqual(await checked({ archive: '' }), ['good', 'NoArchive'])
+})
+
+test('an archive that has moved is checked where the cluster lists it', async () => {
+  running = { sm: 0, kv: 1, moved: 0 }
+  listed = 'moved'
+  assert.deepEqual(await checked(), ['good'])
+  assert.deepEqual(await checked({ archive: '' }), ['good'])
+})
+
+test('traces are read from the given archive, or else from the one that the cluster lists', async () => {
+  const located = async (archive: string) => {
+    const flags = { shardmasters: `${base}/sm`, archive, token: 'right', timeout: '10' }
+    const session = openSession(flags)
+    const isKnown = await locateArchive(session).finally(() => session.close())
+    return isKnown && session.archiveUrl.slice(base.length)
+  }
+  assert.equal(await located(''), false)
+  assert.equal(await located(`${base}/dead`), '/dead')
+  listed = 'moved'
+  assert.equal(await located(`${base}/archive`), '/archive')
+  assert.equal(await located(`${base}/dead`), '/moved')
+  assert.equal(await located(''), '/moved')
 })
 
 test('without shardmasters the groups are unknown, unless a node is given', async () => {

@@ -275,6 +275,14 @@ export const TRACE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassArchiveDown',
     fires: { what: 'down', series: { [of('up', archive)]: '0x100' }, at: '2m' },
     spares: { what: 'restarted', series: { [of('up', archive)]: '1x5 0x3 1x100' }, at: '2m' },
+    sparesToo: {
+      what: 'it has moved, and an old list of targets names it',
+      series: {
+        [of('up', archive, 'instance="old"')]: '0x100',
+        [of('up', archive, 'instance="new"')]: '1x100',
+      },
+      at: '2m',
+    },
   },
   {
     alert: 'ShardglassArchiveSilent',

@@ -1,12 +1,14 @@
 // The cases of all alerts.
 
 import { QUORUM_CASES, RELEASE_CASES, REPLICA_CASES } from './alert-cases-groups.ts'
+import { MACHINE_CASES } from './alert-cases-machines.ts'
 import { SERVICE_CASES } from './alert-cases-service.ts'
 import { SHARD_CASES, TRACE_CASES } from './alert-cases-shards.ts'
 
 export const CASES = [
   ...QUORUM_CASES,
   ...REPLICA_CASES,
+  ...MACHINE_CASES,
   ...RELEASE_CASES,
   ...SERVICE_CASES,
   ...SHARD_CASES,

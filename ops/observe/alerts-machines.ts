@@ -1,0 +1,177 @@
+// Alerts on machines and the controller. Their metrics come from the shardmasters' leader, and do
+// not exist in a cluster without agents.
+
+import { controllerBlocked, machineSilent } from '../health/explanations.ts'
+import type { Alert } from './alert.ts'
+import { REPLICA_LABELS } from './recording-rules.ts'
+
+const MACHINE = 'cluster, machine'
+const SILENCE = `max by (${MACHINE}) (shardglass_machine_silence_seconds)`
+const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_seconds)`
+const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
+const EXITS = 'shardglass_machine_unclean_exits_total'
+const page = '/machines'
+
+function applicants(state: string): string {
+  return `max by (${MACHINE}) (shardglass_machine_applicants{state="${state}"}) > 0`
+}
+
+/** Replaces the leader's target labels with those of the process that a series is about. */
+function asProcess(expr: string): string {
+  const relabelled = ['role', 'group', 'replica'].reduce(
+    (inner, label, at) =>
+      `label_replace(${inner}, "${label}", "$${at + 1}", "process", "(.+)-(.+)-(.+)")`,
+    `max by (${MACHINE}, process) (${expr})`,
+  )
+  return `max by (${REPLICA_LABELS}, machine) (${relabelled})`
+}
+
+export const MACHINE_ALERTS: readonly Alert[] = [
+  {
+    name: 'ShardglassMachineSilent',
+    expr: `${REPAIR_DELAY} and ${SILENCE} > 5`,
+    // It fires before ReplicaDown, its symptom.
+    forSeconds: 45,
+    findingSeconds: 0,
+    kind: 'fault',
+    severity: 'warning',
+    summary: 'Machine {{ $labels.machine }} is silent',
+    description:
+      'Its agent does not report. Repair is due in {{ $value | humanizeDuration }}: the controller then moves its replicas and services to other machines.',
+    action: 'Start it again if you can; shardctl machines shows what the controller does.',
+    explain: machineSilent,
+    page,
+    panel: ['overview', 'Silent machines'],
+  },
+  {
+    name: 'ShardglassUnusedMachineSilent',
+    expr: `${SILENCE} > 10 unless ${REPAIR_DELAY}`,
+    forSeconds: 3_600,
+    findingSeconds: 0,
+    kind: 'maintenance',
+    severity: 'info',
+    summary: 'Machine {{ $labels.machine }} is silent, and no group or service depends on it',
+    description: 'It is a spare, or its replicas were repaired elsewhere. Repair cannot use it.',
+    action: 'Start it again, or run shardctl machine decommission {{ $labels.machine }}.',
+    page,
+    panel: ['overview', 'Silent machines'],
+  },
+  {
+    name: 'ShardglassMachineWaiting',
+    expr: applicants('waiting'),
+    forSeconds: 30,
+    findingSeconds: 4,
+    kind: 'fault',
+    severity: 'warning',
+    summary: 'Machine {{ $labels.machine }} waits to be admitted',
+    description:
+      'It has started without its data, or replaces a machine that still responds. Without its data, its replicas are rebuilt once repair is due.',
+    action: 'Check the mount of its data folder; shardctl machines says what it waits for.',
+    page,
+    panel: ['overview', 'Machines that are not admitted'],
+  },
+  {
+    name: 'ShardglassMachineRefused',
+    expr: applicants('refused'),
+    forSeconds: 60,
+    findingSeconds: 4,
+    kind: 'fault',
+    severity: 'warning',
+    summary: 'An agent that claims to be machine {{ $labels.machine }} is refused',
+    description:
+      "The machine's address does not lead to this agent, so it is probably a stray copy of the folder. It is given no replicas.",
+    action: 'Stop the stray copy of its folder; shardctl machines gives the reason.',
+    page,
+    panel: ['overview', 'Machines that are not admitted'],
+  },
+  {
+    name: 'ShardglassRetiredMachineRuns',
+    expr: applicants('retired'),
+    forSeconds: 3_600,
+    findingSeconds: 0,
+    kind: 'maintenance',
+    severity: 'info',
+    summary: 'Machine {{ $labels.machine }} is retired, but its agent still runs',
+    description: 'It is given no replicas, but still has the credentials of the cluster.',
+    action: 'Switch it off.',
+    page,
+    panel: ['overview', 'Machines that are not admitted'],
+  },
+  {
+    name: 'ShardglassProcessCrashing',
+    // The second term shows a crash loop to an observer that did not see the counter rise.
+    expr: asProcess(
+      `increase(${EXITS}[5m]) >= 3 or (${EXITS} >= 3 and shardglass_machine_process_is_up == 0)`,
+    ),
+    forSeconds: 30,
+    findingSeconds: 4,
+    lingers: true,
+    kind: 'fault',
+    severity: 'warning',
+    summary:
+      '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing on machine {{ $labels.machine }}',
+    description:
+      'Its agent has restarted it after at least three unclean exits. It may exit too early to be scraped.',
+    action: "Read the log of that machine's agent for the reason.",
+    page,
+    panel: ['overview', 'Unclean exits'],
+  },
+  {
+    name: 'ShardglassNoArchive',
+    // While a deployment is converted, its archive may still run without an agent.
+    expr: 'max by (cluster) (shardglass_service_is_running{service="archive"}) == 0 unless on (cluster) up{role="archive"} == 1',
+    forSeconds: 55,
+    findingSeconds: 10,
+    kind: 'telemetry',
+    severity: 'warning',
+    summary: 'No machine runs the trace archive, so nothing is traced or audited',
+    description:
+      'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
+    action: 'Run shardctl machines to see which machine should run it, and why it does not.',
+    page,
+    panel: ['overview', 'Services'],
+  },
+  {
+    name: 'ShardglassControllerBlocked',
+    expr: 'max by (cluster, purpose) (shardglass_controller_work{state="blocked"}) > 0',
+    forSeconds: 60,
+    findingSeconds: 4,
+    kind: 'degraded',
+    severity: 'warning',
+    summary: 'The controller cannot finish its work ({{ $labels.purpose }})',
+    description:
+      'It needs an operator, usually because no machine has room. A group that awaits repair stays a replica short.',
+    action: 'Run shardctl machines for the reason; usually, add a machine.',
+    explain: controllerBlocked,
+    page,
+    panel: ['overview', 'Work of the controller'],
+  },
+  {
+    name: 'ShardglassControllerPaused',
+    expr: PAUSED,
+    forSeconds: 3_600,
+    findingSeconds: 0,
+    pendingLevel: 'note',
+    kind: 'maintenance',
+    severity: 'warning',
+    summary: 'The controller is paused, so nothing is repaired',
+    description: 'An operator or a recovery of the shardmasters paused it over an hour ago.',
+    action: 'Run shardctl repair resume once the maintenance is over.',
+    page,
+    panel: ['overview', 'State of the controller'],
+  },
+  {
+    name: 'ShardglassControllerStandstill',
+    expr: `max by (cluster) (shardglass_controller_is_at_standstill) == 1 unless ${PAUSED}`,
+    forSeconds: 600,
+    findingSeconds: 10,
+    pendingLevel: 'note',
+    kind: 'degraded',
+    severity: 'warning',
+    summary: 'The controller stands still, so nothing is repaired',
+    description: 'Half or more of the machines with voters are silent, or a restore is unfinished.',
+    action: 'Run shardctl repair status for the reason.',
+    page,
+    panel: ['overview', 'State of the controller'],
+  },
+]

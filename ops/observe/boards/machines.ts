@@ -1,0 +1,130 @@
+// The Grafana overview's row on machines and the controller.
+
+import type { Panel, Row } from '../board.ts'
+import { inCluster, maxBy, sumBy } from '../query.ts'
+
+const emptyWhile = 'the cluster has no agents'
+
+function panelOf(
+  panel: Pick<Panel, 'title' | 'description' | 'unit' | 'alerts' | 'keepsZeros'>,
+  ...queries: readonly (readonly [expr: string, legend: string])[]
+): Panel {
+  return {
+    ...{ kind: 'lines', width: 8, page: '/machines', ...panel },
+    queries: queries.map(([expr, legend]) => ({ expr, legend, emptyWhile })),
+  }
+}
+
+export const MACHINES: Row = {
+  title: 'Machines and the controller',
+  panels: [
+    panelOf(
+      {
+        title: 'Machines by state',
+        description: 'Registered machines. This row is empty in a cluster without agents.',
+        unit: 'count',
+      },
+      [maxBy('state', inCluster('machines')), '{{state}}'],
+      [maxBy('', inCluster('machines_silent')), 'silent'],
+    ),
+    panelOf(
+      {
+        title: 'Silent machines',
+        alerts: ['ShardglassMachineSilent', 'ShardglassUnusedMachineSilent'],
+        description: 'Time since their last report, and until their repair is due.',
+        unit: 'seconds',
+      },
+      [`${maxBy('machine', inCluster('machine_silence_seconds'))} > 5`, '{{machine}} silent for'],
+      [maxBy('machine', inCluster('machine_repair_delay_seconds')), '{{machine}} repair in'],
+    ),
+    panelOf(
+      {
+        title: 'Machines that are not admitted',
+        alerts: [
+          'ShardglassMachineWaiting',
+          'ShardglassMachineRefused',
+          'ShardglassRetiredMachineRuns',
+        ],
+        description: 'Agents without their data, stray copies of a folder, and retired machines.',
+        unit: 'count',
+      },
+      [maxBy('machine, state', inCluster('machine_applicants')), '{{machine}} {{state}}'],
+    ),
+    panelOf(
+      {
+        title: 'Work of the controller',
+        alerts: ['ShardglassControllerBlocked'],
+        description: 'All zero at rest. Blocked work needs an operator.',
+        unit: 'count',
+      },
+      [maxBy('purpose, state', inCluster('controller_work')), '{{purpose}} {{state}}'],
+    ),
+    panelOf(
+      {
+        title: 'State of the controller',
+        alerts: ['ShardglassControllerPaused', 'ShardglassControllerStandstill'],
+        description: '1 while it repairs nothing.',
+        unit: 'count',
+      },
+      [maxBy('', inCluster('controller_is_paused')), 'paused'],
+      [maxBy('', inCluster('controller_is_at_standstill')), 'standing still'],
+    ),
+    panelOf(
+      {
+        title: 'Steps of the controller',
+        description: 'Steps in the last five minutes. Each has a history entry and a trace.',
+        unit: 'count',
+      },
+      [
+        sumBy('op, purpose', `increase(${inCluster('controller_steps_total')}[5m])`),
+        '{{purpose}}: {{op}}',
+      ],
+    ),
+    panelOf(
+      {
+        title: 'Unclean exits',
+        alerts: ['ShardglassProcessCrashing'],
+        description: 'Exits in the last five minutes, and processes that should run and do not.',
+        unit: 'count',
+      },
+      [
+        `${maxBy('machine, process', `increase(${inCluster('machine_unclean_exits_total')}[5m])`)} > 0`,
+        '{{machine}} {{process}} exits',
+      ],
+      [
+        `count by (machine) (${inCluster('machine_process_is_up')} == 0)`,
+        '{{machine}} processes down',
+      ],
+    ),
+    panelOf(
+      {
+        title: 'Services',
+        alerts: ['ShardglassNoArchive'],
+        description: '1 while a machine runs the service.',
+        unit: 'count',
+        keepsZeros: true,
+      },
+      [maxBy('service', inCluster('service_is_running')), '{{service}}'],
+    ),
+    panelOf(
+      {
+        title: 'Free space by machine',
+        description: 'The controller places a replica only where its data fits.',
+        unit: 'bytes',
+        keepsZeros: true,
+      },
+      [maxBy('machine', inCluster('machine_free_bytes')), '{{machine}}'],
+    ),
+    panelOf(
+      {
+        title: 'Certificate lifetime by machine',
+        description: 'Time until the certificate expires, also for machines without replicas.',
+        unit: 'seconds',
+      },
+      [
+        `${maxBy('machine', inCluster('machine_certificate_expiry_timestamp_seconds'))} - time()`,
+        '{{machine}}',
+      ],
+    ),
+  ],
+}

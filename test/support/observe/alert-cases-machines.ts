@@ -1,0 +1,115 @@
+// Cases of the alerts on machines and the controller.
+
+import { type AlertCase, of } from './alert-series.ts'
+
+const leader = (name: string, labels = '') => of(name, { role: 'shardmaster', group: 0 }, labels)
+const SILENCE = leader('machine_silence_seconds', 'machine="m2"')
+const DELAY = leader('machine_repair_delay_seconds', 'machine="m2"')
+const PROCESS = 'machine="m2", process="shardkv-1-2"'
+const EXITS = leader('machine_unclean_exits_total', PROCESS)
+const IS_UP = leader('machine_process_is_up', PROCESS)
+const ARCHIVE = leader('service_is_running', 'service="archive"')
+const PAUSED = leader('controller_is_paused')
+const STANDSTILL = leader('controller_is_at_standstill')
+
+const applicant = (state: string, values = '1x100') => ({
+  [leader('machine_applicants', `machine="m2", state="${state}"`)]: values,
+})
+const work = (state: string) => ({
+  [leader('controller_work', `purpose="repair", state="${state}"`)]: '2x100',
+})
+
+export const MACHINE_CASES: readonly AlertCase[] = [
+  {
+    alert: 'ShardglassMachineSilent',
+    fires: {
+      what: 'its repair is overdue',
+      series: { [SILENCE]: '400+5x100', [DELAY]: '0x100' },
+      at: '1m',
+    },
+    spares: {
+      what: 'it reboots in half a minute',
+      series: { [SILENCE]: '5+5x6 0x100', [DELAY]: '295-5x6 stale' },
+      at: '1m',
+    },
+    sparesToo: { what: 'it was repaired', series: { [SILENCE]: '400+5x100' }, at: '2m' },
+  },
+  {
+    alert: 'ShardglassUnusedMachineSilent',
+    stepSeconds: 60,
+    fires: { what: 'it was repaired', series: { [SILENCE]: '400+60x70' }, at: '65m' },
+    spares: {
+      what: 'it has replicas',
+      series: { [SILENCE]: '400+60x70', [DELAY]: '0x70' },
+      at: '65m',
+    },
+  },
+  {
+    alert: 'ShardglassMachineWaiting',
+    fires: { what: 'its disk is not mounted', series: applicant('waiting'), at: '1m' },
+    spares: { what: 'it is admitted soon', series: applicant('waiting', '1x3 stale'), at: '1m' },
+  },
+  {
+    alert: 'ShardglassMachineRefused',
+    fires: { what: 'a copy of its folder runs', series: applicant('refused'), at: '2m' },
+    spares: { what: 'it was decommissioned', series: applicant('retired'), at: '2m' },
+  },
+  {
+    alert: 'ShardglassRetiredMachineRuns',
+    stepSeconds: 60,
+    fires: { what: 'it was left running', series: applicant('retired'), at: '65m' },
+    spares: { what: 'it was just retired', series: applicant('retired'), at: '10m' },
+  },
+  {
+    alert: 'ShardglassProcessCrashing',
+    fires: {
+      what: 'it has crashed since before the first scrape',
+      series: { [EXITS]: '40x100', [IS_UP]: '0x100' },
+      at: '1m',
+    },
+    spares: {
+      what: 'it crashed long ago',
+      series: { [EXITS]: '40x100', [IS_UP]: '1x100' },
+      at: '2m',
+    },
+    sparesToo: {
+      what: 'it crashes once',
+      series: { [EXITS]: '0x5 1x100', [IS_UP]: '1x5 0 1x100' },
+      at: '2m',
+    },
+  },
+  {
+    alert: 'ShardglassNoArchive',
+    fires: { what: 'no machine runs it', series: { [ARCHIVE]: '0x100' }, at: '2m' },
+    spares: {
+      what: 'it runs on a machine that is not converted yet',
+      series: { [ARCHIVE]: '0x100', [of('up', { role: 'archive', group: 0 })]: '1x100' },
+      at: '2m',
+    },
+  },
+  {
+    alert: 'ShardglassControllerBlocked',
+    fires: { what: 'no machine has room', series: work('blocked'), at: '2m' },
+    spares: { what: 'repair is not due yet', series: work('waiting'), at: '2m' },
+  },
+  {
+    alert: 'ShardglassControllerPaused',
+    stepSeconds: 60,
+    fires: { what: 'it was forgotten', series: { [PAUSED]: '1x70' }, at: '65m' },
+    spares: { what: 'it was resumed', series: { [PAUSED]: '1x30 0x40' }, at: '65m' },
+  },
+  {
+    alert: 'ShardglassControllerStandstill',
+    stepSeconds: 60,
+    fires: {
+      what: 'half of the machines are silent',
+      series: { [STANDSTILL]: '1x20', [PAUSED]: '0x20' },
+      at: '11m',
+    },
+    spares: {
+      what: 'it is paused',
+      series: { [STANDSTILL]: '1x20', [PAUSED]: '1x20' },
+      at: '11m',
+    },
+  },
+]
