@@ -34,6 +34,7 @@ export type Section =
   | 'reconfigure'
   | 'configs'
   | 'groups'
+  | 'machines'
   | 'nodes'
   | 'shards'
   | 'instances'

@@ -9,6 +9,8 @@ import { handoffPage, handoffs } from './pages/handoffs.tsx'
 import { instancePage, instances } from './pages/instances.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
+import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
+import { machinePage, machinesPage } from './pages/machines.tsx'
 import { nodesPage } from './pages/nodes.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
@@ -32,6 +34,9 @@ export const PAGES: readonly AnyPage[] = [
   comparePage,
   groupsPage,
   groupPage,
+  machinesPage,
+  machinePage,
+  fleetPlanPage,
   nodesPage,
   shardsPage,
   shardPage,
@@ -53,6 +58,7 @@ export const PAGES: readonly AnyPage[] = [
 export const ACTIONS: readonly Action[] = [
   applyAction,
   stepDownAction,
+  fleetAction,
   finishUpgradeAction,
   recoverAction,
   reopenAction,

@@ -14,7 +14,9 @@ import {
   ShardmasterClient,
 } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
+import type { FleetView } from '../../server/client/fleet.ts'
 import { hostOf } from '../views/format.ts'
+import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { ClusterHealth } from './health.ts'
 import { MetricsReader } from './metrics-reader.ts'
@@ -47,6 +49,7 @@ export type ClusterSource = {
   config(token: string): Promise<ConfigView>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
+  machines(token: string): Promise<FleetView>
   metrics(target: Target, token: string): Promise<ScrapeResult>
   status(url: string, token: string): Promise<{ status: NodeStatus } | { error: string }>
 }
@@ -79,6 +82,8 @@ const PAGE_WAIT_MS = 1_500
 const RECENT_MS = 3_000
 /** The maximum length of `ClusterView.recent`. */
 const RECENT_CONFIGS = 50
+/** How many entries of the fleet's history a poll reads. */
+const FLEET_HISTORY = 50
 /** A node whose group has left is polled for this long after its last response. */
 const DEPARTED_MS = 30_000
 
@@ -86,6 +91,7 @@ export class ClusterReader {
   /** Emits `poll` after each poll, and `verdict` after each health check. */
   readonly changes = new EventEmitter()
   readonly handoffs = new HandoffTracker()
+  readonly fleet: FleetReader
   readonly metrics: MetricsReader
   readonly health: ClusterHealth
   view: ClusterView = { version: 0, at: 0, config: null, configError: null, recent: [], nodes: [] }
@@ -102,6 +108,7 @@ export class ClusterReader {
   constructor(options: ClusterReaderOptions) {
     this.options = options
     this.changes.setMaxListeners(0)
+    this.fleet = new FleetReader(token => this.source.machines(token), options.nowMs)
     this.metrics = new MetricsReader(options)
     this.health = new ClusterHealth({
       ...options,
@@ -117,6 +124,7 @@ export class ClusterReader {
     this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
+      machines: token => this.master(token).machines(FLEET_HISTORY, { timeoutMs: 1_000 }),
       metrics: (target, token) => scrape(target, { token, connections: this.connections }),
       status: (url, token) => this.fetchStatus(url, token),
     }
@@ -197,6 +205,7 @@ export class ClusterReader {
     const [found, views] = await Promise.all([
       this.configOrError(token),
       this.statuses([...new Set([...urlsOf(this.options, before.config), ...departed])], token),
+      this.fleet.poll(token),
     ])
     const config = newest(before.config, found.config)
     const known = new Set(views.map(({ url }) => url))

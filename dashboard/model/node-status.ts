@@ -18,3 +18,8 @@ export type NodeView = {
 export function isResponding(node: NodeView): boolean {
   return node.error === null && node.status !== null
 }
+
+/** The cluster's name; null until a node has responded. */
+export function clusterOf(nodes: readonly NodeView[]): string | null {
+  return nodes.find(({ status }) => status !== null)?.status?.cluster ?? null
+}

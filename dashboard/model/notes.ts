@@ -16,12 +16,13 @@ export function configNotes({ config, configError }: ClusterView): readonly Note
   return [{ text, href: '/groups/0' }]
 }
 
-export function groupNotes(group: GroupView): readonly Note[] {
+/** With agents, the controller joins a new group and stops one that has left. */
+export function groupNotes(group: GroupView, isManaged: boolean): readonly Note[] {
   const href = `/groups/${group.gid}`
   const disks = group.replicas.filter(isResponding).flatMap(({ status }) => diskFindings(status))
   const notes = disks.filter(({ level }) => level === 'note').map(({ text }) => ({ text, href }))
   const isOutside = group.isPlaced && !group.isMember && group.answering > 0
-  return isOutside ? [outsideNote(group, href), ...notes] : notes
+  return isOutside && !isManaged ? [outsideNote(group, href), ...notes] : notes
 }
 
 function outsideNote(

@@ -126,7 +126,7 @@ export const groupPage = page<GroupModel>({
         <StepDown model={model} context={context} />
       ) : null}
       {hasRole(context.session, 'admin') && model.group.places.length > 0 ? (
-        <Members group={model.group} />
+        <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
       ) : null}
       {hasRole(context.session, 'admin') ? (
         <p>
@@ -142,7 +142,9 @@ export const groupPage = page<GroupModel>({
     </>
   ),
   parts: {
-    findings: ({ findings, group }) => <Findings findings={findings} notes={groupNotes(group)} />,
+    findings: ({ findings, group }, { services }) => (
+      <Findings findings={findings} notes={groupNotes(group, services.reader.fleet.isManaged)} />
+    ),
     replicas: model => <ReplicaTable {...model} />,
     shards: ({ group }) => (group.gid === 0 ? null : <ShardTable group={group} />),
     tail: ({ group, instances }) => (
@@ -206,9 +208,15 @@ function StepDown({
 }
 
 /** The whole list, as the configuration has it: what is changed in it is planned, and shown before it happens. */
-function Members({ group: { gid, places } }: { readonly group: GroupView }) {
+function Members(props: { readonly group: GroupView; readonly isManaged: boolean }) {
+  const { gid, places } = props.group
   return (
     <Panel title="Membership" note="replicas change one at a time while the group keeps serving">
+      {props.isManaged && (
+        <p class="dim">
+          The controller replaces a lost replica by itself: see <a href="/machines">Machines</a>.
+        </p>
+      )}
       <form class="stack" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="address" />
         <input type="hidden" name="gid" value={gid} />

@@ -48,7 +48,11 @@ export const overview = page<OverviewModel>({
     const groups = groupsOf(view)
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
     const lastBackup = lastBackupOf(view.nodes)
-    const notes = [...configNotes(view), ...upgradeNotes(view.nodes), ...groups.flatMap(groupNotes)]
+    const notes = [
+      ...configNotes(view),
+      ...upgradeNotes(view.nodes),
+      ...groups.flatMap(group => groupNotes(group, reader.fleet.isManaged)),
+    ]
     return {
       at: view.at,
       verdict: await reader.health.current(),

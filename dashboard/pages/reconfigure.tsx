@@ -16,6 +16,7 @@ import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { CancelMoves } from '../views/cancel-moves.tsx'
+import { AddGroup } from '../views/fleet-forms.tsx'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
@@ -45,6 +46,7 @@ type ReconfigureModel = {
   /** Groups that run and are in no configuration. */
   readonly spares: readonly { readonly gid: number; readonly servers: readonly string[] }[]
   readonly chosen: number | null
+  readonly isManaged: boolean
 }
 
 const BOXES_MAX = 1_024
@@ -66,6 +68,7 @@ export const reconfigure = page<ReconfigureModel>({
         .filter(({ isMember, isPlaced, hasLeft }) => isPlaced && !isMember && !hasLeft)
         .map(spareOf),
       chosen: chosen !== null && /^\d{1,7}$/.test(chosen) ? Number(chosen) : null,
+      isManaged: services.reader.fleet.isManaged,
     }
   },
   json: ({ config, shards, spares }) => ({ config, shards, spares }),
@@ -85,11 +88,12 @@ export const reconfigure = page<ReconfigureModel>({
         during a change.
       </p>
       <div class="halves">
-        <Join {...model} />
+        {model.isManaged ? <AddGroup /> : <Join {...model} />}
         <Leave {...model} />
       </div>
       <Move {...model} />
       <Balance {...model} />
+      {model.isManaged && <Join {...model} />}
       <CancelMoves groups={model.groups} />
     </>
   ),
@@ -100,10 +104,13 @@ function spareOf(group: GroupView) {
   return { gid: group.gid, servers: known.map(({ url }) => url) }
 }
 
-function Join({ spares }: ReconfigureModel) {
+function Join({ spares, isManaged }: ReconfigureModel) {
   const [spare] = spares
   return (
-    <Panel title="Add a group" note="it takes its share of the shards">
+    <Panel
+      title={isManaged ? 'Join a group that runs without agents' : 'Add a group'}
+      note="it takes its share of the shards"
+    >
       <form class="stack" method="get" action="/reconfigure/plan">
         <input type="hidden" name="op" value="join" />
         <label>
@@ -131,7 +138,7 @@ function Join({ spares }: ReconfigureModel) {
   )
 }
 
-function Leave({ groups }: ReconfigureModel) {
+function Leave({ groups, isManaged }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
     <Panel title="Remove a group" note="its shards go to the others first">
@@ -158,7 +165,7 @@ function Leave({ groups }: ReconfigureModel) {
         .map(group => (
           <p class="dim">
             {group.isSafeToStop
-              ? `Group ${group.gid} has left; it no longer holds any shards and is safe to stop.`
+              ? `Group ${group.gid} has left; it no longer holds any shards and ${isManaged ? 'the controller cleans it up' : 'is safe to stop'}.`
               : `Group ${group.gid} has left but still holds ${plural(group.held.length, 'shard')}: do not stop it.`}
           </p>
         ))}

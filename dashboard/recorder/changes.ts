@@ -1,14 +1,18 @@
-// Detects elections, restarts, membership changes, configurations and backups by comparing polls.
-// The baseline is saved to disk, so changes made while the dashboard was down are detected too.
+// Detects elections, restarts, membership changes, configurations, the controller's steps and
+// backups by comparing polls. The baseline is saved to disk, so changes made while the dashboard
+// was down are detected too.
 
 import { readFileSync } from 'node:fs'
 import { rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as z from 'zod'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import type { HistoryEntry } from '../../server/client/fleet.ts'
+import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
-import { isResponding, type NodeView } from '../model/node-status.ts'
+import { sentence } from '../model/machines.ts'
+import { clusterOf, isResponding, type NodeView } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { plural } from '../views/format.ts'
 import { type EventKind, type EventLog, endOf, type TimelineEvent } from './event-log.ts'
@@ -77,6 +81,22 @@ export class Changes {
     for (const url of Object.keys(this.baseline.nodes).filter(known => !urls.has(known))) {
       delete this.baseline.nodes[url]
       this.uptimes.delete(url)
+    }
+  }
+
+  /** Records the entries of the fleet's history, which comes newest first. */
+  noteFleet(history: readonly HistoryEntry[], view: ClusterView): void {
+    const cluster = clusterOf(view.nodes)
+    if (cluster === null) return
+    for (const entry of history.toReversed()) {
+      const { at, op, purpose, actor, reason } = entry
+      const traceId = fleetTraceId(cluster, entry)
+      const id = `machine/${traceId}`
+      if (at <= view.at - RETENTION_MS || this.log.has(id)) continue
+      const by = purpose === null && op !== 'admit' ? ` By ${actor}.` : ''
+      const [text, href] = [sentence(reason) + by, `/traces/${traceId}`]
+      const level = op === 'note' ? 'warn' : 'note'
+      this.log.put({ id, at, kind: 'machine', level, text, href, gids: [] })
     }
   }
 

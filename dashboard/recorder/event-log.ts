@@ -13,6 +13,7 @@ export const EVENT_KINDS = [
   'config',
   'move',
   'membership',
+  'machine',
   'backup',
   'recorder',
 ] as const

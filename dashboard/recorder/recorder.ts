@@ -91,8 +91,9 @@ export class Recorder {
   }
 
   onPoll(): void {
-    const { view } = this.options.reader
+    const { view, fleet } = this.options.reader
     this.changes.note(view, groupsOf(view), this.noteGap(view.at))
+    this.changes.noteFleet(fleet.view?.history ?? [], view)
     this.record(view.at)
   }
 

@@ -1,4 +1,4 @@
-// The confirmation page shown before an irreversible action.
+// The confirmation page shown before an action; by default, before an irreversible one.
 
 import type { Child } from 'hono/jsx'
 import type { Session } from '../auth/session.ts'
@@ -14,6 +14,8 @@ export function isConfirmed(form: URLSearchParams): boolean {
 
 export function Confirmation(props: {
   readonly title: string
+  readonly heading?: string
+  readonly isDangerous?: boolean
   readonly action: string
   readonly fields: Fields
   /** The label of the confirming button. */
@@ -24,10 +26,11 @@ export function Confirmation(props: {
   readonly children?: Child
 }) {
   const { title, action, fields, yes, back, session, children } = props
+  const { heading = 'This cannot be undone', isDangerous = true } = props
   return (
     <>
       <h1>{title}</h1>
-      <Panel title="This cannot be undone" class="danger">
+      <Panel title={heading} class={isDangerous ? 'danger' : ''}>
         {children}
         <form method="post" action={action}>
           <Csrf session={session} />
@@ -35,7 +38,7 @@ export function Confirmation(props: {
             <input type="hidden" name={name} value={value} />
           ))}
           <div class="buttons">
-            <button class="danger" type="submit">
+            <button class={isDangerous ? 'danger' : 'primary'} type="submit">
               {yes}
             </button>
             <a class="button" href={back}>

@@ -15,6 +15,7 @@ export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   config: 'Configuration',
   move: 'Move',
   membership: 'Membership',
+  machine: 'Machines',
   backup: 'Backup',
   recorder: 'Recording',
 }

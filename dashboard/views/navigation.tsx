@@ -21,6 +21,7 @@ const AREAS: readonly Area[] = [
     name: 'Cluster',
     tabs: [
       ['groups', '/groups', 'Groups'],
+      ['machines', '/machines', 'Machines'],
       ['nodes', '/nodes', 'Nodes'],
       ['shards', '/shards', 'Shards', 'reader'],
       ['configs', '/configs', 'Configurations'],

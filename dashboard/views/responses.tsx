@@ -9,6 +9,7 @@ import { Refused } from '../auth/login-page.tsx'
 import type { Session } from '../auth/session.ts'
 import { htmlResponse, json } from '../exchange.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
+import { clusterOf } from '../model/node-status.ts'
 import type { Section } from '../page.ts'
 import { type Html, rendered, withBasePath } from './html.ts'
 import { Frame } from './layout.tsx'
@@ -78,8 +79,7 @@ export class Responses {
   ): Promise<Response> {
     const { assets, reader } = this.options
     const { live = null, isReloading = false, jsonHref = null } = frame
-    const cluster =
-      reader.view.nodes.find(({ status: known }) => known !== null)?.status?.cluster ?? null
+    const cluster = clusterOf(reader.view.nodes)
     const page = (
       <Frame
         {...frame}

@@ -34,7 +34,7 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
   ['Outages', ['outage']],
   ['Elections', ['election']],
   ['Nodes', ['node', 'restart']],
-  ['Changes', ['config', 'move', 'membership']],
+  ['Changes', ['config', 'move', 'membership', 'machine']],
   ['Backups', ['backup']],
   ['Not recorded', ['recorder']],
 ]

@@ -326,6 +326,7 @@ const paths = () => [
   '/groups',
   '/groups/0',
   '/groups/2',
+  '/machines',
   '/nodes',
   '/shards',
   '/shards/5',

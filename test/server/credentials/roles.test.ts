@@ -38,7 +38,7 @@ const ACCESS = {
   backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs', '/v1/tokens/export'],
 }
 const MONITOR_PAGES =
-  /^\/(overview|timeline|charts|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
+  /^\/(overview|timeline|charts|machines.*|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
 const KEY = 'confidential-key'
 const VALUE = 'confidential-value'
 

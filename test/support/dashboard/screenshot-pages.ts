@@ -18,6 +18,7 @@ export function pagesOf(at: {
     ['group', '/groups/2'],
     ['shards', '/shards'],
     ['shard', '/shards/5'],
+    ['machines', '/machines'],
     ['nodes', '/nodes'],
     ['recovery', '/groups/2/recovery'],
     ['upgrade', '/upgrade'],

@@ -3,6 +3,8 @@
 import type { ClusterSource } from '../../../dashboard/model/cluster-reader.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
 import { type ConfigView, ShardglassError } from '../../../server/client/clerk.ts'
+import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
+import { fleetOf } from './simulated-fleet.ts'
 import { type Gauges, simulatedScrape } from './simulated-metrics.ts'
 
 export type Simulated = {
@@ -14,6 +16,7 @@ export type Simulated = {
   /** By URL: series beside those that follow from the status. */
   readonly metrics: Map<string, Gauges>
   isMasterAway: boolean
+  fleet: FleetView
   readonly source: ClusterSource
 }
 
@@ -41,6 +44,7 @@ export function simulated(shards: number, groups: number): Simulated {
     statuses,
     metrics: new Map(),
     isMasterAway: false,
+    fleet: fleetOf(0),
     source: sourceOf(() => cluster),
   }
   return cluster
@@ -93,6 +97,7 @@ function sourceOf(cluster: () => Simulated): ClusterSource {
   return {
     config: async () => latest(),
     history: async () => [latest(), ...(cluster().earlier ?? [])],
+    machines: async () => latest() && cluster().fleet,
     metrics: async target => simulatedScrape(cluster(), target),
     status: async url => {
       const status = cluster().statuses.get(url)

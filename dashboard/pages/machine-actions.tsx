@@ -1,0 +1,98 @@
+// Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
+
+import { ShardglassError } from '../../server/client/clerk.ts'
+import type { ActionResult } from '../../server/client/fleet.ts'
+import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
+import { sentence } from '../model/machines.ts'
+import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
+import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
+import { FLEET_PLAN_PATH } from '../views/fleet-forms.tsx'
+import { visible } from '../views/html.ts'
+import { Notice } from '../views/layout.tsx'
+
+const APPLY_PATH = `${FLEET_PLAN_PATH}/apply`
+
+type PlanModel = ActionResult & { readonly action: FormAction }
+
+export const fleetPlanPage = page<PlanModel>({
+  path: FLEET_PLAN_PATH,
+  role: 'admin',
+  section: 'machines',
+  title: ({ action }) => titleOf(action),
+  async load({ services, session, query }) {
+    const action = parseAction(query)
+    if (typeof action === 'string') return new Missing(400, action)
+    const { shardmasters } = services.clients.of(session.token)
+    try {
+      const result = await shardmasters.changeMachines(action, { isPreview: true })
+      // The confirmation names the group's id, so that sending it twice adds one group.
+      const named = action.op === 'addGroup' ? { ...action, gid: result.gid } : action
+      return { ...result, action: named }
+    } catch (error) {
+      if (!(error instanceof ShardglassError)) throw error
+      return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
+    }
+  },
+  view: ({ action, effects, warnings, gid }, { session, query }) => (
+    <Confirmation
+      title={visible(`${titleOf(action)}?`)}
+      heading="What will happen"
+      isDangerous={action.op === 'decommission' || warnings.length > 0}
+      action={APPLY_PATH}
+      fields={ACTION_FIELDS.map(name => [
+        name,
+        name === 'gid' ? String(gid ?? '') : (query.get(name) ?? ''),
+      ])}
+      yes={visible(titleOf(action))}
+      back="/machines"
+      session={session}
+    >
+      {warnings.map(text => (
+        <Notice level="warn">{visible(sentence(text))}</Notice>
+      ))}
+      <ul>
+        {effects.map(text => (
+          <li>{visible(sentence(text))}</li>
+        ))}
+      </ul>
+    </Confirmation>
+  ),
+})
+
+function titleOf(action: FormAction): string {
+  return actionText(action).replace(/^./, letter => letter.toUpperCase())
+}
+
+export const fleetAction: Action = {
+  path: APPLY_PATH,
+  role: 'admin',
+  async run({ services, session }, form) {
+    const action = parseAction(form)
+    if (typeof action === 'string') return failed(400, action)
+    if (!isConfirmed(form)) return failed(400, 'Preview the change first; nothing was changed.')
+    const { shardmasters } = services.clients.of(session.token)
+    try {
+      await services.audit.around(session.grant.name, actionText(action), () =>
+        shardmasters.changeMachines(action),
+      )
+    } catch (error) {
+      if (!(error instanceof ShardglassError)) throw error
+      return failed(error.status ?? 503, errorText(error))
+    }
+    await services.reader.refresh()
+    return { type: 'go', to: '/machines' }
+  },
+}
+
+function failed(status: number, text: string): Outcome {
+  const body = (
+    <>
+      <h1>Request failed</h1>
+      <Notice level="warn">{visible(text)}</Notice>
+      <p>
+        <a href="/machines">Back</a>
+      </p>
+    </>
+  )
+  return { type: 'show', status, section: 'machines', title: 'Request failed', body }
+}

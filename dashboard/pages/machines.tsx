@@ -1,0 +1,269 @@
+// The machines of a cluster with agents, the controller's work and its history; and one machine.
+
+import { periodText } from '../../ops/views/machine-text.ts'
+import type { FleetView, HistoryEntry, MachineView } from '../../server/client/fleet.ts'
+import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
+import { hasRole } from '../auth/gate.ts'
+import { groupsOf } from '../model/groups.ts'
+import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
+import { clusterOf } from '../model/node-status.ts'
+import { Missing, page } from '../page.ts'
+import type { Services } from '../services.ts'
+import { AddGroup, FleetForm } from '../views/fleet-forms.tsx'
+import { ago, bytes, plural, time } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { MachineTable } from '../views/machine-table.tsx'
+
+type MachinesModel = {
+  /** When `fleet` was read, in ms since 1970. */
+  readonly at: number
+  readonly headline: Headline
+  /** Null in a cluster without agents, and while no shardmaster has responded. */
+  readonly fleet: FleetView | null
+  readonly cluster: string | null
+}
+
+/** With more machines, those in trouble are also listed above the others. */
+const MACHINES_AT_A_GLANCE = 12
+const NO_AGENTS =
+  'No machine of this cluster runs an agent: its nodes are started by hand, by a Procfile or in containers, and an operator replaces a lost replica. A cluster from shardglass init knows its machines and repairs itself; docs/operate/deploy.md shows how to set one up, or to convert a deployment.'
+
+async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
+  const view = await reader.current()
+  const { at, error, isManaged } = reader.fleet
+  const fleet = isManaged ? reader.fleet.view : null
+  const model = { at, fleet, cluster: clusterOf(view.nodes) }
+  if (error !== null || !Number.isFinite(at)) {
+    const shown =
+      fleet === null
+        ? ''
+        : ` Nothing is repaired meanwhile. Below is their view of ${ago(at, nowMs())}.`
+    const text = `Cannot read the machines from the shardmasters (${error ?? 'no response yet'}).${shown}`
+    return { ...model, headline: { level: 'warn', text } }
+  }
+  if (fleet === null) return { ...model, headline: { level: 'note', text: NO_AGENTS } }
+  return { ...model, headline: headlineOf(fleet, groupsOf(view), at) }
+}
+
+export const machinesPage = page<MachinesModel>({
+  path: '/machines',
+  role: 'monitor',
+  section: 'machines',
+  title: () => 'Machines',
+  load: ({ services }) => modelOf(services),
+  view: ({ fleet }, { session }, part) => (
+    <>
+      <h1>Machines</h1>
+      {part('state')}
+      {fleet !== null && hasRole(session, 'admin') && <Controls fleet={fleet} />}
+      {part('machines')}
+      {part('history')}
+    </>
+  ),
+  parts: {
+    state: ({ headline, fleet }) => (
+      <>
+        <Notice level={headline.level}>{visible(headline.text)}</Notice>
+        {fleet !== null && <Pending fleet={fleet} />}
+      </>
+    ),
+    machines: ({ fleet, at }) => fleet && <Machines fleet={fleet} at={at} />,
+    history: ({ fleet, cluster }) => fleet && <History entries={fleet.history} cluster={cluster} />,
+  },
+})
+
+function Controls({ fleet }: { readonly fleet: FleetView }) {
+  return (
+    <div class="halves">
+      <Panel title="Controller" note="every change is previewed first">
+        {fleet.pausedBy === null ? (
+          <FleetForm op="pause" button="Pause" />
+        ) : (
+          <FleetForm op="resume" button="Resume" />
+        )}
+        <FleetForm op="repairAfter" button="Change">
+          <label>
+            Repair a replica that is down for
+            <input name="for" required size={12} value={periodText(fleet.repairAfterMs)} />
+          </label>
+        </FleetForm>
+      </Panel>
+      <AddGroup />
+    </div>
+  )
+}
+
+const WORK_ORDER = ['blocked', 'running', 'waiting']
+
+function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView }) {
+  const ranked = work.toSorted(
+    (one, other) => WORK_ORDER.indexOf(one.state) - WORK_ORDER.indexOf(other.state),
+  )
+  return (
+    <>
+      {applicants.length > 0 && (
+        <Panel title="Not admitted" class="stacked">
+          <Table label="Machines that are not admitted" head={['Machine', 'State', 'Why']}>
+            {applicants.map(({ name, state, reason }) => (
+              <tr>
+                <td>{visible(name)}</td>
+                <td class="warn">{state}</td>
+                <td class="wrap">{visible(sentence(reason))}</td>
+              </tr>
+            ))}
+          </Table>
+        </Panel>
+      )}
+      {work.length > 0 && (
+        <Panel title="Work of the controller" class="stacked">
+          <Table label="Work of the controller" head={['State', 'Purpose', 'What']}>
+            {ranked.map(({ state, purpose, reason }) => (
+              <tr>
+                <td class={state === 'blocked' ? 'bad' : ''}>{state}</td>
+                <td>{purpose.replace('-', ' ')}</td>
+                <td class="wrap">{visible(sentence(reason))}</td>
+              </tr>
+            ))}
+          </Table>
+        </Panel>
+      )}
+    </>
+  )
+}
+
+function Machines({ fleet, at }: { readonly fleet: FleetView; readonly at: number }) {
+  const present = fleet.machines.filter(({ state }) => state !== 'retired')
+  const retired = fleet.machines.filter(({ state }) => state === 'retired')
+  const troubled = present.filter(
+    one => one.state !== 'active' || troublesOf(one, fleet, at).length > 0,
+  )
+  const table = (label: string, machines: readonly MachineView[]) => (
+    <MachineTable label={label} machines={machines} fleet={fleet} at={at} />
+  )
+  return (
+    <>
+      {present.length > MACHINES_AT_A_GLANCE && troubled.length > 0 && (
+        <Panel title="Need attention">{table('Machines that need attention', troubled)}</Panel>
+      )}
+      <Panel title={plural(present.length, 'machine')} note="open one to drain or remove it">
+        {table('Machines', present)}
+      </Panel>
+      {retired.length > 0 && (
+        <details class="panel">
+          <summary>{plural(retired.length, 'retired machine')}</summary>
+          {table('Retired machines', retired)}
+        </details>
+      )}
+    </>
+  )
+}
+
+function History(props: {
+  readonly entries: readonly HistoryEntry[]
+  readonly cluster: string | null
+}) {
+  const { entries, cluster } = props
+  return (
+    <Panel title="History" note={<a href="/timeline?kind=machine">earlier</a>} class="stacked">
+      {entries.length === 0 ? (
+        <Empty>Nothing has happened yet.</Empty>
+      ) : (
+        <Table label="History" head={['Time (UTC)', 'By', 'What and why']}>
+          {entries.map(entry => (
+            <tr>
+              <td>
+                <Time ms={entry.at} text={time(entry.at).slice(5)} />
+              </td>
+              <td>{visible(entry.actor)}</td>
+              <td class="wrap">
+                {visible(sentence(entry.reason))}{' '}
+                {cluster !== null && <a href={`/traces/${fleetTraceId(cluster, entry)}`}>trace</a>}
+              </td>
+            </tr>
+          ))}
+        </Table>
+      )}
+    </Panel>
+  )
+}
+
+type MachineModel = {
+  readonly at: number
+  readonly name: string
+  readonly fleet: FleetView
+  /** A machine that has lost its disk has several. */
+  readonly records: readonly MachineView[]
+}
+
+export const machinePage = page<MachineModel>({
+  path: '/machines/{name}',
+  role: 'monitor',
+  section: 'machines',
+  title: ({ name }) => `Machine ${name}`,
+  async load({ services, params: { name = '' } }) {
+    const { fleet, at } = await modelOf(services)
+    const records = fleet?.machines.filter(one => one.name === name) ?? []
+    if (fleet === null || records.length === 0) return new Missing(404, 'There is no such machine.')
+    return { at, name, fleet, records }
+  },
+  json: ({ at, records }) => ({ at, records }),
+  view: (model, { session }, part) => (
+    <>
+      <h1>{visible(`Machine ${model.name}`)}</h1>
+      {part('machine')}
+      {hasRole(session, 'admin') && <MachineControls {...model} />}
+    </>
+  ),
+  parts: {
+    machine: ({ records, fleet, at }) => (
+      <>
+        {records.map(machine => (
+          <Panel title={`Id ${machine.id}`} note={visible(factsText(machine))}>
+            <MachineTable label={`Id ${machine.id}`} machines={[machine]} fleet={fleet} at={at} />
+          </Panel>
+        ))}
+      </>
+    ),
+  },
+})
+
+function factsText({ host, basePort, last }: MachineView): string {
+  const reported = last === null ? '' : `, version ${last.version}, disk ${bytes(last.totalBytes)}`
+  return `${host}, base port ${basePort}${reported}`
+}
+
+function MachineControls({ name, records, at }: MachineModel) {
+  const present = records.filter(({ state }) => state !== 'retired')
+  if (present.length === 0) return null
+  return (
+    <div class="halves">
+      <Panel title="Reboot it">
+        <p class="dim">
+          A drain holds off repair, so that a reboot moves nothing. To also hand over leadership and
+          check that every group keeps its quorum, use <code>shardctl machine drain</code>.
+        </p>
+        <FleetForm op="drain" button="Drain" fields={{ name }}>
+          <label>
+            For
+            <input name="for" required size={8} value="30min" />
+          </label>
+        </FleetForm>
+        {present.some(({ drainedUntil }) => drainedUntil > at) && (
+          <FleetForm op="drain" button="End the drain" fields={{ name, for: '0' }} />
+        )}
+      </Panel>
+      <Panel title="Remove it">
+        <p class="dim">
+          The controller moves its replicas and services away, then retires it. Until then you can
+          undo this.
+        </p>
+        {present.some(({ state }) => state === 'active') ? (
+          <FleetForm op="decommission" button="Decommission" fields={{ name }} />
+        ) : (
+          <FleetForm op="recommission" button="Undo the decommission" fields={{ name }} />
+        )}
+      </Panel>
+    </div>
+  )
+}

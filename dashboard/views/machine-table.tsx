@@ -1,0 +1,116 @@
+// Machines as a table, zone by zone.
+
+import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
+import type { FleetView, MachineView } from '../../server/client/fleet.ts'
+import { CLOCK_OFFSET_MS_MIN, troublesOf } from '../model/machines.ts'
+import { bytes, plural, seconds } from './format.ts'
+import { visible } from './html.ts'
+import { GroupTag, Table } from './layout.tsx'
+
+const HEAD = [
+  'Machine',
+  'State',
+  'Last contact',
+  'Replicas and services',
+  ['Free space', 'num'],
+  'Clock',
+  'Certificate',
+] as const
+
+type Props = {
+  readonly label: string
+  readonly machines: readonly MachineView[]
+  readonly fleet: FleetView
+  readonly at: number
+}
+
+export function MachineTable({ label, machines, fleet, at }: Props) {
+  const zones = [...new Set(machines.map(({ zone }) => zone))].sort(naturally)
+  return (
+    <div class="nodes machines">
+      <Table label={label} head={HEAD}>
+        {zones.map(zone => {
+          const own = machines.filter(one => one.zone === zone)
+          return (
+            <>
+              {zones.some(Boolean) && (
+                <tr class="zone">
+                  <th colspan={HEAD.length} scope="colgroup">
+                    {visible(zone === '' ? 'No zone' : `Zone ${zone}`)}{' '}
+                    <span class="dim">{plural(own.length, 'machine')}</span>
+                  </th>
+                </tr>
+              )}
+              {own
+                .sort((one, other) => naturally(one.name, other.name))
+                .map(machine => (
+                  <Row machine={machine} fleet={fleet} at={at} />
+                ))}
+            </>
+          )
+        })}
+      </Table>
+    </div>
+  )
+}
+
+const naturally = new Intl.Collator('en', { numeric: true }).compare
+
+export function machineHref(name: string): string {
+  return `/machines/${encodeURIComponent(name)}`
+}
+
+function Row({
+  machine,
+  fleet,
+  at,
+}: Pick<Props, 'fleet' | 'at'> & { readonly machine: MachineView }) {
+  const { name, last } = machine
+  const troubles = troublesOf(machine, fleet, at)
+  return (
+    <tr>
+      <th scope="row">
+        <a href={machineHref(name)}>{visible(name)}</a>
+      </th>
+      <td class={troubles.length > 0 ? 'state flagged' : 'state'}>
+        {stateText(machine, at)}
+        {troubles.map(text => (
+          <small>{text}</small>
+        ))}
+      </td>
+      <td>{contactText(machine)}</td>
+      <td class="holds">
+        <Holdings machine={machine} />
+      </td>
+      <td class="num">{bytes(last?.freeBytes)}</td>
+      <td>{last === null ? '–' : clockText(last.clockOffsetMs)}</td>
+      <td>{certificateText(machine, at)}</td>
+    </tr>
+  )
+}
+
+function clockText(offsetMs: number): string {
+  if (Math.abs(offsetMs) < CLOCK_OFFSET_MS_MIN) return 'in step'
+  return `${seconds(Math.abs(offsetMs) / 1000)} ${offsetMs > 0 ? 'ahead' : 'behind'}`
+}
+
+function Holdings({ machine: { replicas, services, last } }: { readonly machine: MachineView }) {
+  const gids = replicas.filter(({ order }) => order === 'run').map(({ gid }) => gid)
+  const former = replicas.length - gids.length
+  const exits = [...(last?.replicas ?? []), ...(last?.services ?? [])].reduce(
+    (sum, { uncleanExits }) => sum + uncleanExits,
+    0,
+  )
+  return (
+    <>
+      {gids
+        .sort((one, other) => one - other)
+        .map(gid => (
+          <>{gid === 0 ? <a href="/groups/0">shardmaster</a> : <GroupTag gid={gid} />} </>
+        ))}
+      {gids.length + services.length === 0 ? '–' : services.join(' ')}
+      {former > 0 && <small>{`${plural(former, 'former replica')} to delete`}</small>}
+      {exits > 0 && <small>{plural(exits, 'unclean exit')}</small>}
+    </>
+  )
+}
