@@ -1,7 +1,6 @@
 // Parses the forms that change the fleet, and names their actions.
 
-import { periodText } from '../../ops/views/machine-text.ts'
-import { ambiguityOf, durationOf } from '../../server/base/duration.ts'
+import { ambiguityOf, durationOf, periodText } from '../../server/base/duration.ts'
 import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 import type { FleetAction } from '../../server/client/fleet.ts'
 import { MANAGED_GID_MAX } from '../../server/client/fleet.ts'

@@ -1,6 +1,6 @@
 // The machines of a cluster with agents, the controller's work and its history; and one machine.
 
-import { periodText } from '../../ops/views/machine-text.ts'
+import { periodText } from '../../server/base/duration.ts'
 import type { FleetView, HistoryEntry, MachineView } from '../../server/client/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'

@@ -1,7 +1,7 @@
 // Builds the text of findings that need more data than their alert's own series.
 
+import { periodText } from '../../server/base/duration.ts'
 import { durationText, plural } from '../views/format.ts'
-import { periodText } from '../views/machine-text.ts'
 import type { Detail, Evidence } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'

@@ -1,11 +1,11 @@
 // `shardctl machine drain`: prepares a machine for a reboot. Its replicas give up leadership as
 // with `shardctl drain`, and the controller leaves them alone for a stated time.
 
+import { periodText } from '../../server/base/duration.ts'
 import { escaped } from '../../server/process/log.ts'
 import { DRAIN_MS_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineView } from '../../server/shardmaster/fleet/view.ts'
-import { periodText } from '../views/machine-text.ts'
 import { warn } from './confirmation.ts'
 import { drainReplicas, undrainReplicas } from './drain.ts'
 import { machineNamed, managedFleet, showResult } from './fleet.ts'
