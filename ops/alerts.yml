@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down"
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
-          action: "Read the end of its log, then start it again with its data directory. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines."
+          action: "Read the end of its log, then start it again with its data directory, unless a recovery has given it up. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
       - alert: ShardglassNoTargets
@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} is silent"
           description: "Its agent does not report. Repair is due in {{ $value | humanizeDuration }}: the controller then moves its replicas and services to other machines."
-          action: "Start it again if you can; shardctl machines shows what the controller does."
+          action: "Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does."
           panel: "overview: Silent machines"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinesilent"
       - alert: ShardglassUnusedMachineSilent

@@ -2,7 +2,8 @@
 // group's lost shards. Nothing here can be undone, so each action needs a typed confirmation.
 
 import { createHash } from 'node:crypto'
-import { type ClusterAccess, lostIn, reopenShards } from '../../ops/recovery/group-recovery.ts'
+import type { ClusterAccess } from '../../ops/recovery/cluster-state.ts'
+import { lostIn, reopenShards } from '../../ops/recovery/group-recovery.ts'
 import type { Procedure, ProcedureResult } from '../../ops/recovery/procedure.ts'
 import { chooseRecovery } from '../../ops/recovery/recovery-choice.ts'
 import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'

@@ -9,6 +9,8 @@ export const DETAIL_QUERIES = {
   leaders: 'shardglass_paxos_is_leader == 1',
   formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
   voters: 'group:shardglass_voters:sum',
+  members: 'group:shardglass_members:min',
+  followers: 'shardglass_paxos_peer_silence_seconds',
   failuresTolerated: 'group:shardglass_failures_survived:min',
   assignedShards: 'group:shardglass_configured:max',
   unservedShards: `sum(group:shardglass_configured:max) - sum(max by (group) (shardglass_shards{phase="serving"}))`,

@@ -2,7 +2,7 @@
 
 import { periodText } from '../../server/base/duration.ts'
 import { durationText, plural } from '../views/format.ts'
-import type { Detail, Evidence } from './evidence.ts'
+import { type Detail, Evidence, type Observation } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
@@ -14,6 +14,12 @@ const FAILOVER_SECONDS_MAX = 600
 const GROUPS_LISTED = 5
 
 export function replicaDown(evidence: Evidence): Explanation {
+  if (hasNoVote(evidence)) {
+    return {
+      text: `${evidence.process} does not respond, and has no vote: it is new, or a recovery has given it up.`,
+      action: 'Replace it, or start it with an empty directory; never with one from before a recovery.',
+    }
+  }
   const isLast = evidence.ofGroup('failuresTolerated')[0]?.value === 0
   const stopped = evidence.gid === 0 ? 'them' : 'it'
   const margin = isLast ? `, leaving no margin: one more failure stops ${stopped}` : ''
@@ -21,6 +27,18 @@ export function replicaDown(evidence: Evidence): Explanation {
   if (evidence.target?.type !== 'timeout') return { text }
   const action = `It timed out after ${SCRAPE_TIMEOUT_MS / 1000} s: check its machine and network, and whether it is suspended.`
   return { text, action }
+}
+
+/** The configuration lists more replicas than vote, and the leader does not count this one. */
+function hasNoVote(evidence: Evidence): boolean {
+  const peer = String(evidence.target?.replica)
+  const isLed = evidence.ofGroup('leaders').length > 0
+  return isLed && hasNonVoters(evidence) && evidence.ofGroup('followers', { peer }).length === 0
+}
+
+function hasNonVoters(evidence: Evidence): boolean {
+  const { length } = evidence.replicas
+  return (evidence.ofGroup('members')[0]?.value ?? length) < length
 }
 
 function failoverText(evidence: Evidence): string {
@@ -50,9 +68,10 @@ export function quorumLost(evidence: Evidence): Explanation {
   const [is, has] = gid === 0 ? ['are', 'have'] : ['is', 'has']
   const state = isDead ? `${is} down: no replica responds` : `${has} lost quorum: ${count}`
   const loss = gid === 0 ? 'the configuration cannot be changed' : `its ${shards} cannot be served`
+  const except = isDead || hasNonVoters(evidence) ? ', except any that a recovery has given up' : ''
   const start =
     down.length > 0
-      ? `Start ${namesOf(down)} again.`
+      ? `Start ${namesOf(down)} again${except}.`
       : 'Check that the replicas reach each other and have their data.'
   const action = `${start} If the disks are lost, run shardctl recover ${gid}.`
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
@@ -60,6 +79,12 @@ export function quorumLost(evidence: Evidence): Explanation {
 
 export function machineSilent({ series, observation }: Evidence): Explanation {
   const holds = (detail: Detail): boolean => observation.details(detail).length > 0
+  if (mayHaveRecovered(observation)) {
+    const resume = holds('paused') ? ', run shardctl repair resume,' : ''
+    return {
+      action: `If a recovery has given it up, keep it switched off: add a machine${resume} and decommission this one.`,
+    }
+  }
   if (holds('paused'))
     return { action: 'The controller is paused: start the machine, or run shardctl repair resume.' }
   if (holds('standstill'))
@@ -71,6 +96,14 @@ export function machineSilent({ series, observation }: Evidence): Explanation {
   if (holds('blockedRepairs'))
     return { action: 'Repair is blocked: start it, or add a machine; shardctl machines says why.' }
   return { action: 'The controller is repairing it; follow that with shardctl machines.' }
+}
+
+/** Whether some replica is down and has no vote, as a forced recovery leaves all but one. */
+function mayHaveRecovered(observation: Observation): boolean {
+  return observation.targets.some(({ type, role, gid, replica }) => {
+    const labels = { role, group: String(gid), replica: String(replica) }
+    return type !== 'up' && hasNoVote(new Evidence({ labels, value: 0 }, observation))
+  })
 }
 
 export function controllerBlocked({ series: { labels, value } }: Evidence): Explanation {

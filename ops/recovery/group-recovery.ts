@@ -2,17 +2,17 @@
 // reopen lost shards. The group continues from one remaining replica, the survivor.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
+import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
 import { callNode } from '../../server/client/call-node.ts'
-import type { ConfigView } from '../../server/client/config-decode.ts'
 import { failure } from '../../server/client/connections.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
-import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
-import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
+import { nodesOf } from '../../server/shardmaster/config.ts'
+import { withReplica } from '../../server/shardmaster/member-changes.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
+import { type ClusterAccess, type ClusterState, readCluster } from './cluster-state.ts'
 import type { RunOptions } from './procedure.ts'
 import {
   previewRecovery,
@@ -20,8 +20,6 @@ import {
   type RecoveryRefusal,
   type Survivor,
 } from './recovery-preview.ts'
-
-export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
 
 export type RecoveryResult = {
   readonly type: 'decided'
@@ -35,6 +33,8 @@ export type RecoveryResult = {
 /** The timeout of the recovery request, during which the survivor calls the shardmasters twice. */
 const REQUEST_MS = 10_000
 const POLL_MS = 100
+const SHARDMASTERS_FIRST =
+  'the shardmasters lack a majority too, and come first: shardctl recover, without a group, recovers everything in order'
 const RESTART_MS = 30_000
 /** How long to wait for reconciliation. Large shards take longer, but need no operator. */
 const RECONCILE_MS = 10_000
@@ -44,18 +44,23 @@ const RECONCILE_MS = 10_000
  * or the survivor cannot reach the shardmasters.
  */
 export async function previewGroupRecovery(
-  { shardmasters, token }: ClusterAccess,
+  access: ClusterAccess,
   gid: number,
   from?: string,
 ): Promise<RecoveryPreview | RecoveryRefusal> {
-  const members = await shardmasters.members()
-  const configs = gid === 0 ? [] : await shardmasters.history(HISTORY_MAX)
-  const groups = { ...everyGroupIn(configs), ...members }
+  const { token } = access
+  const cluster = await readCluster(access, { hasHistory: gid !== 0 })
+  const { groups, views } = cluster
   const places = groups[gid]
   if (places === undefined) return { type: 'refused', detail: `there is no group ${gid}` }
-  const views = await nodeViews([...new Set(Object.values(groups).flat())].filter(Boolean), token)
-  const preview = previewRecovery({ gid, from, places, configs, views })
+  const preview = previewRecovery({ ...cluster, gid, from, places })
+  if (gid !== 0 && lacksShardmasters(cluster)) {
+    const isUnneeded = preview.type === 'refused' && preview.isUnneeded
+    return { type: 'refused', detail: isUnneeded ? preview.detail : SHARDMASTERS_FIRST, isBlocked: true }
+  }
   if (preview.type === 'refused' || gid === 0) return preview
+  // The shardmasters know a survivor only by the address that `confirmGroupRecovery` gives it.
+  if (!isListed(preview)) return preview
   const survivor = views.find(({ url }) => url === preview.chosen.url)
   const knowsDryRun = (survivor?.status?.rules?.newest ?? 0) >= 3
   return (knowsDryRun ? await post(token, preview.chosen, '&dryRun=true') : null) ?? preview
@@ -76,6 +81,10 @@ export async function confirmGroupRecovery(
 ): Promise<RecoveryResult | RecoveryRefusal> {
   const { gid, places, chosen, reconciles, shards } = preview
   const why = reason || `recovered from ${gid}/${chosen.replica}`
+  if (!isListed(preview)) {
+    await shardmasters.address(gid, withReplica(places, chosen.replica, chosen.url), { reason: why })
+    onDecided?.()
+  }
   const rejection = await post(
     token,
     chosen,
@@ -99,6 +108,16 @@ export async function confirmGroupRecovery(
     pendingAt(status).every(shard => shards.waiting.includes(shard))
   const pending = pendingAt(await poll(read, isDone, RECONCILE_MS))
   return { ...result, pending, lost: await lostShards({ shardmasters, token }) }
+}
+
+/** False for a survivor that was removed from its group, as on a readmitted machine. */
+function isListed({ gid, isManaged, places, chosen }: RecoveryPreview): boolean {
+  return gid === 0 || !isManaged || places[chosen.replica] === chosen.url
+}
+
+function lacksShardmasters({ groups, views }: ClusterState): boolean {
+  const masters = previewRecovery({ gid: 0, places: groups[0] ?? [], configs: [], views })
+  return masters.type === 'preview'
 }
 
 /** The shards that the groups' leaders report as lost. */
@@ -130,19 +149,6 @@ export async function reopenShards(
   const named = new Set(shards)
   const read = async () => (await lostShards(access)).filter(shard => named.has(shard))
   return poll(read, lost => lost.length === 0, RESTART_MS)
-}
-
-/**
- * Returns each group's latest addresses in `configs` (newest first). Groups that have left are
- * included, since they may still hold shards.
- */
-function everyGroupIn(configs: readonly ConfigView[]): ConfigView['groups'] {
-  const groups: Record<string, readonly string[]> = {}
-  for (const config of configs) {
-    for (const gid of Object.keys(config.groups))
-      groups[gid] ??= placesOf(config, Number(gid)) ?? []
-  }
-  return groups
 }
 
 function pendingAt(status: NodeStatus | null): readonly number[] {

@@ -20,6 +20,8 @@ export type RunOptions = {
   readonly reason?: string | undefined
   /** Called once the recovery is irreversible. */
   readonly onDecided?: () => void
+  /** Called before each step of a procedure that has several. */
+  readonly onProgress?: (text: string) => void
 }
 
 export type ProcedureResult =

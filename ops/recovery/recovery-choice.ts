@@ -1,7 +1,8 @@
 // Chooses the recovery procedure that fits a group's current state.
 
 import { acceptanceProcedure } from './data-acceptance.ts'
-import { type ClusterAccess, confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
+import type { ClusterAccess } from './cluster-state.ts'
+import { confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
 import type { Procedure } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { previewLines, resultLines } from './recovery-text.ts'
@@ -20,6 +21,7 @@ export async function chooseRecovery(
   if (rebuild !== null) return rebuild
   const preview = await previewGroupRecovery(access, gid, from)
   if (preview.type === 'preview') return forcedProcedure(access, preview)
+  if (preview.isBlocked) return preview
   return (gid === 0 ? null : await acceptanceProcedure(access, gid)) ?? preview
 }
 

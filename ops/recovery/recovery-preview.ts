@@ -3,6 +3,8 @@
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import { voterStateOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
@@ -21,6 +23,13 @@ export type Survivor = {
   readonly voters: number
 }
 
+export type Unresponsive = {
+  readonly replica: number
+  readonly url: string
+  /** The name of its machine, if that is registered and none of its replicas responds. */
+  readonly machine?: string
+}
+
 export type RecoveryPreview = {
   readonly type: 'preview'
   readonly gid: number
@@ -34,7 +43,9 @@ export type RecoveryPreview = {
    * Unresponsive voters. If still running, they acknowledge writes until they learn of the
    * recovery.
    */
-  readonly switchOff: readonly { readonly replica: number; readonly url: string }[]
+  readonly switchOff: readonly Unresponsive[]
+  /** Whether an agent runs `chosen`, and so restarts it. */
+  readonly isManaged: boolean
   readonly shards: ShardOutcomes
   /** The groups without a reachable leader on which `shards.waiting` depends. */
   readonly waitsFor: readonly number[]
@@ -48,7 +59,14 @@ export type RecoveryPreview = {
   readonly reconciles: boolean
 }
 
-export type RecoveryRefusal = { readonly type: 'refused'; readonly detail: string }
+export type RecoveryRefusal = {
+  readonly type: 'refused'
+  readonly detail: string
+  /** The group has a majority. */
+  readonly isUnneeded?: true
+  /** The shardmasters must be recovered first. */
+  readonly isBlocked?: true
+}
 
 export type RecoveryInputs = {
   readonly gid: number
@@ -59,12 +77,16 @@ export type RecoveryInputs = {
   readonly configs: readonly ConfigView[]
   /** The nodes of all groups, including groups that have left. */
   readonly views: readonly NodeView[]
+  /** The registered machines that are not retired. */
+  readonly machines?: readonly MachineRecord[]
+  /** The survivors of other groups that are about to be recovered too. */
+  readonly survivors?: readonly NodeStatus[]
 }
 
 type Candidate = { readonly survivor: Survivor; readonly status: NodeStatus }
 
 export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | RecoveryRefusal {
-  const { gid, from, places, views } = inputs
+  const { gid, from, places, views, machines = [], survivors = [] } = inputs
   const candidates = candidatesIn(gid, views)
   const voters = candidates.filter(({ status }) => status.role !== 'stranger')
   const best =
@@ -73,28 +95,57 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
       : candidates.find(({ status }) => String(status.replica) === from)
   if (best === undefined) return { type: 'refused', detail: whyNoSurvivor(inputs, candidates) }
   const detail = whyUnnecessary(inputs, voters)
-  if (detail !== null) return { type: 'refused', detail }
+  if (detail !== null) return { type: 'refused', detail, isUnneeded: true }
   const statuses = views.flatMap(({ status }) => status ?? [])
-  const leaders = statuses.filter(
-    one => one.role === 'leader' && one.gid !== gid && !isFenced(one) && !one.machine.isDataMissing,
+  const leading = statuses.filter(
+    one => one.role === 'leader' && !isFenced(one) && !one.machine.isDataMissing,
   )
+  const leaders = [...leading, ...survivors].filter(one => one.gid !== gid)
   const configs = gid === 0 ? [] : inputs.configs.toSorted((one, other) => one.num - other.num)
   const held = [best.status, ...leaders].flatMap(({ machine }) => machine.shards)
   const ids = new Set([
     ...best.status.members.map(({ replica }) => replica),
     ...places.flatMap((url, id) => (url ? [id] : [])),
   ])
-  const unresponsive = [...ids].filter(
-    id => !statuses.some(one => one.gid === gid && one.replica === id),
-  )
+  const responds = (id: number): boolean =>
+    views.some(({ url, status }) => {
+      return status?.gid === gid && status.replica === id && !isSuperseded(url, id, inputs)
+    })
   return {
     ...{ type: 'preview', gid, places, chosen: best.survivor },
     left: [...new Set([...voters, best])].map(({ survivor }) => survivor),
-    switchOff: unresponsive.map(replica => ({ replica, url: places[replica] ?? '' })),
+    switchOff: [...ids].filter(id => !responds(id)).map(id => unresponsive(id, inputs)),
+    isManaged: machines.some(machine => urlAt(machine, gid) === best.survivor.url),
     ...shardOutcomes({ survivor: best.status, leaders, configs }),
     unfinished: [...new Set(held.flatMap(({ shard, unfinished }) => (unfinished ? [shard] : [])))],
     reconciles: gid !== 0 && statuses.some(({ rules }) => (rules?.current ?? 0) >= 3),
   }
+}
+
+function unresponsive(
+  replica: number,
+  { gid, places, views, machines = [] }: RecoveryInputs,
+): Unresponsive {
+  const url = places[replica] ?? ''
+  const machine = machines.find(one =>
+    url === '' ? runs(one, gid, replica) : urlAt(one, gid) === url,
+  )
+  const isUp = views.some(view => view.status && machine && view.url === urlAt(machine, view.status.gid))
+  return machine === undefined || isUp ? { replica, url } : { replica, url, machine: machine.name }
+}
+
+function runs({ replicas }: MachineRecord, gid: number, replica: number): boolean {
+  return replicas.some(one => one.gid === gid && one.replica === replica && one.order === 'run')
+}
+
+/** Whether the replica is on a registered machine, and its id now belongs to another. */
+function isSuperseded(url: string, replica: number, inputs: RecoveryInputs): boolean {
+  return Boolean(inputs.places[replica]) && isUnlisted(url, inputs)
+}
+
+/** Whether an agent runs a replica there that the configuration does not list. */
+function isUnlisted(url: string, { gid, places, machines = [] }: RecoveryInputs): boolean {
+  return !places.includes(url) && machines.some(machine => urlAt(machine, gid) === url)
 }
 
 /** Replicas with data, best first: by most recent recovery, then by longest log. */
@@ -121,12 +172,13 @@ function whyNoSurvivor({ gid, from }: RecoveryInputs, [learner]: readonly Candid
   return `only learners are reachable: to recover from one, add --from ${gid}/${learner.status.replica}`
 }
 
-function whyUnnecessary(
-  { gid, places, views }: RecoveryInputs,
-  voters: readonly Candidate[],
-): string | null {
+function whyUnnecessary(inputs: RecoveryInputs, voters: readonly Candidate[]): string | null {
+  const { gid, places, views } = inputs
   const newest = voters[0]?.survivor
-  const peers = voters.filter(({ status }) => status.formation === newest?.formation)
+  // An unlisted replica has been removed, or is counted below as pending removal.
+  const peers = voters.filter(({ status, survivor }) => {
+    return status.formation === newest?.formation && !isUnlisted(survivor.url, inputs)
+  })
   if (newest === undefined || peers.some(({ status }) => isFenced(status))) return null
   const reachable = peers.length + voterStateOf(String(gid), places, views).leavers.length
   if (reachable * 2 <= newest.voters) return null

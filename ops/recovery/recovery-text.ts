@@ -2,15 +2,13 @@
 
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import type { NodeView } from '../views/cluster-view.ts'
+import { plural } from '../views/format.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 
 /** Returns one string per paragraph. */
 export function previewLines(preview: RecoveryPreview): readonly string[] {
-  const { gid, chosen, left, switchOff } = preview
-  const others = switchOff.map(
-    ({ replica, url }) => `${gid}/${replica} (${url || 'being removed'})`,
-  )
+  const { gid, chosen, left } = preview
   const missing = chosen.voters - left.length
   return [
     missing > 0 &&
@@ -20,13 +18,56 @@ export function previewLines(preview: RecoveryPreview): readonly string[] {
       `slot ${chosen.accepted}. Later acknowledged writes are lost, and the data of the other ` +
       'replicas is quarantined if they return.',
     ...(gid === 0 ? [] : [...shardLines(preview), ...effectLines(preview)]),
-    others.length > 0 &&
-      `Switch off first: ${others.join(', ')}. If they still run behind a partition, they go on ` +
-        'acknowledging writes, which will be lost. Start them again only with empty directories.',
+    ...switchOffLines([preview]),
   ].filter(line => line !== false)
 }
 
-function shardLines({ shards, waitsFor }: RecoveryPreview): readonly string[] {
+/** Names the machines that are given up, and the other replicas that do not respond. */
+export function switchOffLines(previews: readonly RecoveryPreview[]): readonly string[] {
+  const machines = lostMachines(previews)
+  const replicas = previews.flatMap(({ gid, switchOff }) =>
+    switchOff
+      .filter(({ machine }) => machine === undefined)
+      .map(({ replica, url }) => `${gid}/${replica} (${url || 'being removed'})`),
+  )
+  const all = [...machines.map(name => `machine ${name}`), ...replicas]
+  if (all.length === 0) return []
+  const later =
+    machines.length > 0
+      ? 'They must stay switched off, unless their data is moved away.'
+      : 'Start them again only with empty directories.'
+  return [
+    `Switch off first: ${all.join(', ')}. If they still run behind a partition, they go on ` +
+      `acknowledging writes, which will be lost. ${later}`,
+  ]
+}
+
+function lostMachines(previews: readonly RecoveryPreview[]): readonly string[] {
+  const names = previews.flatMap(({ switchOff }) => switchOff.flatMap(one => one.machine ?? []))
+  return [...new Set(names)].sort()
+}
+
+/** How the recovered groups get their other replicas back. `isPaused`: repair has been paused. */
+export function strengthLines(
+  previews: readonly RecoveryPreview[],
+  { isPaused }: { readonly isPaused: boolean },
+): readonly string[] {
+  if (!isPaused && !previews.some(({ isManaged }) => isManaged)) {
+    return previews.length === 0 ? [] : [`Each recovered group has one voter: ${BY_HAND}.`]
+  }
+  const lost = lostMachines(previews)
+  const steps = [
+    ...(lost.length > 0 ? [`start ${plural(lost.length, 'new machine')} from shardglass add --spare`] : []),
+    ...(isPaused ? ['shardctl repair resume, as the recovery has paused repair'] : []),
+    ...lost.map(name => `shardctl machine decommission ${name}, which also locks it out`),
+  ]
+  if (steps.length === 0) return ['Repair brings the other replicas back: see shardctl machines.']
+  return ['To get back to full strength:', ...steps.map((step, at) => `  ${at + 1}. ${step}`)]
+}
+
+const BY_HAND = 'start its other replicas with empty directories'
+
+export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly string[] {
   return [
     ...line('Kept', shards.kept, "They continue from the survivor's copy."),
     ...line('Dropped', shards.dropped, 'Another group has them: nothing is lost.'),
@@ -43,7 +84,7 @@ function shardLines({ shards, waitsFor }: RecoveryPreview): readonly string[] {
 const WAITING_HINT =
   'Start or recover that group. If it is gone for good: shardctl leave GID, then abandon GID for shards from it, and cancel --to GID --force for shards to it.'
 
-function effectLines({ reconciles, unfinished }: RecoveryPreview): readonly string[] {
+export function effectLines({ reconciles, unfinished }: RecoveryPreview): readonly string[] {
   if (!reconciles) {
     return [
       'The cluster is below version 3: versions may be issued again, watchers must be restarted, ' +
@@ -61,27 +102,31 @@ function effectLines({ reconciles, unfinished }: RecoveryPreview): readonly stri
   ]
 }
 
-export function resultLines(
-  { gid, chosen }: RecoveryPreview,
-  result: RecoveryResult,
-): readonly string[] {
-  if (!result.isLeading) {
-    return [
-      `the recovery is decided, but ${chosen.url} is not the leader yet: its process has exited, ` +
-        'and recovers when it is started again',
-    ]
-  }
+export function resultLines(preview: RecoveryPreview, result: RecoveryResult): readonly string[] {
+  const { gid, isManaged } = preview
+  if (!result.isLeading) return [notLeadingText(preview)]
   return [
-    `group ${gid} is available again: start its other replicas with empty directories`,
-    ...line('LOST', result.lost, reopenHint(result.lost)),
+    `group ${gid} is available again${isManaged ? '' : `: ${BY_HAND}`}`,
+    ...lostLines(result.lost),
     ...line('Still being reconciled', result.pending, 'See shardctl status.'),
+    ...(isManaged ? strengthLines([preview], { isPaused: gid === 0 }) : []),
   ]
+}
+
+export function notLeadingText({ chosen }: RecoveryPreview): string {
+  return (
+    `the recovery is decided, but ${chosen.url} is not the leader yet: its process has exited, ` +
+    'and recovers when it is started again'
+  )
+}
+
+export function lostLines(lost: readonly number[]): readonly string[] {
+  return line('LOST', lost, reopenHint(lost))
 }
 
 /** Returns the notes of `shardctl status` on lost and suspended shards; '' if there are none. */
 export function recoveryNotes(views: readonly NodeView[]): string {
-  const lost = lostIn(views)
-  const notes = [...line('LOST', lost, reopenHint(lost))]
+  const notes = [...lostLines(lostIn(views))]
   for (const { url, status } of views) {
     if (status?.role !== 'leader') continue
     const { recovery, shards } = status.machine

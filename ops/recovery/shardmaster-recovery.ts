@@ -3,42 +3,35 @@
 
 import type { RebuildPlan } from '../../server/shardmaster/rebuild/messages.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
-import { nodeViews } from '../views/cluster-view.ts'
-import {
-  type ClusterAccess,
-  confirmGroupRecovery,
-  poll,
-  previewGroupRecovery,
-} from './group-recovery.ts'
+import type { NodeView } from '../views/cluster-view.ts'
+import { type ClusterAccess, readCluster } from './cluster-state.ts'
+import { confirmGroupRecovery, poll } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
-import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
-import { previewLines, resultLines } from './recovery-text.ts'
+import { previewRecovery, type RecoveryPreview, type RecoveryRefusal } from './recovery-preview.ts'
+import { previewLines, resultLines, strengthLines } from './recovery-text.ts'
 
 const SURVEY_MS = 30_000
 const ALL_LOST = 'if all their disks are lost, start all shardmasters with empty directories first'
+
+export type ShardmasterRecovery = {
+  readonly type: 'shardmasters'
+  /** Null if no forced recovery comes before the rebuild. */
+  readonly survivor: RecoveryPreview | null
+  readonly plan: RebuildPlan
+  readonly canRebuild: boolean
+  /** The shards of `plan.unlocated` that a replica of a group without a leader holds. */
+  readonly held: readonly number[]
+  readonly isManaged: boolean
+}
 
 /** Returns the procedure, or null if a shardmaster runs a release that cannot rebuild. */
 export async function shardmasterProcedure(
   access: ClusterAccess,
   from?: string,
 ): Promise<Procedure | RecoveryRefusal | null> {
-  const { shardmasters, token } = access
-  const views = await nodeViews(((await shardmasters.members())[0] ?? []).filter(Boolean), token)
-  const running = views.flatMap(({ status }) => status ?? [])
-  if (running.some(({ rules }) => (rules?.newest ?? 0) < 3)) return null
-  const forced = await previewGroupRecovery(access, 0, from)
-  if (forced.type === 'refused' && !running.some(({ role }) => role === 'leader')) {
-    const isEmpty = running.every(({ formation }) => formation === null)
-    return isEmpty ? { ...forced, detail: `${forced.detail}: ${ALL_LOST}` } : forced
-  }
-  const plan = await poll(
-    () => shardmasters.recovery.planRebuild(),
-    ({ isComplete }) => isComplete,
-    SURVEY_MS,
-  )
-  if (forced.type === 'refused' && plan.need === null) return forced
-  const survivor = forced.type === 'preview' ? forced : null
-  const canRebuild = running.some(({ rules }) => (rules?.current ?? 0) >= 3)
+  const recovery = await previewShardmasters(access, from)
+  if (recovery?.type !== 'shardmasters') return recovery
+  const { survivor, plan } = recovery
   const rows = plan.groups.map(({ gid, state, config, shards }) =>
     [gid, state, config ?? '-', shards].map(String),
   )
@@ -46,20 +39,54 @@ export async function shardmasterProcedure(
     type: 'procedure',
     title: 'Recover the shardmasters',
     table: [['Group', 'State', 'Config', 'Shards'], ...rows],
-    lines: [
-      ...(survivor === null ? withoutSurvivor(plan) : previewLines(survivor)),
-      ...(canRebuild ? planLines(plan) : [belowVersion3(plan)]),
-    ],
+    lines: [...(survivor === null ? [] : previewLines(survivor)), ...rebuildLines(recovery)],
     json: { ...survivor, rebuild: plan },
     consequences: [survivor?.chosen.url, plan.newest, plan.absent, plan.warnings],
-    run: options => run(access, survivor, plan, options),
+    run: options => runShardmasters(access, recovery, options),
   }
 }
 
-async function run(
+/** Null if a shardmaster runs a release that cannot rebuild. */
+export async function previewShardmasters(
   access: ClusterAccess,
-  survivor: RecoveryPreview | null,
-  plan: RebuildPlan,
+  from?: string,
+): Promise<ShardmasterRecovery | RecoveryRefusal | null> {
+  const cluster = await readCluster(access, { hasHistory: false })
+  const { groups, views, machines } = cluster
+  const running = views.flatMap(({ status }) => (status?.gid === 0 ? [status] : []))
+  if (running.some(({ rules }) => (rules?.newest ?? 0) < 3)) return null
+  const forced = previewRecovery({ ...cluster, gid: 0, from, places: groups[0] ?? [] })
+  if (forced.type === 'refused' && !running.some(({ role }) => role === 'leader')) {
+    const isEmpty = running.every(({ formation }) => formation === null)
+    return isEmpty ? { ...forced, detail: `${forced.detail}: ${ALL_LOST}` } : forced
+  }
+  const plan = await poll(
+    () => access.shardmasters.recovery.planRebuild(),
+    ({ isComplete }) => isComplete,
+    SURVEY_MS,
+  )
+  if (forced.type === 'refused' && plan.need === null) return forced
+  return {
+    type: 'shardmasters',
+    survivor: forced.type === 'preview' ? forced : null,
+    plan,
+    canRebuild: running.some(({ rules }) => (rules?.current ?? 0) >= 3),
+    held: heldWithoutLeader(plan, views),
+    isManaged: machines.length > 0,
+  }
+}
+
+function heldWithoutLeader(plan: RebuildPlan, views: readonly NodeView[]): readonly number[] {
+  const copies = views
+    .flatMap(({ status }) => (status && plan.absent.includes(status.gid) ? status.machine.shards : []))
+    .filter(({ phase, isLost }) => (phase === 'serving' || phase === 'leaving') && !isLost)
+  const held = new Set(copies.map(({ shard }) => shard))
+  return plan.unlocated.filter(shard => held.has(shard))
+}
+
+export async function runShardmasters(
+  access: ClusterAccess,
+  { survivor, plan, isManaged }: ShardmasterRecovery,
   options: RunOptions,
 ): Promise<ProcedureResult> {
   const source = survivor === null ? 'the groups' : `0/${survivor.chosen.replica}`
@@ -70,7 +97,7 @@ async function run(
     options.onDecided?.()
     return {
       type: 'done',
-      lines: [`the shardmasters are available again, at configuration ${num}`],
+      lines: [`the shardmasters are available again, at configuration ${num}`, ...strengthLines([], { isPaused: isManaged })],
     }
   }
   const result = await confirmGroupRecovery(access, survivor, { ...options, onLeading: rebuild })
@@ -83,6 +110,18 @@ async function run(
   }
 }
 
+/** The preview of the rebuild. `following`: the groups that are recovered right after it. */
+export function rebuildLines(
+  recovery: ShardmasterRecovery,
+  following: readonly number[] = [],
+): readonly string[] {
+  const { survivor, plan, canRebuild } = recovery
+  return [
+    ...(survivor === null ? withoutSurvivor(plan) : []),
+    ...(canRebuild ? planLines(recovery, following) : [belowVersion3(plan)]),
+  ]
+}
+
 function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly string[] {
   return [
     need === 'recovered'
@@ -93,15 +132,13 @@ function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly string[] 
   ]
 }
 
-function planLines({
-  own,
-  newest,
-  next,
-  absent,
-  unlocated,
-  moving,
-  warnings,
-}: RebuildPlan): readonly string[] {
+function planLines(
+  { plan, held }: ShardmasterRecovery,
+  following: readonly number[],
+): readonly string[] {
+  const { own, newest, next, moving, warnings } = plan
+  const absent = plan.absent.filter(gid => !following.includes(gid))
+  const unlocated = absent.length > 0 || following.length === 0 ? plan.unlocated.filter(shard => !held.includes(shard)) : []
   const entries = newest > own ? `, and the history entries after ${own}` : ''
   return [
     `The placement of configuration ${newest} continues as configuration ${next}. No key is lost. ` +
@@ -111,6 +148,10 @@ function planLines({
       `No leader of group ${absent.join(', ')} has reported its data, and it may know later changes. ` +
         'Start it first if you can; otherwise it catches up when it returns, or can be recovered afterwards. ' +
         'If only it knows of an earlier rebuild, configuration numbers would be used twice.',
+    held.length > 0 &&
+      absent.length > 0 &&
+      `Shards ${ranges(held)} are on replicas of groups without a leader, and are served again once ` +
+        'those have a majority or are recovered: shardctl recover, without a group, does all in order.',
     unlocated.length > 0 &&
       `No reporting group holds shards ${ranges(unlocated)}. They are unavailable until their group ` +
         'returns, and are marked as lost if no group listed here has them.',

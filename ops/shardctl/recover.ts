@@ -4,15 +4,18 @@
 import type { Command } from 'commander'
 import { HISTORY_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
+import { clusterProcedure } from '../recovery/cluster-recovery.ts'
 import { lostShards, reopenShards } from '../recovery/group-recovery.ts'
 import { chooseRecovery } from '../recovery/recovery-choice.ts'
 import { columns, leaderOf, nodeViews } from '../views/cluster-view.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { allNodes } from './config.ts'
+import { readmit } from './readmit.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type RecoverFlags = {
   readonly from?: string
+  readonly readmit?: string
   readonly reason?: string
   readonly yes?: boolean
 }
@@ -25,13 +28,14 @@ export function addRecoveryCommands(program: Command, run: Run): void {
       .option('--yes', 'do it; without it, only print the plan')
       .option('--reason <text>', 'recorded in the history')
   command(
-    'recover <gid>',
-    'recover a group (0: the shardmasters) that has lost most or all of its disks',
+    'recover [gid]',
+    'recover from the loss of most or all disks: the whole cluster, or one group (0: the shardmasters)',
   )
     .option(
       '--from <replica>',
       'the replica to recover from, such as 1/2; default: the most up to date',
     )
+    .option('--readmit <name>', 'first let a retired machine in again, to use its directories')
     .action(run(recover))
   command('reopen [shards]', 'let lost shards, such as 3,8-11, begin empty; default: all').action(
     run(reopen),
@@ -44,11 +48,20 @@ export function addRecoveryCommands(program: Command, run: Run): void {
 
 export async function recover(
   session: Session,
-  name: string,
+  name: string | undefined,
   flags: RecoverFlags,
 ): Promise<number> {
-  const gid = wholeNumber(name, 'gid')
-  const procedure = await chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
+  const gid = name === undefined ? null : wholeNumber(name, 'gid')
+  if (gid === null && flags.from !== undefined) {
+    throw new UsageError('--from needs a group, as in: shardctl recover 1 --from 1/2')
+  }
+  if (flags.readmit !== undefined) {
+    const code = await readmit(session, flags.readmit, flags.yes === true)
+    if (code !== null) return code
+  }
+  const procedure = await (gid === null
+    ? clusterProcedure(session)
+    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, '')))
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
@@ -57,7 +70,8 @@ export async function recover(
   const onDecided = () => {
     session.hasChanged = true
   }
-  const result = await procedure.run({ reason: flags.reason, onDecided })
+  const onProgress = (text: string) => session.isJson || say(text)
+  const result = await procedure.run({ reason: flags.reason, onDecided, onProgress })
   if (result.type === 'refused') throw new UsageError(result.detail)
   if (!session.isJson) say(result.lines.join('\n'))
   return result.type === 'done' ? CODE.ok : CODE.unavailable

@@ -1,0 +1,83 @@
+// Reads what the preview of a recovery rests on. Shardmasters without a majority serve no
+// linearizable read, so it then takes what a survivor has applied.
+
+import { HISTORY_MAX } from '../../server/base/limits.ts'
+import type { ConfigView } from '../../server/client/config-decode.ts'
+import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
+import { placesOf } from '../../server/shardmaster/config.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
+import { leaderOf, type NodeView, nodeViews } from '../views/cluster-view.ts'
+
+export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
+
+export type ClusterState = {
+  /** Base URLs by gid and replica id, also of the shardmasters and of groups that have left. */
+  readonly groups: ConfigView['groups']
+  /** The gids that have not left. */
+  readonly present: readonly number[]
+  /** Newest first. */
+  readonly configs: readonly ConfigView[]
+  /** The registered machines that are not retired. */
+  readonly machines: readonly MachineRecord[]
+  /** The replicas in `groups`, and all other replicas of groups that agents run. */
+  readonly views: readonly NodeView[]
+}
+
+const FLEET_VERSION = 4
+
+/** Rejects with a ShardglassError if no shardmaster responds. */
+export async function readCluster(
+  { shardmasters, token }: ClusterAccess,
+  { hasHistory = true } = {},
+): Promise<ClusterState> {
+  const members = await shardmasters.members()
+  const listed = Object.values(members).flat().filter(Boolean)
+  const first = await nodeViews([...new Set(listed)], token)
+  const masters = first.filter(({ status }) => status?.gid === 0)
+  const configs = hasHistory ? await historyAt(shardmasters, masters) : []
+  const machines = await machinesAt(shardmasters, masters)
+  const groups = { ...everyGroupIn(configs), ...members }
+  const running = machines.flatMap(machine =>
+    machine.replicas
+      .filter(({ gid, order }) => gid !== 0 && order === 'run')
+      .map(({ gid }) => urlAt(machine, gid)),
+  )
+  const all = new Set([...Object.values(groups).flat(), ...running])
+  const others = [...all].filter(url => url !== '' && !listed.includes(url))
+  const views = [...first, ...(await nodeViews(others, token))]
+  return { groups, present: Object.keys(members).map(Number), configs, machines, views }
+}
+
+async function historyAt(
+  shardmasters: ShardmasterClient,
+  masters: readonly NodeView[],
+): Promise<readonly ConfigView[]> {
+  if (masters.length === 0 || leaderOf('0', masters)) return shardmasters.history(HISTORY_MAX)
+  const configs: ConfigView[] = []
+  let num = Math.max(...masters.map(({ status }) => status?.machine.config ?? -1))
+  // Any shardmaster serves a configuration that it has. Those before a rebuild may be lost.
+  while (num >= 0 && configs.length < HISTORY_MAX && configs.at(-1)?.cause.op !== 'rebuild') {
+    configs.push(await shardmasters.query(num--))
+  }
+  return configs
+}
+
+async function machinesAt(
+  shardmasters: ShardmasterClient,
+  masters: readonly NodeView[],
+): Promise<readonly MachineRecord[]> {
+  if (!masters.some(({ status }) => (status?.rules?.current ?? 0) >= FLEET_VERSION)) return []
+  const { machines } = await shardmasters.machines(0, { isStale: true })
+  return machines.filter(({ state }) => state !== 'retired')
+}
+
+/** Each group's latest addresses in `configs`. A group that has left may still hold shards. */
+function everyGroupIn(configs: readonly ConfigView[]): ConfigView['groups'] {
+  const groups: Record<string, readonly string[]> = {}
+  for (const config of configs) {
+    for (const gid of Object.keys(config.groups))
+      groups[gid] ??= placesOf(config, Number(gid)) ?? []
+  }
+  return groups
+}
