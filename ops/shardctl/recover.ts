@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander'
 import { HISTORY_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { clusterProcedure } from '../recovery/cluster-recovery.ts'
 import { lostShards, reopenShards } from '../recovery/group-recovery.ts'
@@ -61,7 +62,7 @@ export async function recover(
   }
   const procedure = await (gid === null
     ? clusterProcedure(session)
-    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, '')))
+    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))).catch(withAdvice)
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
@@ -75,6 +76,12 @@ export async function recover(
   if (result.type === 'refused') throw new UsageError(result.detail)
   if (!session.isJson) say(result.lines.join('\n'))
   return result.type === 'done' ? CODE.ok : CODE.unavailable
+}
+
+function withAdvice(error: unknown): never {
+  if (!(error instanceof ShardglassError) || error.code !== 'timeout') throw error
+  const advice = 'A recovery needs a shardmaster: start one that has its data, or all with empty directories'
+  throw new ShardglassError({ ...error, detail: `${error.detail}. ${advice}` })
 }
 
 async function reopen(

@@ -112,6 +112,33 @@ test('a shardmaster that missed a move recovers without reusing its number', asy
   await assertKeys(cached)
 })
 
+test('one command recovers the shardmasters and a group, in that order', async () => {
+  const lost = ['sm0', 'sm1', 'kv2-1']
+  const decidedAt = async name => (await cluster.status(name))?.slots.decided
+  await until('the survivor has all writes', async () => {
+    return (await decidedAt('kv2-0')) >= (await decidedAt('kv2-1'))
+  })
+  for (const name of lost) await cluster.kill(name)
+  for (const name of lost) erase(cluster.node(name).folder)
+  let preview = ''
+  await until('both lack a majority', async () => {
+    preview = await shardctl(2, 'recover')
+    return preview.includes('in this order: the shardmasters, group 2.')
+  })
+  assert.not.match(preview, /LOST: shard|marked as lost/)
+  const supervisors = ['sm2', 'kv2-0'].map(name =>
+    until('it exits', () => !cluster.node(name).isRunning).then(() => cluster.restart(name)),
+  )
+  await Promise.all([shardctl(0, 'recover', '--yes'), ...supervisors])
+  await assertKeys()
+  const health = await shardctl(1, 'health')
+  assert.match(health, 'has no vote')
+  assert.not.match(health, 'with its data directory')
+  for (const name of lost) cluster.restart(name)
+  await cluster.ready()
+  await assertRecovered(cluster)
+})
+
 test('shardmasters that lost all disks say so, and are rebuilt from the groups', async () => {
   const masters = cluster.shardmasters()
   const before = await latest()
@@ -136,8 +163,8 @@ test('shardmasters that lost all disks say so, and are rebuilt from the groups',
   assert.match(said, 'Switch off first: all former shardmasters')
   const { num, shards, groups } = (await watched).value
   abort.abort()
-  assert.equal([num, shards, groups], [4000, before.shards, before.groups])
-  assert.match(await shardctl(0, 'history'), /4000 .* rebuild by test/)
+  assert.equal([num, shards, groups], [6000, before.shards, before.groups])
+  assert.match(await shardctl(0, 'history'), /6000 .* rebuild by test/)
   await assertRecovered(cluster)
 })
 

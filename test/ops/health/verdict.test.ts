@@ -99,13 +99,6 @@ const INCIDENTS = {
     line: /^Warning: Group 1: kv1a does not respond.* It was the leader; kv1b took over 12.0 s ago.* start it again/,
     symptoms: ['OneFailureFromLoss', 'ReplicaSilent'],
   },
-  'a group that was recovered from one replica': {
-    make: it => {
-      it.kill('kv1b', 'kv1c')
-      it.set('kv1a', { paxos_is_leader: 1, paxos_members: 1 })
-    },
-    line: /^Warning: Group 1: kv1b does not respond, and has no vote.* never with one from before a recovery/,
-  },
   'a frozen follower': {
     make: it => it.set('kv1b', { event_loop_frozen_ratio: 0.82, wal_sync_median_seconds: 0.9 }),
     line: /^Warning: Group 1: kv1b was frozen for at least 82 % .* Find what pauses it/,
@@ -221,6 +214,15 @@ for (const [what, { make, line, symptoms = [] }] of Object.entries(INCIDENTS)) {
     assert.match(verdictText(it.restart().at(-1)), line)
   })
 }
+
+test('after a recovery nobody is advised to start the old directories', () => {
+  const it = new Watched()
+  it.kill('kv1b', 'kv1c')
+  it.set('kv1a', { paxos_is_leader: 1, paxos_is_ready: 1, paxos_members: 1 })
+  const text = verdictText(it.restart().at(-1))
+  assert.match(text, /kv1b does not respond, and has no vote.*kv1c does not respond, and has no vote/s)
+  assert.doesNotMatch(text, /its data directory/)
+})
 
 test('a busy machine is one finding; no leader blames itself, and a last bucket is no figure', () => {
   const it = new Watched()
