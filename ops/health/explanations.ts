@@ -17,7 +17,8 @@ export function replicaDown(evidence: Evidence): Explanation {
   if (hasNoVote(evidence)) {
     return {
       text: `${evidence.process} does not respond, and has no vote: it is new, or a recovery has given it up.`,
-      action: 'Replace it, or start it with an empty directory; never with one from before a recovery.',
+      action:
+        'Replace it, or start it with an empty directory; never with one from before a recovery.',
     }
   }
   const isLast = evidence.ofGroup('failuresTolerated')[0]?.value === 0

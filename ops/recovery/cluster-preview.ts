@@ -37,7 +37,10 @@ export function clusterPreview(
   const skipped = alone.flatMap(({ gid, preview }) => {
     if (preview.type !== 'refused' || !present.includes(gid)) return []
     if (leaderOf(String(gid), views)?.status?.machine.isDataMissing === true) {
-      return { gid, detail: `it runs without its data: check its mounts, or see shardctl recover ${gid}` }
+      return {
+        gid,
+        detail: `it runs without its data: check its mounts, or see shardctl recover ${gid}`,
+      }
     }
     return preview.isUnneeded ? [] : { gid, detail: preview.detail }
   })

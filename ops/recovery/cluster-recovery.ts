@@ -7,15 +7,15 @@ import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { type ClusterPreview, clusterPreview } from './cluster-preview.ts'
 import { type ClusterAccess, readCluster } from './cluster-state.ts'
 import { clusterLines, clusterTable } from './cluster-text.ts'
-import {
-  confirmGroupRecovery,
-  lostShards,
-  previewGroupRecovery,
-} from './group-recovery.ts'
+import { confirmGroupRecovery, lostShards, previewGroupRecovery } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
-import { lostLines, strengthLines, notLeadingText } from './recovery-text.ts'
-import { previewShardmasters, runShardmasters, type ShardmasterRecovery } from './shardmaster-recovery.ts'
+import { lostLines, notLeadingText, strengthLines } from './recovery-text.ts'
+import {
+  previewShardmasters,
+  runShardmasters,
+  type ShardmasterRecovery,
+} from './shardmaster-recovery.ts'
 
 const TOO_OLD =
   'a shardmaster runs a release before 0.3.0: recover one group at a time, starting with group 0'
@@ -81,7 +81,9 @@ async function recoverShardmasters(
   masters: ShardmasterRecovery,
   options: RunOptions,
 ): Promise<ProcedureResult | null> {
-  options.onProgress?.(masters.survivor ? startText(masters.survivor) : 'rebuilding the shardmasters')
+  options.onProgress?.(
+    masters.survivor ? startText(masters.survivor) : 'rebuilding the shardmasters',
+  )
   const result = await runShardmasters(access, masters, options)
   if (result.type === 'done') return null
   return result.type === 'refused' ? result : { ...result, lines: [...result.lines, REPEAT] }

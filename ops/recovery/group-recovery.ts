@@ -56,7 +56,11 @@ export async function previewGroupRecovery(
   const preview = previewRecovery({ ...cluster, gid, from, places })
   if (gid !== 0 && lacksShardmasters(cluster)) {
     const isUnneeded = preview.type === 'refused' && preview.isUnneeded
-    return { type: 'refused', detail: isUnneeded ? preview.detail : SHARDMASTERS_FIRST, isBlocked: true }
+    return {
+      type: 'refused',
+      detail: isUnneeded ? preview.detail : SHARDMASTERS_FIRST,
+      isBlocked: true,
+    }
   }
   if (preview.type === 'refused' || gid === 0) return preview
   // The shardmasters know a survivor only by the address that `confirmGroupRecovery` gives it.
@@ -82,7 +86,9 @@ export async function confirmGroupRecovery(
   const { gid, places, chosen, reconciles, shards } = preview
   const why = reason || `recovered from ${gid}/${chosen.replica}`
   if (!isListed(preview)) {
-    await shardmasters.address(gid, withReplica(places, chosen.replica, chosen.url), { reason: why })
+    await shardmasters.address(gid, withReplica(places, chosen.replica, chosen.url), {
+      reason: why,
+    })
     onDecided?.()
   }
   const rejection = await post(

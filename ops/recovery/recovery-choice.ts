@@ -1,7 +1,7 @@
 // Chooses the recovery procedure that fits a group's current state.
 
-import { acceptanceProcedure } from './data-acceptance.ts'
 import type { ClusterAccess } from './cluster-state.ts'
+import { acceptanceProcedure } from './data-acceptance.ts'
 import { confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
 import type { Procedure } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'

@@ -130,7 +130,9 @@ function unresponsive(
   const machine = machines.find(one =>
     url === '' ? runs(one, gid, replica) : urlAt(one, gid) === url,
   )
-  const isUp = views.some(view => view.status && machine && view.url === urlAt(machine, view.status.gid))
+  const isUp = views.some(
+    view => view.status && machine && view.url === urlAt(machine, view.status.gid),
+  )
   return machine === undefined || isUp ? { replica, url } : { replica, url, machine: machine.name }
 }
 

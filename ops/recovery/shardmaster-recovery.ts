@@ -78,7 +78,9 @@ export async function previewShardmasters(
 
 function heldWithoutLeader(plan: RebuildPlan, views: readonly NodeView[]): readonly number[] {
   const copies = views
-    .flatMap(({ status }) => (status && plan.absent.includes(status.gid) ? status.machine.shards : []))
+    .flatMap(({ status }) =>
+      status && plan.absent.includes(status.gid) ? status.machine.shards : [],
+    )
     .filter(({ phase, isLost }) => (phase === 'serving' || phase === 'leaving') && !isLost)
   const held = new Set(copies.map(({ shard }) => shard))
   return plan.unlocated.filter(shard => held.has(shard))
@@ -97,7 +99,10 @@ export async function runShardmasters(
     options.onDecided?.()
     return {
       type: 'done',
-      lines: [`the shardmasters are available again, at configuration ${num}`, ...strengthLines([], { isPaused: isManaged })],
+      lines: [
+        `the shardmasters are available again, at configuration ${num}`,
+        ...strengthLines([], { isPaused: isManaged }),
+      ],
     }
   }
   const result = await confirmGroupRecovery(access, survivor, { ...options, onLeading: rebuild })
@@ -138,7 +143,10 @@ function planLines(
 ): readonly string[] {
   const { own, newest, next, moving, warnings } = plan
   const absent = plan.absent.filter(gid => !following.includes(gid))
-  const unlocated = absent.length > 0 || following.length === 0 ? plan.unlocated.filter(shard => !held.includes(shard)) : []
+  const unlocated =
+    absent.length > 0 || following.length === 0
+      ? plan.unlocated.filter(shard => !held.includes(shard))
+      : []
   const entries = newest > own ? `, and the history entries after ${own}` : ''
   return [
     `The placement of configuration ${newest} continues as configuration ${next}. No key is lost. ` +

@@ -21,7 +21,9 @@ const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
  * value would act on the wrong set.
  */
 const SELECTORS =
-  '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow --readmit'.split(' ')
+  '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow --readmit'.split(
+    ' ',
+  )
 
 /**
  * Installs the checks. Call it once all commands are declared. `argv` returns the arguments that

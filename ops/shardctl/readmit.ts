@@ -13,12 +13,17 @@ const START_MS = 60_000
  * Returns the exit code, or null if the machine is not retired, so that the recovery can go on. No
  * recovery follows in the same run, since none could be previewed while the machine was refused.
  */
-export async function readmit(session: Session, text: string, yes: boolean): Promise<number | null> {
+export async function readmit(
+  session: Session,
+  text: string,
+  yes: boolean,
+): Promise<number | null> {
   const { shardmasters, isJson } = session
   const fleet = await managedFleet(session)
-  const { name } = machineNamed(fleet, text)
-  const records = fleet.machines.filter(one => one.name === name)
-  if (records.every(({ state }) => state !== 'retired')) return null
+  const { name, state } = machineNamed(fleet, text)
+  // Under one name, a retired disk may stand beside the disk that has replaced it.
+  const isRefused = fleet.applicants.some(one => one.name === name && one.state === 'refused')
+  if (state !== 'retired' && !isRefused) return null
   const action = { op: 'readmit', name } as const
   showResult(session, await shardmasters.changeMachines(action, { isPreview: !yes }))
   if (!yes) {

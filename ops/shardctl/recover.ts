@@ -62,7 +62,8 @@ export async function recover(
   }
   const procedure = await (gid === null
     ? clusterProcedure(session)
-    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))).catch(withAdvice)
+    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
+  ).catch(withAdvice)
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
@@ -80,7 +81,8 @@ export async function recover(
 
 function withAdvice(error: unknown): never {
   if (!(error instanceof ShardglassError) || error.code !== 'timeout') throw error
-  const advice = 'A recovery needs a shardmaster: start one that has its data, or all with empty directories'
+  const advice =
+    'A recovery needs a shardmaster: start one that has its data, or all with empty directories'
   throw new ShardglassError({ ...error, detail: `${error.detail}. ${advice}` })
 }
 

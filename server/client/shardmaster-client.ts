@@ -73,6 +73,7 @@ const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
 const WATCH_OPTIONS = new Map([['onStalled', isFunction]])
 const BALANCE_PATH = '/v1/config/balance'
 const MACHINES_PATH = '/v1/machines'
+const MACHINES_OPTIONS = new Map([...CALL_OPTIONS, ['isStale', isBoolean]])
 const ACTION_OPTIONS = new Map([...CALL_OPTIONS, ['isPreview', isBoolean]])
 const MEMBERS_PATH = '/v1/members'
 /** Routes that shardmasters of the first release lack. */
@@ -245,15 +246,16 @@ export class ShardmasterClient {
 
   /**
    * The machines that run under agents, the controller's work, and the newest `historyLimit` steps.
-   * A cluster without agents has no machines.
+   * A cluster without agents has no machines. With `isStale`, shardmasters without a leader respond
+   * too, and know of no contact.
    */
   async machines(
     historyLimit = FLEET_HISTORY_DEFAULT,
-    options: CallOptions = NO_OPTIONS,
+    options: CallOptions & { readonly isStale?: boolean } = NO_OPTIONS,
   ): Promise<FleetView> {
     checkArgument('historyLimit', historyLimit, isCount)
-    checkOptions(options, CALL_OPTIONS)
-    const path = `${MACHINES_PATH}?history=${historyLimit}`
+    checkOptions(options, MACHINES_OPTIONS)
+    const path = `${MACHINES_PATH}?history=${historyLimit}${options.isStale ? '&stale=true' : ''}`
     return this.call({ method: 'GET', path, headers: {} }, options, value =>
       decodeOrNull(fleetView, value),
     )

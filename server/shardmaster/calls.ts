@@ -153,7 +153,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     backupMade: variant({ alertAfterMs: uint }),
     backupJob: variant({ job: text(JOB_NAME_CHARS_MAX), alertAfterMs: nullable(uint) }),
     machineReport: variant({ report: machineReport, verification: nullable(verification) }),
-    fleet: variant({ historyLimit: uint }),
+    fleet: variant({ historyLimit: uint, isStale: optional(flag) }),
     fleetAction: variant({ action: fleetAction, actor: words, isPreview: flag }),
     upgrade: variant({}),
     finishUpgrade: variant({ without: addresses }),

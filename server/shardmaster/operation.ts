@@ -51,8 +51,11 @@ export type FleetRequest =
       readonly report: MachineReport
       readonly verification: Verification | null
     }
-  /** The machines, with the newest `historyLimit` history entries. Linearizable. */
-  | { readonly type: 'fleet'; readonly historyLimit: number }
+  /**
+   * The machines, with the newest `historyLimit` history entries. Linearizable unless `isStale`,
+   * which a shardmaster without a leader also serves, for the preview of a recovery.
+   */
+  | { readonly type: 'fleet'; readonly historyLimit: number; readonly isStale?: boolean }
   | {
       readonly type: 'fleetAction'
       readonly action: FleetAction

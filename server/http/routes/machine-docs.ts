@@ -64,6 +64,12 @@ export const MACHINES_DOC: OperationDoc = {
         default: FLEET_HISTORY_DEFAULT,
       },
     },
+    {
+      name: 'stale',
+      in: 'query',
+      description: 'without a leader, respond with what this shardmaster has applied',
+      schema: { type: 'boolean' },
+    },
   ],
   responses: {
     200: {

@@ -57,7 +57,7 @@ export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
       method: 'GET',
       path: '/v1/machines',
       role: 'monitor',
-      query: ['history'],
+      query: ['history', 'stale'],
       doc: MACHINES_DOC,
       handle: exchange => view(options, exchange),
     },
@@ -85,7 +85,11 @@ function view({ execute }: MachineRoutesOptions, exchange: Exchange) {
   if (!/^\d{1,6}$/.test(text) || Number(text) > FLEET_HISTORY_MAX) {
     return problem('bad-request', `history must be 0 to ${FLEET_HISTORY_MAX}`)
   }
-  return execute(exchange, { type: 'fleet', historyLimit: Number(text) })
+  const stale = exchange.query.get('stale') ?? 'false'
+  if (stale !== 'true' && stale !== 'false') {
+    return problem('bad-request', 'stale must be true or false')
+  }
+  return execute(exchange, { type: 'fleet', historyLimit: Number(text), isStale: stale === 'true' })
 }
 
 async function act({ execute }: MachineRoutesOptions, exchange: Exchange): Promise<Result> {

@@ -51,6 +51,12 @@ export class Fleet {
 
   onRequest(id: number, request: FleetRequest, context: Context): void {
     const { latest } = this.state.history
+    if (request.type === 'fleet' && request.isStale && latest !== null && !isLed(context)) {
+      return context.reply(id, {
+        type: 'fleet',
+        view: this.view(context.now, request.historyLimit),
+      })
+    }
     if (!context.isLeader || this.driver === null || latest === null)
       return refuseAsFollower(id, context)
     switch (request.type) {
@@ -208,6 +214,11 @@ export class Fleet {
     const last = { replicas, services, freeBytes, totalBytes, certificateEnd, version }
     return { ...record, silentMs, last: { ...last, clockOffsetMs } }
   }
+}
+
+/** Whether another replica leads, and has been heard from lately. */
+function isLed({ isLeader, leader, leaderSilentMicros }: Context): boolean {
+  return !isLeader && leader !== null && leaderSilentMicros < LISTEN_MICROS
 }
 
 function propose(id: number, command: FleetCommand, context: Context): void {

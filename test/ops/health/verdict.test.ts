@@ -220,7 +220,10 @@ test('after a recovery nobody is advised to start the old directories', () => {
   it.kill('kv1b', 'kv1c')
   it.set('kv1a', { paxos_is_leader: 1, paxos_is_ready: 1, paxos_members: 1 })
   const text = verdictText(it.restart().at(-1))
-  assert.match(text, /kv1b does not respond, and has no vote.*kv1c does not respond, and has no vote/s)
+  assert.match(
+    text,
+    /kv1b does not respond, and has no vote.*kv1c does not respond, and has no vote/s,
+  )
   assert.doesNotMatch(text, /its data directory/)
 })
 

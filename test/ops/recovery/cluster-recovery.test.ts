@@ -18,7 +18,7 @@ let nodes = []
 let statuses = []
 let steps = []
 let refused = new Set()
-let session
+let session = null
 
 function survivor(gid: number, replica = 0, shards = [serving(gid - 1)]) {
   return {
@@ -39,7 +39,11 @@ test.before.each(async () => {
       if (method === 'POST' && !target.includes('dryRun')) {
         if (refused.has(gid)) return refusal(409, 'conflict')
         steps.push(gid)
-        Object.assign(statuses[gid], { role: 'leader', formation: 'a+1', members: [{ replica: 0 }] })
+        Object.assign(statuses[gid], {
+          role: 'leader',
+          formation: 'a+1',
+          members: [{ replica: 0 }],
+        })
       }
       return { status: 200, body: statusJson(statuses[gid]) }
     }),
@@ -119,12 +123,18 @@ test('the preview of the shardmasters calls no shard lost that a survivor holds'
 })
 
 test('a group is told at once that the shardmasters come first', async () => {
-  assert.match((await run('1', { yes: true })).error.message, 'the shardmasters lack a majority too')
+  assert.match(
+    (await run('1', { yes: true })).error.message,
+    'the shardmasters lack a majority too',
+  )
   assert.equal(steps, [])
 })
 
 const MACHINES = ['m1', 'm2', 'm3', 'old'].map((name, id) => machineView(name, id % 3, [0, 1]))
-const viewAt = (machine, status) => ({ url: urlAt(machine, status.gid), status: statusWith(status) })
+const viewAt = (machine, status) => ({
+  url: urlAt(machine, status.gid),
+  status: statusWith(status),
+})
 
 function managedPreview(views) {
   const places = MACHINES.slice(0, 3).map(machine => urlAt(machine, 1))
@@ -132,7 +142,10 @@ function managedPreview(views) {
 }
 
 test('under agents the preview names a machine only if none of its replicas responds', () => {
-  const preview = managedPreview([viewAt(MACHINES[0], survivor(1)), viewAt(MACHINES[1], survivor(0, 1))])
+  const preview = managedPreview([
+    viewAt(MACHINES[0], survivor(1)),
+    viewAt(MACHINES[1], survivor(0, 1)),
+  ])
   assert.match(previewLines(preview).at(-1), /first: machine m3, 1\/1 .* must stay switched off/)
   const result = resultLines(preview, { isLeading: true, lost: [], pending: [] }).join('\n')
   assert.match(result, /1 new machine .*shardctl machine decommission m3/s)
