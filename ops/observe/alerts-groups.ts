@@ -22,7 +22,8 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     summary: '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down',
     description:
       'Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader.',
-    action: 'Read the end of its log, then start it again with its data directory, unless a recovery has given it up.',
+    action:
+      'Read the end of its log, then start it again with its data directory, unless a recovery has given it up.',
     managedAction:
       'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines.',
     explain: replicaDown,

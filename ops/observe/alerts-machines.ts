@@ -38,7 +38,8 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'Machine {{ $labels.machine }} is silent',
     description:
       'Its agent does not report. Repair is due in {{ $value | humanizeDuration }}: the controller then moves its replicas and services to other machines.',
-    action: 'Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does.',
+    action:
+      'Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does.',
     explain: machineSilent,
     page,
     panel: ['overview', 'Silent machines'],

@@ -1,0 +1,104 @@
+// Two of three machines under agents are lost: one `recover`, two new machines, and full strength.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { until } from '../../support/cluster/cluster.ts'
+import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { prepare } from '../../support/prepare.ts'
+
+const test = suite('recovering a cluster of machines')
+const KEYS = Array.from({ length: 30 }, (_, at) => `key/${at}`)
+let cluster: ManagedCluster
+
+prepare(test, async () => {
+  cluster = await ManagedCluster.start()
+})
+test.after(() => cluster?.stop())
+
+async function shardctl(code: number, ...args: string[]): Promise<string> {
+  const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
+  const text = `${said.out}${said.err}`
+  if (process.env.CTL_SHOW) console.error(`$ ${args.join(' ')}\n${text}`)
+  assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
+  return text
+}
+
+async function assertKeys(): Promise<void> {
+  const clerk = cluster.clerk()
+  for (const key of KEYS) assert.is(String((await clerk.get(key))?.value), key)
+}
+
+async function stateOf(number: number): Promise<string> {
+  const { machines } = JSON.parse(await shardctl(0, 'machines', '--json'))
+  return machines.find(({ name }) => name === cluster.host(number)).state
+}
+
+async function statusAt(number: number, gid: number) {
+  return JSON.parse((await cluster.request(cluster.url(number, gid), '/v1/status')).body)
+}
+
+test('a drained machine may reboot, and a second one may not', async () => {
+  assert.match(await shardctl(0, 'machine', 'drain', cluster.host(1)), 'is safe to reboot')
+  for (const gid of [0, 1]) assert.is.not((await statusAt(1, gid)).role, 'leader')
+  assert.match(await shardctl(0, 'machines'), 'active, drained for')
+  const second = await shardctl(1, 'machine', 'drain', cluster.host(2), '--timeout', '3')
+  assert.match(second, 'must not stop')
+  await shardctl(0, 'machine', 'drain', cluster.host(1), '--undo')
+  assert.match(await shardctl(4, 'machine', 'decommission', cluster.host(1)), 'add a machine')
+})
+
+test('one recover brings the cluster back from one machine', async () => {
+  const clerk = cluster.clerk()
+  for (const key of KEYS) await clerk.put(key, key)
+  for (const gid of [0, 1]) {
+    const all = await Promise.all([1, 2, 3].map(number => statusAt(number, gid)))
+    const decided = Math.max(...all.map(({ slots }) => slots.decided))
+    await until(
+      'the survivor has all',
+      async () => (await statusAt(3, gid)).slots.applied >= decided,
+      PATIENCE_MS,
+    )
+  }
+  for (const number of [1, 2]) await cluster.kill(number)
+
+  const preview = await shardctl(2, 'recover')
+  assert.match(preview, 'in this order: the shardmasters, group 1.')
+  assert.match(preview, `Switch off first: machine ${cluster.host(1)}, machine ${cluster.host(2)}.`)
+  assert.not.match(preview, /LOST: shard|marked as lost/)
+  const result = await shardctl(0, 'recover', '--yes')
+  assert.match(result, /available again.*2 new machines.*repair resume.*machine decommission/s)
+  await assertKeys()
+  assert.match(await shardctl(2, 'recover', '--yes'), 'nothing is lost')
+  const health = await shardctl(1, 'health')
+  assert.match(health, 'keep it switched off')
+  assert.not.match(health, /with its data directory|start the machine/)
+})
+
+test('a decommission can be undone until the machine is retired', async () => {
+  for (const number of [4, 5]) {
+    await cluster.shardglass('add', cluster.host(number), '--spare')
+    cluster.start(number)
+  }
+  await cluster.untilFleet('both are admitted', ({ machines }) => machines.length === 5)
+  const order = ['machine', 'decommission', cluster.host(3)]
+  assert.match(await shardctl(0, ...order), /moves to.*nothing moves until shardctl repair resume/s)
+  assert.is(await stateOf(3), 'decommissioning')
+  await shardctl(0, ...order, '--undo')
+  assert.is(await stateOf(3), 'active')
+})
+
+test('the controller rebuilds from one voter of three, and the lost machines are retired', async () => {
+  await shardctl(0, 'repair', 'resume')
+  for (const flags of [[], ['--wait']]) {
+    for (const number of [1, 2])
+      await shardctl(0, 'machine', 'decommission', cluster.host(number), ...flags)
+  }
+  await cluster.fullStrength()
+  await assertKeys()
+  assert.equal([await stateOf(1), await stateOf(2)], ['retired', 'retired'])
+  assert.match(await shardctl(4, 'machine', 'decommission', cluster.host(1), '--undo'), 'retired')
+  assert.match(await shardctl(0, 'repair', 'status', '--limit', '100'), /decommission +controller/)
+})
+
+test.run()
