@@ -71,6 +71,8 @@ export type RunShape = {
   readonly isLight?: boolean
   /** See operator/run-seed.ts. */
   readonly hasOperator?: boolean
+  /** See machines/run-seed.ts. */
+  readonly hasMachines?: boolean
   readonly hasBackups?: boolean
   readonly hasAudit?: boolean
 }

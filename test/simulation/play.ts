@@ -2,6 +2,7 @@
 
 import { SimulatedAudit } from './audit.ts'
 import { runBackupSeed } from './backup/run-seed.ts'
+import { runMachinesSeed } from './machines/run-seed.ts'
 import { runOperatorSeed } from './operator/run-seed.ts'
 import { drawOptions, type RunOptions, type RunShape } from './options.ts'
 import { type RunResult, runSeed } from './run-seed.ts'
@@ -11,6 +12,7 @@ export async function playSeed(
   shape: RunShape,
   trace?: (line: string) => void,
 ): Promise<RunResult> {
+  if (shape.hasMachines) return runMachinesSeed(seed, trace)
   const options = drawOptions(seed, shape)
   if (!shape.hasAudit) return play(options, shape, trace)
   const audit = new SimulatedAudit(seed)

@@ -7,6 +7,7 @@ import { flagsOf } from '../lab/usage.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
 import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
+import { drawSiteOptions } from './machines/options.ts'
 import { drawOptions } from './options.ts'
 import { playSeed } from './play.ts'
 import { describeShrunk, shrink } from './shrink.ts'
@@ -18,9 +19,10 @@ const USAGE = `npm run sim -- [flags]
   --seeds N --from N --seconds N --jobs N --single    which seeds, and how; --quiet: only the summary
   --light                       small clusters and slow clients: cheap seeds
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
+  --machines                    machines that fail, their agents, the controller and an operator
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
-  --audit                       with any of these: the audit gets the spans, and must find nothing
+  --audit                       with any but --machines: the audit gets the spans, and must find nothing
   --replay SEED [--messages]    one seed, everything that happens, a line each
   --shrink SEED                 the smallest schedule of faults that still fails
   --twice                       each seed again, and once more in another process: equal runs
@@ -32,6 +34,7 @@ const { values } = flagsOf(USAGE, {
     from: { type: 'string', default: '1' },
     seconds: { type: 'string' },
     operator: { type: 'boolean', default: false },
+    machines: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
     audit: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
@@ -47,13 +50,17 @@ const { values } = flagsOf(USAGE, {
   },
 })
 
-const isLight = values.light || values.operator || values.backups
+if (values.machines && (values.single || values.operator || values.backups || values.audit)) {
+  throw new Error('--machines excludes --single, --operator, --backups and --audit')
+}
+const isLight = values.light || values.operator || values.backups || values.machines
 const seconds = Number(values.seconds ?? (isLight ? LIGHT_SECONDS : 20))
 const shape = {
   isSingle: values.single,
   seconds,
   ...(isLight && { isLight }),
   ...(values.operator && { hasOperator: true }),
+  ...(values.machines && { hasMachines: true }),
   ...(values.backups && { hasBackups: true }),
   ...(values.audit && { hasAudit: true }),
 }
@@ -68,7 +75,8 @@ async function replay(seed: number): Promise<boolean> {
     values.messages || (!line.includes(' → ') && !COMMON.test(line.slice(0, 80)))
   const options = drawOptions(seed, shape)
   const { faults, ...rest } = options
-  console.log(JSON.stringify({ ...rest, faults: faults.length }, null, 2))
+  const drawn = values.machines ? drawSiteOptions(seed) : { ...rest, faults: faults.length }
+  console.log(JSON.stringify(drawn, null, 2))
   const result = await playSeed(seed, shape, line => {
     if (isShown(line)) console.log(line)
   })
@@ -79,6 +87,7 @@ async function replay(seed: number): Promise<boolean> {
 
 function shrinkSeed(seed: number): boolean {
   if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
+  if (values.machines) throw new Error('--shrink does not work with --machines: use --replay')
   if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
   if (values.audit) throw new Error('--shrink does not work with --audit: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
@@ -96,7 +105,7 @@ async function runMany(): Promise<boolean> {
     console.log(`  again: npm run sim -- --replay ${result.seed} ${describeShape()}`)
   })
   if (!values.quiet)
-    printCounters(totals, values.operator ? /^(incident|remedy|outcome|audit):/ : /./)
+    printCounters(totals, values.operator || values.machines ? /^(incident|remedy|step|outcome|audit):/ : /./)
   console.log(summary(totals, (performance.now() - startedAt) / 1000))
   return totals.failed === 0 && sawEverything(totals)
 }
@@ -146,7 +155,7 @@ function printCounters(totals: Totals, shown: RegExp): void {
 }
 
 function describeShape(): string {
-  const modes = (['single', 'light', 'operator', 'backups', 'audit'] as const).filter(
+  const modes = (['single', 'light', 'operator', 'machines', 'backups', 'audit'] as const).filter(
     mode => values[mode],
   )
   return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`

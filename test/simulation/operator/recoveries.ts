@@ -165,14 +165,11 @@ export class Recoveries {
     return node.isUp && node.starts === starts ? decision : null
   }
 
-  private accept({ gid, shards }: RecoveryPreview, survivor: AnyNode): void {
+  private accept(preview: RecoveryPreview, survivor: AnyNode): void {
     const others = [...this.site.cluster.kv.values()].filter(
-      node => node.address.gid !== gid && node.status()?.role === 'leader',
+      node => node.address.gid !== preview.gid && node.status()?.role === 'leader',
     )
-    this.ledger.allowLoss(shards.kept, entry => has(survivor, entry))
-    this.ledger.allowRevival(shards, entry => has(survivor, entry))
-    this.ledger.allowLoss(shards.fetched, entry => others.some(node => has(node, entry)))
-    this.ledger.allowLoss([...shards.lost, ...shards.waiting])
+    allowPreviewedLoss(this.ledger, preview, survivor, others)
     this.hasLostData = true
   }
 
@@ -186,6 +183,14 @@ export class Recoveries {
   }
 }
 
-function has({ store }: AnyNode, { shard, key }: Entry): boolean {
+/** `leaders`: those of the other groups. */
+export function allowPreviewedLoss(ledger: Ledger, { shards }: RecoveryPreview, survivor: AnyNode, leaders: readonly AnyNode[]): void {
+    ledger.allowLoss(shards.kept, entry => has(survivor, entry))
+    ledger.allowRevival(shards, entry => has(survivor, entry))
+    ledger.allowLoss(shards.fetched, entry => leaders.some(node => has(node, entry)))
+    ledger.allowLoss([...shards.lost, ...shards.waiting])
+}
+
+export function has({ store }: AnyNode, { shard, key }: Entry): boolean {
   return store.get(dataKey(shard, key)) !== undefined
 }

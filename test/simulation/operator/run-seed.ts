@@ -26,6 +26,7 @@ const SECOND = 1_000_000
 /** Counted from the end of ordinary faults. */
 const HEALTHY_WITHIN = 60 * SECOND
 const SETTLED_WITHIN_MS = 20_000
+const LOAD = { clients: 3, pauseMax: 600_000 }
 /** Disks are lost by incidents alone, so that the operator knows of it. A leap of a clock ends TTLs early. */
 const LEFT_OUT: readonly FaultType[] = ['wipe', 'damage', 'storm', 'clockLeap']
 
@@ -76,7 +77,7 @@ class OperatorRun {
     this.site = new Site(options)
     const ledger = new Ledger(this.site.world)
     this.terminal = new Terminal(this.site)
-    this.workload = new Workload(this.site, ledger)
+    this.workload = new Workload(this.site, ledger, { ...options, ...LOAD })
     this.recoveries = new Recoveries(this.site, this.terminal, ledger)
     this.runbook = new Runbook(this.site, this.terminal, this.recoveries, this.workload)
   }

@@ -5,6 +5,7 @@ import type { Event } from '../../../server/base/contract.ts'
 import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
 import { Random } from '../../support/random.ts'
 import { AsyncWorld } from '../async-world.ts'
+import { Clerk } from '../clerk.ts'
 import { Cluster, newIncarnation } from '../cluster.ts'
 import { CALM } from '../network.ts'
 import type { AnyNode } from '../node.ts'
@@ -132,6 +133,28 @@ export class Site {
       return { isForcedRecovery: true, recovery }
     }
     this.restart(node)
+  }
+
+  /** Clients reach both sides of every partition, which is the worst case for safety. */
+  newClerk(name: string, giveUpAfter: number): Clerk {
+    const { cluster, world, installed } = this
+    const { seed, replicas, shardCount } = cluster.options
+    return new Clerk({
+      ...{ world, name, replicas, shardCount, giveUpAfter },
+      random: new Random(seed, `clerk ${name}`),
+      place: cluster.newPlace(),
+      call: (from, { gid, replica }, request, done) => {
+        return cluster.call(from, cluster.kv.get(`${gid}/${replica}`), request, done)
+      },
+      get gids() {
+        return [...installed].filter(gid => gid !== 0)
+      },
+      history: [],
+      attemptTimeout: 400_000,
+      stray: 0.1,
+      isSlow: true,
+      expectsLosses: true,
+    })
   }
 
   private restart(node: AnyNode): void {

@@ -34,22 +34,7 @@ export class Terminal {
   }
 
   views(): readonly NodeView[] {
-    return this.site.cluster.nodes.map(node => {
-      const url = urlOf(node.address)
-      const kind = node.address.gid === 0 ? 'shardmaster' : 'shardkv'
-      const own = this.status(node)
-      const status =
-        own &&
-        decodeStatus({
-          ...own,
-          kind,
-          cluster: 'simulation',
-          version: '',
-          uptimeSeconds: 0,
-          storage: 'disk',
-        })
-      return status === null ? { url, status, error: 'unreachable' } : { url, status, error: null }
-    })
+    return this.site.cluster.nodes.map(node => viewOf(urlOf(node.address), this.status(node)))
   }
 
   async latest(): Promise<Config | null> {
@@ -97,4 +82,12 @@ export class Terminal {
     }
     return null
   }
+}
+
+/** A node as shardctl sees it. `own` is null if it does not respond. */
+export function viewOf(url: string, own: ReplicaStatus | null): NodeView {
+  const kind = own?.gid === 0 ? 'shardmaster' : 'shardkv'
+  const process = { kind, cluster: 'simulation', version: '', uptimeSeconds: 0, storage: 'disk' }
+  const status = own && decodeStatus({ ...own, ...process })
+  return status === null ? { url, status, error: 'unreachable' } : { url, status, error: null }
 }

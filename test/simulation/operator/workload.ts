@@ -3,36 +3,39 @@
 import type { Item } from '../../../server/shardkv/kv/operation.ts'
 import type { ListedReply } from '../../../server/shardkv/wire/reply.ts'
 import { Random } from '../../support/random.ts'
-import { Clerk, type Ended } from '../clerk.ts'
+import type { Clerk, Ended } from '../clerk.ts'
 import { Violation } from '../world.ts'
 import type { Entry, Ledger } from './ledger.ts'
 import type { Site } from './site.ts'
 
 const NONE = { type: 'none' } as const
-const CLIENTS = 3
-const PAUSE_MAX = 600_000
 /** A multiple of every shard count in use, so that this byte + n belongs to shard n. */
 const FIRST_BYTE = 100
 
+type Stage = Pick<Site, 'world' | 'time' | 'newClerk'>
+/** `pauseMax`: µs between two operations of a client. */
+type Load = Readonly<Record<'seed' | 'shardCount' | 'clients' | 'pauseMax', number>>
 type Done = (ended: Ended | null) => void
 
 export class Workload {
-  private readonly site: Site
+  private readonly site: Stage
+  private readonly load: Load
   private readonly ledger: Ledger
   private readonly random: Random
   private readonly shards: readonly number[]
   private clerks = 0
   private isStopped = false
 
-  constructor(site: Site, ledger: Ledger) {
+  constructor(site: Stage, ledger: Ledger, load: Load) {
+    this.load = load
     this.site = site
     this.ledger = ledger
-    this.random = new Random(site.cluster.options.seed, 'workload')
-    this.shards = [...Array(site.cluster.options.shardCount).keys()]
+    this.random = new Random(load.seed, 'workload')
+    this.shards = [...Array(load.shardCount).keys()]
   }
 
   start(): void {
-    for (let client = 0; client < CLIENTS; client++) this.next(this.newClerk(1_000_000))
+    for (let client = 0; client < this.load.clients; client++) this.next(this.newClerk(1_000_000))
   }
 
   stop(): void {
@@ -89,7 +92,7 @@ export class Workload {
   private next(clerk: Clerk): void {
     if (this.isStopped) return
     const { random, ledger } = this
-    const done = () => this.site.world.after(random.skewed(0, PAUSE_MAX), () => this.next(clerk))
+    const done = () => this.site.world.after(random.skewed(0, this.load.pauseMax), () => this.next(clerk))
     const known = ledger.entries.filter(isKnown)
     const recent = known.at(-random.skewed(1, known.length))
     const drawn = random.next()
@@ -154,27 +157,8 @@ export class Workload {
     return ledger.begin(shards.map(shard => ({ shard, key: keyIn(shard, name), ttlMs: ttl() })))
   }
 
-  /** Clients reach both sides of every partition, which is the worst case for safety. */
   private newClerk(giveUpAfter = 15_000_000): Clerk {
-    const { cluster, world, installed } = this.site
-    const { seed, replicas, shardCount } = cluster.options
-    const name = `c${this.clerks++}`
-    return new Clerk({
-      ...{ world, name, replicas, shardCount, giveUpAfter },
-      random: new Random(seed, `clerk ${name}`),
-      place: cluster.newPlace(),
-      call: (from, { gid, replica }, request, done) => {
-        return cluster.call(from, cluster.kv.get(`${gid}/${replica}`), request, done)
-      },
-      get gids() {
-        return [...installed].filter(gid => gid !== 0)
-      },
-      history: [],
-      attemptTimeout: 400_000,
-      stray: 0.1,
-      isSlow: true,
-      expectsLosses: true,
-    })
+    return this.site.newClerk(`c${this.clerks++}`, giveUpAfter)
   }
 }
 

@@ -1,0 +1,197 @@
+// One start of a machine's agent: the loop of ops/agent/agent.ts in virtual time, around the product's decisions.
+
+import {
+  buildReport,
+  isCurrent,
+  planMachine,
+  shardmastersOf,
+  withOrders,
+  withPlanDone,
+} from '../../../server/shardmaster/fleet/agent-plan.ts'
+import { epochOf, observe } from '../../../server/shardmaster/fleet/observe.ts'
+import type { Listener } from '../../../server/shardmaster/fleet/ports.ts'
+import type { Service } from '../../../server/shardmaster/fleet/registry.ts'
+import {
+  type MachineReport,
+  type Orders,
+  REPORT_EVERY_MS,
+} from '../../../server/shardmaster/fleet/report.ts'
+import { SimulatedClock } from '../clock.ts'
+import type { Machine, Volume } from './machine.ts'
+import { SECOND } from './options.ts'
+import type { Process } from './process.ts'
+import { Replica } from './replica.ts'
+
+const GIB = 2 ** 30
+const FIRST_REPORT = 3 * SECOND
+const REPORT_TIMEOUT = 5 * SECOND
+/** The next shardmaster is asked too after this many µs. */
+const HEDGE = 700_000
+
+export class Agent {
+  readonly boot: string
+  services: readonly Service[] = []
+  private forwarded: readonly Listener[] = []
+  private readonly machine: Machine
+  private readonly volume: Volume
+  private readonly clock: SimulatedClock
+  private lastResponder = ''
+  private isConfirmed = false
+
+  constructor(machine: Machine) {
+    const { world } = machine.site
+    this.machine = machine
+    this.volume = machine.volume
+    this.boot = machine.newId()
+    this.clock = new SimulatedClock(world, { offset: 0, rate: 1 })
+    world.after(machine.random.between(1_000, 100_000), () => this.keepReporting(FIRST_REPORT))
+  }
+
+  private get isAlive(): boolean {
+    return this.machine.agent === this
+  }
+
+  private keepReporting(timeout: number): void {
+    if (!this.isAlive) return
+    const { machine, volume } = this
+    const { world, invariants } = machine.site
+    const dueAt = world.now + REPORT_EVERY_MS * 1000
+    const report = this.report()
+    this.send(report, world.now + timeout, orders => {
+      machine.site.onReport?.(report, orders)
+      if (orders !== null && orders.type !== 'assigned') {
+        world.count(`outcome: a report is ${orders.type}`)
+        machine.site.trace(`${machine.name} gets ${JSON.stringify(orders)}`)
+      }
+      this.isConfirmed = isCurrent(volume.state, orders)
+      if (orders !== null) volume.state = withOrders(volume.state, orders)
+      const hasNews = this.act(invariants)
+      const pause = Math.max(100_000, hasNews ? 0 : dueAt - world.now)
+      world.after(pause, () => this.keepReporting(REPORT_TIMEOUT))
+    })
+  }
+
+  private report(): MachineReport {
+    const { address, folder, isFull } = this.machine
+    const { state, directories } = this.volume
+    const processes = directories.flatMap(replica => {
+      const status = replica.node.status()
+      if (status === null) return []
+      replica.epoch = Math.max(replica.epoch, epochOf(status))
+      const { gid, since } = replica
+      const observed = observe(status)
+      return { gid, replica: replica.replica, since, isRunning: true, uncleanExits: 0, observed }
+    })
+    return buildReport(state, {
+      ...{ ...address, directories, processes, boot: this.boot, isFilled: folder.isFilled },
+      services: this.services.map(service => ({ service, isRunning: true, uncleanExits: 0 })),
+      freeBytes: isFull ? GIB / 8 : 50 * GIB,
+      totalBytes: 100 * GIB,
+      wallMs: this.clock.now().wallMs,
+      certificateEnd: 0,
+      version: 'simulation',
+    })
+  }
+
+  /** As ops/agent/reporter.ts does. `done(null)`: no shardmaster has accepted the report. */
+  private send(report: MachineReport, deadline: number, done: (orders: Orders | null) => void) {
+    const { world } = this.machine.site
+    const known = this.shardmasters()
+    const urls = [...new Set([...known.filter(url => url === this.lastResponder), ...known])]
+    let [asked, failed, isSettled] = [0, 0, false]
+    const settle = (orders: Orders | null) => {
+      if (!isSettled && this.isAlive) done(orders)
+      isSettled = true
+    }
+    const askNext = () => {
+      const url = urls[asked]
+      if (isSettled || !this.isAlive) return
+      if (failed === urls.length || world.now >= deadline) return settle(null)
+      const turn = ++asked
+      const wait = url === undefined ? deadline - world.now : HEDGE
+      world.after(wait, () => asked === turn && askNext())
+      if (url === undefined) return
+      this.post(url, report, orders => {
+        if (orders === null) {
+          failed += 1
+          return askNext()
+        }
+        if (!isSettled) this.lastResponder = url
+        settle(orders)
+      })
+    }
+    askNext()
+  }
+
+  /** Also the shardmasters that any node of its groups names, which it polls if it gets no orders. */
+  private shardmasters(): readonly string[] {
+    const { site, folder } = this.machine
+    const { state } = this.volume
+    const asked = this.isConfirmed ? [] : Object.values(state.assignment?.groups ?? {}).flat()
+    const named = asked.flatMap(url => site.listening.get(url)?.addresses.all().groups[0] ?? [])
+    return [...shardmastersOf(state), ...named, ...folder.seeds].filter(Boolean)
+  }
+
+  /** What the route of the shardmaster at `url` does, which includes the probe of this agent. */
+  private post(url: string, report: MachineReport, done: (orders: Orders | null) => void): void {
+    const { machine } = this
+    const { site } = machine
+    const entry = this.entryAt(url)
+    const isCut = machine.cutOff === 'agent' || (machine.cutOff && entry?.replica.machine !== machine)
+    if (isCut) return
+    const request = { type: 'machineReport', report, verification: null } as const
+    site.callShardmasters(machine.place, entry, request, reply => {
+      if (reply?.orders?.type !== 'unverified') return done(reply?.orders ?? null)
+      const { name, volume, agent } = machine
+      if (agent === null) return
+      const verification = { type: 'reached', name, id: volume.id, boot: agent.boot } as const
+      site.callShardmasters(machine.place, entry, { ...request, verification }, verified =>
+        done(verified?.orders ?? null),
+      )
+    })
+  }
+
+  /** The shardmaster that listens at the URL, or to which the agent there forwards. */
+  private entryAt(url: string): Process | undefined {
+    const { site } = this.machine
+    const agent = site.listening.has(url) ? null : site.machineAt(url)?.agent
+    if (!agent?.forwarded.includes(0)) return site.listening.get(url)
+    const targets = shardmastersOf(agent.volume.state)
+    return targets.map(target => site.listening.get(target)).find(Boolean)
+  }
+
+  /** Returns whether anything has changed. */
+  private act(invariants: Machine['site']['invariants']): boolean {
+    const { machine, volume, isConfirmed } = this
+    const { site, address } = machine
+    const { state, directories } = volume
+    const plan = planMachine(state, { address, directories, isConfirmed })
+    const isSame = (one, other) => one.gid === other.gid && one.since === other.since
+    const unwanted = directories.filter(
+      one => one.isUp && !plan.replicas.some(planned => isSame(planned, one)),
+    )
+    for (const replica of unwanted) {
+      invariants.onStop(replica)
+      replica.stop()
+    }
+    for (const replica of plan.setAside) replica.isSetAside = true
+    for (const replica of plan.bringBack) replica.isSetAside = false
+    for (const replica of plan.remove) invariants.onDelete(replica)
+    for (const { name } of plan.keep) site.note('outcome', 'directory left to a person', name)
+    const gone = [...plan.remove, ...plan.keep]
+    volume.directories = directories.filter(replica => !gone.includes(replica))
+    let started = 0
+    for (const planned of plan.replicas) {
+      const epoch = state.assignment?.record.epoch ?? 0
+      if (planned.isNew) volume.directories.push(new Replica(machine, planned, epoch))
+      const replica = volume.directories.find(one => isSame(one, planned))!
+      if (replica.isUp) continue
+      replica.start({ ...planned, shardmasters: shardmastersOf(state) })
+      started += 1
+    }
+    this.services = plan.services
+    this.forwarded = plan.forward
+    volume.state = withPlanDone(state, plan)
+    return started + unwanted.length + plan.setAside.length + gone.length > 0
+  }
+}

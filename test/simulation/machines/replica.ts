@@ -1,0 +1,153 @@
+// A replica's data directory on a simulated machine, and the process that runs on it.
+
+import type { Address, Event } from '../../../server/base/contract.ts'
+import { RULES } from '../../../server/base/rules.ts'
+import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
+import { createReplica } from '../../../server/replica/replica.ts'
+import { idsIn } from '../../../server/runtime/discovery/addresses.ts'
+import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
+import type { Directory, PlannedReplica } from '../../../server/shardmaster/fleet/agent-plan.ts'
+import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { createShardmasterMachine } from '../../../server/shardmaster/machine.ts'
+import { Random } from '../../support/random.ts'
+import { newIncarnation } from '../cluster.ts'
+import { Disk } from '../disk.ts'
+import { type Boot, SimulatedNode } from '../node.ts'
+import { ObservedStore } from '../observed-store.ts'
+import type { Machine, Volume } from './machine.ts'
+import { Process } from './process.ts'
+
+const DISK = { syncMin: 100, syncMax: 2_000, segmentRecords: 100 }
+
+/** `shardmasters`: base URLs by replica id. */
+export type Flags = PlannedReplica & { readonly shardmasters: readonly string[] }
+
+export class Replica implements Directory {
+  readonly gid: number
+  readonly replica: number
+  readonly since: number
+  readonly owner: string
+  readonly machine: Machine
+  readonly volume: Volume
+  readonly url: string
+  readonly name: string
+  readonly node: SimulatedNode<unknown, unknown>
+  epoch: number
+  isSetAside = false
+  /** As of the latest start. */
+  stateMachine
+  /** Null while it is down. */
+  process: Process | null = null
+  private flags: Flags | null = null
+  private readonly random: Random
+
+  constructor(machine: Machine, { gid, replica, since }: PlannedReplica, epoch: number) {
+    const { site, volume } = machine
+    const { world, options, invariants } = site
+    Object.assign(this, { gid, replica, since, epoch, machine, volume, owner: volume.id })
+    this.url = urlAt(machine.address, gid)
+    this.name = `${gid}/${replica}@${machine.name}`
+    const random = new Random(options.seed, `replica ${site.replicas.length}`)
+    this.random = random
+    const ignore = () => {}
+    this.node = new SimulatedNode({
+      ...{ world, random, coreRandom: random, latencyMax: 100, knows: RULES.length - 1 },
+      place: machine.place,
+      address: { gid, replica },
+      incarnation: newIncarnation(random),
+      disk: new Disk(world, random, DISK),
+      store: new ObservedStore(),
+      clock: { offset: random.between(0, 1_000_000_000), rate: 1 },
+      makeCore: boot => this.makeCore(boot),
+      transmit: (from, _, to, message) => this.process?.transmit(from, to, message),
+      watcher: {
+        ...{ onStart: ignore, onRecovered: ignore, onWiped: ignore, onCrash: ignore },
+        ...{ onDurable: ignore, onStep: ignore },
+        onSend: (_, message) => invariants.onSend(this, message),
+        onEvent: (_, event) => this.onEvent(event),
+      },
+    })
+    this.node.name = this.name
+    site.replicas.push(this)
+  }
+
+  get address(): Address {
+    return this.node.address
+  }
+
+  get isUp(): boolean {
+    return this.process !== null
+  }
+
+  start(flags: Flags): void {
+    const { machine, node } = this
+    this.flags = flags
+    node.start()
+    this.process = new Process(this, flags)
+    machine.site.listening.set(this.url, this.process)
+    machine.site.groups.onStart(this)
+    if (machine.isFull) node.deliver({ type: 'disk', isFull: true })
+    this.keepFlushing(this.process, -1)
+  }
+
+  stop(): void {
+    if (this.process === null) return
+    this.process.isAlive = false
+    this.process = null
+    this.machine.site.listening.delete(this.url)
+    this.node.crash()
+  }
+
+  /** Exits. Until it leads, each start is then a forced recovery under a new incarnation. */
+  exitToRecover(recovery: RecoveryTicket | null): void {
+    const { node } = this
+    node.beforeStart = () => {
+      node.incarnation = newIncarnation(this.random)
+      return { isForcedRecovery: true, recovery }
+    }
+    this.stop()
+  }
+
+  private makeCore({ incarnation, special, ...boot }: Boot) {
+    const { gid, replica } = this
+    const { peers, shardmasters, isLearner } = this.flags!
+    const { shardCount, settings } = this.machine.site.options
+    this.stateMachine =
+      gid === 0
+        ? createShardmasterMachine({ shardCount, partitioner: 'first-byte', peers })
+        : createShardkvMachine({ gid, shardmasters: shardmasters.length })
+    return createReplica({
+      ...{ ...boot, ...special, gid, settings, isLearner },
+      self: { replica, incarnation },
+      peers: idsIn(peers),
+      machineId: this.owner,
+      machine: this.stateMachine,
+    })
+  }
+
+  private onEvent(event: Event): void {
+    const { world, invariants } = this.machine.site
+    world.trace?.(`${world.now} ${this.name} ${JSON.stringify(event)}`)
+    invariants.onEvent(this, event)
+    if (event.type === 'electionWon') this.node.beforeStart = null
+    if (event.type !== 'outdated') return
+    const { process } = this
+    world.after(0, () => this.process === process && this.quarantine())
+  }
+
+  private quarantine(): void {
+    this.machine.site.note('outcome', 'old directory quarantined', this.name)
+    this.stop()
+    this.node.wipe(newIncarnation(this.random))
+  }
+
+  private keepFlushing(process: Process, flushed: number): void {
+    const { world, options } = this.machine.site
+    world.after(this.random.between(1, options.flushEvery * 2), () => {
+      if (!process.isAlive) return
+      const applied = this.node.store.applied()
+      if (applied !== flushed) this.node.flush()
+      this.keepFlushing(process, applied)
+    })
+  }
+}

@@ -1,0 +1,197 @@
+// One run with machines: the cluster is founded, and then meets overlapping faults and commands, beside clients. In the
+// end the controller must bring it to full strength and come to rest. The operator helps only where the docs ask for it.
+
+import { Random } from '../../support/random.ts'
+import { Ledger } from '../operator/ledger.ts'
+import { Workload } from '../operator/workload.ts'
+import { type RunResult, violationOf } from '../run-seed.ts'
+import { Violation } from '../world.ts'
+import { Faults } from './faults.ts'
+import { ailmentOf, presentGids, usable } from './health.ts'
+import { Operator } from './operator.ts'
+import { drawSiteOptions, SECOND, type SiteOptions } from './options.ts'
+import { Recoveries } from './recoveries.ts'
+import { Site } from './site.ts'
+import { Terminal } from './terminal.ts'
+
+/** After a failed copy, the controller avoids its machine for ten times `repair after`. */
+const SETTLED_WITHIN = 200 * SECOND
+const LOAD = { clients: 1, pauseMax: 3 * SECOND }
+/** From a machine's boot to the first report of its replicas, and from its last report to its failure. */
+const REPORTS_MS = 1_500
+
+export async function runMachinesSeed(seed: number, trace?: (line: string) => void): Promise<RunResult> {
+  const startedAt = process.cpuUsage()
+  const run = new MachinesRun(drawSiteOptions(seed))
+  const { world, time } = run.site
+  world.trace = trace ?? null
+  const violation = await time.run(run.play()).then(() => null, violationOf)
+  return {
+    seed,
+    events: world.eventCount,
+    operations: world.counters.get('clerk: outcome known') ?? 0,
+    traceHash: world.traceHash,
+    counters: world.counters,
+    violation,
+    endedAt: world.now,
+    cpuSeconds: process.cpuUsage(startedAt).user / 1e6,
+  }
+}
+
+export class MachinesRun {
+  readonly site: Site
+  private readonly random: Random
+  private readonly terminal: Terminal
+  private readonly workload: Workload
+  private readonly faults: Faults
+  private readonly operator: Operator
+  private readonly recoveries: Recoveries
+
+  constructor(options: SiteOptions) {
+    const site = new Site(options)
+    const ledger = new Ledger(site.world)
+    this.site = site
+    this.random = new Random(options.seed, 'scenario')
+    this.terminal = new Terminal(site)
+    this.workload = new Workload(site, ledger, { ...options, ...LOAD })
+    this.faults = new Faults(site)
+    this.operator = new Operator(site, this.terminal, this.faults)
+    this.recoveries = new Recoveries(site, this.terminal, ledger)
+  }
+
+  async play(): Promise<void> {
+    const { random, workload } = this
+    await this.found()
+    workload.start()
+    if (random.chance(0.25)) await this.rebootBriefly()
+    await this.disturb()
+    if (random.chance(0.3)) {
+      await this.settle(0)
+      await (random.chance(0.5) ? this.disturb() : this.bootTheDead())
+    }
+    await this.settle()
+    workload.stop()
+    await workload.audit()
+  }
+
+  /** Returns once the first groups have joined. */
+  async found(): Promise<void> {
+    const { site, terminal } = this
+    const { groups, repairAfterMs } = site.options
+    site.found()
+    const isFounded = () => presentGids(site).length > groups && site.config?.seats?.[0] !== undefined
+    const isSet =
+      (await site.time.until(isFounded, 30_000)) &&
+      (await terminal.act({ op: 'repairAfter', ms: repairAfterMs }))
+    if (!isSet) throw new Violation(`strength: the cluster is not founded: ${ailmentOf(site)}`)
+  }
+
+  /** Waits until the cluster is healthy, and the controller has taken no step for `quiet` µs. */
+  async settle(quiet = this.site.options.repairAfterMs * 1000 + 2 * SECOND): Promise<void> {
+    const { site, terminal } = this
+    const { world, invariants } = site
+    let healthySince = world.now
+    let problem = 'rest: the controller keeps taking steps'
+    for (const deadline = world.now + SETTLED_WITHIN; world.now < deadline; ) {
+      await site.time.sleep(1_000)
+      const isRecovered = await this.recoveries.follow()
+      const ailment = isRecovered ? ailmentOf(site) : 'a majority cannot be recovered'
+      if (ailment !== null) {
+        healthySince = world.now
+        problem = `strength: ${ailment}`
+        if (isRecovered) await this.help()
+        continue
+      }
+      problem = 'rest: the controller keeps taking steps'
+      if (world.now - Math.max(invariants.steppedAt, healthySince - SECOND) < quiet) continue
+      const view = await terminal.view()
+      if (view?.work.length === 0 && view.standstill === null) return
+      problem = 'rest: the controller has work left in a healthy cluster'
+      await this.help()
+    }
+    const view = await terminal.view()
+    const work = [view?.standstill ?? [], view?.work.map(({ reason }) => reason) ?? []].flat()
+    const isRestless = world.now - invariants.steppedAt < quiet
+    const prefix = isRestless && !problem.startsWith('rest') ? 'rest: steps go on; ' : ''
+    throw new Violation(`${prefix}${problem} (${work.join('; ') || 'no work'})`)
+  }
+
+  private async disturb(): Promise<void> {
+    const { random, faults, operator } = this
+    const running: Promise<unknown>[] = []
+    for (let left = random.between(2, 6); left > 0; left--) {
+      const { kinds } = random.chance(0.55) ? faults : operator
+      const names = Object.keys(kinds)
+      running.push(kinds[random.pick([names[0]!, ...names])]!())
+      await faults.wait(0, random.pick([0.3, 1.5]))
+    }
+    await Promise.all(running)
+  }
+
+  /** A reboot within `repair after`, or within a drain, moves nothing. */
+  private async rebootBriefly(): Promise<void> {
+    const { site, random, terminal } = this
+    const { time, invariants, options } = site
+    await this.settle(0)
+    const kind = random.pick(['one machine', 'all machines', 'a drained machine'])
+    const machines = kind === 'all machines' ? site.machines : [random.pick(site.machines)]
+    const { name } = machines[0]!
+    const isDrained = kind === 'a drained machine'
+    const allowedMs = options.repairAfterMs * (isDrained ? 2 : 1)
+    if (isDrained && !(await terminal.act({ op: 'drain', name, forMs: allowedMs }))) return
+    const { steps } = invariants
+    site.note('incident', `a short reboot of ${kind}`)
+    const reboots = machines.map(async machine => {
+      machine.switchOff()
+      await time.sleep(allowedMs - REPORTS_MS - random.skewed(0, allowedMs - REPORTS_MS))
+      machine.switchOn()
+    })
+    await Promise.all([...reboots, time.sleep(allowedMs + 2_000)])
+    await this.settle(0)
+    if (invariants.steps > steps) throw new Violation(`reboot: that of ${kind} has moved something`)
+  }
+
+  /** A machine that was given up boots with its old disk, and must take no seat. */
+  private async bootTheDead(): Promise<void> {
+    const dead = this.site.machines.filter(({ isOn }) => !isOn)
+    if (dead.length === 0) return
+    const machine = this.random.pick(dead)
+    this.site.note('incident', 'a dead machine boots again', machine.name)
+    machine.volume.isLost = false
+    machine.switchOn()
+  }
+
+  /** What the controller leaves to a person, once it has been idle for a while. */
+  private async help(): Promise<void> {
+    const { site, terminal, operator } = this
+    const { groups, world, invariants } = site
+    if (world.now - invariants.steppedAt < 3 * SECOND) return
+    const view = await terminal.view()
+    if (view === null) return
+    if (view.pausedBy !== null && (await terminal.act({ op: 'resume' }))) site.note('remedy', 'resume')
+    const gids = presentGids(site)
+    const size = Math.max(...gids.map(gid => groups.places(gid).filter(Boolean).length))
+    const isBlocked = view.standstill !== null || view.work.some(({ state }) => state === 'blocked')
+    if (isBlocked && usable(site).length < size) return operator.add()
+    if (view.standstill?.includes('are silent')) await this.replaceByHand(gids)
+    for (const gid of groups.memberships.keys()) {
+      const isDead = !groups.hasMajority(gid, ({ volume }) => !volume.isLost)
+      if (!isDead || groups.isNeeded(gid) || site.config?.abandoned?.[gid] !== undefined) continue
+      if (await terminal.change({ op: 'abandon', gid })) site.note('remedy', 'abandon', String(gid))
+    }
+  }
+
+  /** The controller stands still while half of the machines with voters are dead. */
+  private async replaceByHand(gids: readonly number[]): Promise<void> {
+    const { site, operator } = this
+    for (const gid of gids) {
+      const places = site.groups.places(gid)
+      const dead = site.groups.voters(gid).find(one => !one.machine.isOn && places[one.replica] === one.url)
+      const [target] = operator.targetsFor(gid)
+      if (dead === undefined || target === undefined) continue
+      if (await operator.setMembers(gid, dead.replica, target)) {
+        return site.note('remedy', 'members replace, during a standstill', dead.name)
+      }
+    }
+  }
+}
