@@ -8,11 +8,12 @@ import { runElsewhere, runSeeds } from './jobs.ts'
 import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
 import { drawSiteOptions } from './machines/options.ts'
+import { WITH_MACHINES } from './machines/sometimes.ts'
 import { drawOptions } from './options.ts'
 import { playSeed } from './play.ts'
 import { describeShrunk, shrink } from './shrink.ts'
 import { neverSeen, SEEDS_FOR_ALL } from './sometimes.ts'
-import { addResult, noTotals, summary, type Totals } from './totals.ts'
+import { addResult, countOf, noTotals, summary, type Totals } from './totals.ts'
 
 const USAGE = `npm run sim -- [flags]
 
@@ -105,7 +106,10 @@ async function runMany(): Promise<boolean> {
     console.log(`  again: npm run sim -- --replay ${result.seed} ${describeShape()}`)
   })
   if (!values.quiet)
-    printCounters(totals, values.operator || values.machines ? /^(incident|remedy|step|outcome|audit):/ : /./)
+    printCounters(
+      totals,
+      values.operator || values.machines ? /^(incident|remedy|step|outcome|audit):/ : /./,
+    )
   console.log(summary(totals, (performance.now() - startedAt) / 1000))
   return totals.failed === 0 && sawEverything(totals)
 }
@@ -121,8 +125,10 @@ async function runLong(): Promise<boolean> {
 }
 
 function sawEverything(totals: Totals): boolean {
-  if (isLight) return true
-  const never = neverSeen(totals, shape.isSingle)
+  if (isLight && !values.machines) return true
+  const never = values.machines
+    ? WITH_MACHINES.filter(name => countOf(totals, name) === 0)
+    : neverSeen(totals, shape.isSingle)
   for (const name of never) console.log(`never seen: ${name}`)
   return never.length === 0 || totals.seeds < SEEDS_FOR_ALL
 }

@@ -80,10 +80,15 @@ export function summary(totals: Totals, seconds: number, seedsNow = totals.seeds
   const shares = [...kindShares(totals)].sort(([, a], [, b]) => a - b)
   const [rarest, share] = shares[0] ?? ['', 0]
   const perSeed = (count: number) => Math.round((count / Math.max(1, seeds)) * 10) / 10
+  const incidents = Object.keys(totals.counters).filter(name => name.startsWith('incident: '))
+  const hasOnlyIncidents =
+    FAULT_TYPES.every(type => countOf(totals, `fault: ${type}`) === 0) && incidents.length > 0
   return [
     `${seeds} seeds, ${failed} failed, ${operations} operations, ${events} events`,
-    `${perSeed(faults)} faults per seed of ${shares.length} kinds; ` +
-      `the rarest, ${rarest}, in ${Math.round(share * 100)} % of the seeds`,
+    hasOnlyIncidents
+      ? `${perSeed(countOf(totals, ...incidents))} incidents per seed of ${incidents.length} kinds`
+      : `${perSeed(faults)} faults per seed of ${shares.length} kinds; ` +
+        `the rarest, ${rarest}, in ${Math.round(share * 100)} % of the seeds`,
     `${perSeed(reconfigurations(totals))} reconfigurations per seed`,
     `${seconds.toFixed(1)} s: ${(seedsNow / seconds).toFixed(2)} seeds/s, ` +
       `${Math.round(events / cpuSeconds)} events/s and core, ` +

@@ -54,7 +54,7 @@ export class Agent {
   private keepReporting(timeout: number): void {
     if (!this.isAlive) return
     const { machine, volume } = this
-    const { world, invariants } = machine.site
+    const { world } = machine.site
     const dueAt = world.now + REPORT_EVERY_MS * 1000
     const report = this.report()
     this.send(report, world.now + timeout, orders => {
@@ -65,7 +65,7 @@ export class Agent {
       }
       this.isConfirmed = isCurrent(volume.state, orders)
       if (orders !== null) volume.state = withOrders(volume.state, orders)
-      const hasNews = this.act(invariants)
+      const hasNews = this.act()
       const pause = Math.max(100_000, hasNews ? 0 : dueAt - world.now)
       world.after(pause, () => this.keepReporting(REPORT_TIMEOUT))
     })
@@ -137,7 +137,8 @@ export class Agent {
     const { machine } = this
     const { site } = machine
     const entry = this.entryAt(url)
-    const isCut = machine.cutOff === 'agent' || (machine.cutOff && entry?.replica.machine !== machine)
+    const isCut =
+      machine.cutOff === 'agent' || (machine.cutOff && entry?.replica.machine !== machine)
     if (isCut) return
     const request = { type: 'machineReport', report, verification: null } as const
     site.callShardmasters(machine.place, entry, request, reply => {
@@ -161,7 +162,7 @@ export class Agent {
   }
 
   /** Returns whether anything has changed. */
-  private act(invariants: Machine['site']['invariants']): boolean {
+  private act(): boolean {
     const { machine, volume, isConfirmed } = this
     const { site, address } = machine
     const { state, directories } = volume
@@ -171,12 +172,12 @@ export class Agent {
       one => one.isUp && !plan.replicas.some(planned => isSame(planned, one)),
     )
     for (const replica of unwanted) {
-      invariants.onStop(replica)
+      site.invariants.onStop(replica)
       replica.stop()
     }
     for (const replica of plan.setAside) replica.isSetAside = true
     for (const replica of plan.bringBack) replica.isSetAside = false
-    for (const replica of plan.remove) invariants.onDelete(replica)
+    for (const replica of plan.remove) site.invariants.onDelete(replica)
     for (const { name } of plan.keep) site.note('outcome', 'directory left to a person', name)
     const gone = [...plan.remove, ...plan.keep]
     volume.directories = directories.filter(replica => !gone.includes(replica))

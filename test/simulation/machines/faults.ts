@@ -32,11 +32,11 @@ export class Faults {
   /** Runs `work` on a machine that is on and not taken, if there is one. */
   async on(work: (machine: Machine) => Promise<void>): Promise<void> {
     const free = this.free()
-    // A new learner's machine is the most interesting one.
-    const newest = this.site.replicas.at(-1)?.machine
-    const isNewest = newest !== undefined && free.includes(newest) && this.random.chance(0.3)
     if (free.length === 0) return
-    const machine = isNewest ? newest : this.random.pick(free)
+    // The machines of the newest learner and of the controller are the most interesting ones.
+    const { replicas, groups } = this.site
+    const favorite = this.random.pick([replicas.at(-1), groups.leader(0) ?? null, null])?.machine
+    const machine = favorite && free.includes(favorite) ? favorite : this.random.pick(free)
     await this.holding([machine], () => work(machine))
   }
 
@@ -91,7 +91,8 @@ export class Faults {
   }
 
   private async stayAway(machines: readonly Machine[], min: number, max: number): Promise<void> {
-    if (machines.length === 1) this.site.note('incident', 'a machine comes back late', machines[0]!.name)
+    if (machines.length === 1)
+      this.site.note('incident', 'a machine comes back late', machines[0]!.name)
     for (const machine of machines) machine.switchOff()
     await this.wait(min, max)
     for (const machine of machines) machine.switchOn()
@@ -146,7 +147,14 @@ export class Faults {
     if (site.network.weather !== CALM) return
     site.note('incident', 'the network is lossy')
     const [loss, late] = [random.pick([0.02, 0.1, 0.25]), random.pick([0, 0.05])]
-    site.network.weather = { ...CALM, delayMax: 20_000, loss, late, lateMax: 2_000_000, duplication: 0.02 }
+    site.network.weather = {
+      ...CALM,
+      delayMax: 20_000,
+      loss,
+      late,
+      lateMax: 2_000_000,
+      duplication: 0.02,
+    }
     await this.wait(1, 4)
     site.network.weather = CALM
   }

@@ -54,7 +54,8 @@ function weaknessOf(site: Site, gid: number, machines: readonly Machine[]): stri
   if (voters.length !== size || groups.memberships.get(gid)?.members.length !== size) {
     return `has the running voters [${voters.map(({ name }) => name)}] for ${size} seats`
   }
-  if (new Set(voters.map(({ machine }) => machine)).size < size) return 'has two voters on a machine'
+  if (new Set(voters.map(({ machine }) => machine)).size < size)
+    return 'has two voters on a machine'
   for (const { replica, url, owner, machine, name } of voters) {
     const isSeated = places[replica] === url && config?.seats?.[gid]?.[replica] === owner
     if (!isSeated) return `has the voter ${name}, which its seat does not name`
@@ -89,7 +90,8 @@ function imbalanceOf(site: Site, machines: readonly Machine[]): string | null {
         const move = `group ${gid} could move from ${machine.name} to ${target.name}`
         if (shared(target) < shared(machine)) return `${move}, in another zone`
         const isLighter = filled.includes(machine) && load(target) + 2 <= load(machine)
-        if (gid !== 0 && isLighter && shared(target) === shared(machine)) return `${move}, which is idler`
+        if (gid !== 0 && isLighter && shared(target) === shared(machine))
+          return `${move}, which is idler`
       }
     }
   }

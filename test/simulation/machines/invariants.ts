@@ -17,7 +17,7 @@ const LEADER_WITHIN = 12 * SECOND
 const UNNOTICED_FOR = 6 * SECOND
 
 export class Invariants {
-  /** The controller's steps, apart from notes; and when it last took any. */
+  /** The controller's steps, apart from those that change no machine; and when it last took any. */
   steps = 0
   steppedAt = 0
   private readonly site: Site
@@ -41,7 +41,9 @@ export class Invariants {
       case 'recovered':
       case 'formed':
       case 'membersChanged':
-        return event.formation === null ? undefined : this.onMembership(replica.gid, event.formation)
+        return event.formation === null
+          ? undefined
+          : this.onMembership(replica.gid, event.formation)
       case 'applied':
         return replica.gid === 0 ? this.onConfig(replica.stateMachine.config()) : undefined
       case 'fleetChanged':
@@ -61,7 +63,8 @@ export class Invariants {
     const seats = leader.stateMachine.config()?.seats?.[leader.gid]
     const before = this.site.groups.voters(leader.gid, change.before)
     for (const voter of this.site.groups.voters(leader.gid, change.members)) {
-      if (seats === undefined || before.includes(voter) || seats[voter.replica] === voter.owner) continue
+      if (seats === undefined || before.includes(voter) || seats[voter.replica] === voter.owner)
+        continue
       throw new Violation(`seat: ${voter.name} is promoted, though its seat names another machine`)
     }
   }
@@ -69,7 +72,9 @@ export class Invariants {
   /** Before an agent ends a replica's process. */
   onStop(replica: Replica): void {
     if (this.isNeededVoter(replica)) {
-      throw new Violation(`quorum: the agent stops ${replica.name}, a voter of a group that is needed`)
+      throw new Violation(
+        `quorum: the agent stops ${replica.name}, a voter of a group that is needed`,
+      )
     }
   }
 
@@ -128,7 +133,9 @@ export class Invariants {
     this.noteFullStrength()
     site.config = config
     site.world.count('configuration')
-    site.world.trace?.(`${site.world.now} configuration ${num} [${config.shards}] ${JSON.stringify(cause)}`)
+    site.world.trace?.(
+      `${site.world.now} configuration ${num} [${config.shards}] ${JSON.stringify(cause)}`,
+    )
     if (!isNext || cause.op !== 'address' || cause.actor !== 'controller') return
     if (cause.servers.filter(Boolean).length !== before.filter(Boolean).length) {
       throw new Violation(`strength: the controller changes the size of group ${cause.gid}`)
@@ -137,7 +144,8 @@ export class Invariants {
       const { fullSince, name } = site.machineAt(url)!
       const isVoter = site.groups.voters(cause.gid).some(voter => voter.url === url)
       const isKnown = fullSince !== null && site.world.now - fullSince > 2 * UNNOTICED_FOR
-      if (isKnown && !isVoter) throw new Violation(`room: a replica is moved to ${name}, which is full`)
+      if (isKnown && !isVoter)
+        throw new Violation(`room: a replica is moved to ${name}, which is full`)
     }
   }
 
@@ -147,7 +155,7 @@ export class Invariants {
     this.site.note('step', op === 'place' ? `place, to ${purpose}` : op, reason)
     if (actor !== 'controller') return
     this.steppedAt = this.site.world.now
-    if (op !== 'note') this.steps += 1
+    if (op !== 'note' && op !== 'forget') this.steps += 1
   }
 
   /** Finds the quorums that are lost to wrong addresses, with all their voters running. */

@@ -120,13 +120,19 @@ export class Operator {
     const { site, random } = this
     const gid = random.pick([0, ...gidsOf(site.config!.groups)])
     const places = site.groups.places(gid)
-    const voters = site.groups.voters(gid).filter(one => one.isUp && places[one.replica] === one.url)
+    const voters = site.groups
+      .voters(gid)
+      .filter(one => one.isUp && places[one.replica] === one.url)
     const targets = this.targetsFor(gid)
     if (voters.length !== places.filter(Boolean).length) return
     const kind = voters.length > 3 ? 'remove' : random.pick(['add', 'replace', 'replace'])
     if (kind !== 'remove' && targets.length === 0) return
     const removed = kind === 'add' ? null : random.pick(voters).replica
-    const isDone = await this.setMembers(gid, removed, kind === 'remove' ? null : random.pick(targets))
+    const isDone = await this.setMembers(
+      gid,
+      removed,
+      kind === 'remove' ? null : random.pick(targets),
+    )
     if (isDone) site.note('remedy', `members ${kind}`, String(gid))
     if (kind !== 'add' || random.chance(0.5)) return
     await this.faults.wait(0.5, 2)

@@ -56,7 +56,9 @@ export class Process {
         link.isOpen = false
         return
       }
-      world.trace?.(`${world.now} ${this.replica.name} → ${target.replica.name} ${describe(message)}`)
+      world.trace?.(
+        `${world.now} ${this.replica.name} → ${target.replica.name} ${describe(message)}`,
+      )
       target.replica.node.deliver({ type: 'message', from, message })
     })
   }

@@ -58,9 +58,17 @@ export class Recoveries {
     if (preview?.type !== 'rebuildPlan' || !preview.plan.isComplete) return false
     const { absent: without, unlocated } = preview.plan
     this.ledger.allowLoss(unlocated, entry => site.running().some(({ node }) => has(node, entry)))
-    const request = { type: 'rebuild', without, servers: [], actor: 'operator', reason: '' } as const
+    const request = {
+      type: 'rebuild',
+      without,
+      servers: [],
+      actor: 'operator',
+      reason: '',
+    } as const
     const reply = await terminal.ask(request, 9_000_000)
-    site.trace(`rebuild without [${without}]: ${reply?.type === 'refused' ? reply.detail : reply?.type}`)
+    site.trace(
+      `rebuild without [${without}]: ${reply?.type === 'refused' ? reply.detail : reply?.type}`,
+    )
     if (reply?.type !== 'config') return false
     site.note('remedy', 'recover the shardmasters')
     this.isRebuildDue = false
@@ -78,6 +86,18 @@ export class Recoveries {
       return false
     }
     const survivor = site.listening.get(preview.chosen.url)!.replica
+    const { replica, url } = survivor
+    if (gid !== 0 && places[replica] !== url) {
+      const servers = Array.from(
+        { length: Math.max(places.length, replica + 1) },
+        (_, id) => places[id] ?? '',
+      )
+      if (
+        !(await this.terminal.change({ op: 'address', gid, servers: servers.with(replica, url) }))
+      )
+        return false
+      site.note('remedy', 'give a removed survivor its address', survivor.name)
+    }
     if ((await this.request(preview, survivor, true))?.type !== 'granted') return false
     site.trace(`recover from ${survivor.name}: ${JSON.stringify(preview.shards)}`)
     const others = site.groups.needed().flatMap(one => site.groups.leader(one) ?? [])

@@ -20,7 +20,10 @@ const LOAD = { clients: 1, pauseMax: 3 * SECOND }
 /** From a machine's boot to the first report of its replicas, and from its last report to its failure. */
 const REPORTS_MS = 1_500
 
-export async function runMachinesSeed(seed: number, trace?: (line: string) => void): Promise<RunResult> {
+export async function runMachinesSeed(
+  seed: number,
+  trace?: (line: string) => void,
+): Promise<RunResult> {
   const startedAt = process.cpuUsage()
   const run = new MachinesRun(drawSiteOptions(seed))
   const { world, time } = run.site
@@ -79,7 +82,8 @@ export class MachinesRun {
     const { site, terminal } = this
     const { groups, repairAfterMs } = site.options
     site.found()
-    const isFounded = () => presentGids(site).length > groups && site.config?.seats?.[0] !== undefined
+    const isFounded = () =>
+      presentGids(site).length > groups && site.config?.seats?.[0] !== undefined
     const isSet =
       (await site.time.until(isFounded, 30_000)) &&
       (await terminal.act({ op: 'repairAfter', ms: repairAfterMs }))
@@ -123,9 +127,17 @@ export class MachinesRun {
       const { kinds } = random.chance(0.55) ? faults : operator
       const names = Object.keys(kinds)
       running.push(kinds[random.pick([names[0]!, ...names])]!())
-      await faults.wait(0, random.pick([0.3, 1.5]))
+      await (random.chance(0.5) ? this.untilStep() : faults.wait(0, random.pick([0.3, 1.5])))
     }
     await Promise.all(running)
+  }
+
+  /** Lets the next incident strike in the middle of a change. */
+  private async untilStep(): Promise<void> {
+    const { time, invariants, options } = this.site
+    const { steps } = invariants
+    await time.until(() => invariants.steps > steps, 1.5 * options.repairAfterMs)
+    await time.sleep(this.random.skewed(0, 4_000))
   }
 
   /** A reboot within `repair after`, or within a drain, moves nothing. */
@@ -168,7 +180,8 @@ export class MachinesRun {
     if (world.now - invariants.steppedAt < 3 * SECOND) return
     const view = await terminal.view()
     if (view === null) return
-    if (view.pausedBy !== null && (await terminal.act({ op: 'resume' }))) site.note('remedy', 'resume')
+    if (view.pausedBy !== null && (await terminal.act({ op: 'resume' })))
+      site.note('remedy', 'resume')
     const gids = presentGids(site)
     const size = Math.max(...gids.map(gid => groups.places(gid).filter(Boolean).length))
     const isBlocked = view.standstill !== null || view.work.some(({ state }) => state === 'blocked')
@@ -186,7 +199,9 @@ export class MachinesRun {
     const { site, operator } = this
     for (const gid of gids) {
       const places = site.groups.places(gid)
-      const dead = site.groups.voters(gid).find(one => !one.machine.isOn && places[one.replica] === one.url)
+      const dead = site.groups
+        .voters(gid)
+        .find(one => !one.machine.isOn && places[one.replica] === one.url)
       const [target] = operator.targetsFor(gid)
       if (dead === undefined || target === undefined) continue
       if (await operator.setMembers(gid, dead.replica, target)) {

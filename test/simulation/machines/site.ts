@@ -131,7 +131,12 @@ export class Site {
         const running = this.running(gid)
         const named = running.filter(one => one.replica === replica)
         const choice = named.length > 0 ? named : running
-        return this.call(from, choice.length > 0 ? random.pick(choice).process! : undefined, request, done)
+        return this.call(
+          from,
+          choice.length > 0 ? random.pick(choice).process! : undefined,
+          request,
+          done,
+        )
       },
       get gids() {
         return gids().length > 0 ? gids() : [1]

@@ -184,11 +184,16 @@ export class Recoveries {
 }
 
 /** `leaders`: those of the other groups. */
-export function allowPreviewedLoss(ledger: Ledger, { shards }: RecoveryPreview, survivor: AnyNode, leaders: readonly AnyNode[]): void {
-    ledger.allowLoss(shards.kept, entry => has(survivor, entry))
-    ledger.allowRevival(shards, entry => has(survivor, entry))
-    ledger.allowLoss(shards.fetched, entry => leaders.some(node => has(node, entry)))
-    ledger.allowLoss([...shards.lost, ...shards.waiting])
+export function allowPreviewedLoss(
+  ledger: Ledger,
+  { shards }: RecoveryPreview,
+  survivor: AnyNode,
+  leaders: readonly AnyNode[],
+): void {
+  ledger.allowLoss(shards.kept, entry => has(survivor, entry))
+  ledger.allowRevival(shards, entry => has(survivor, entry))
+  ledger.allowLoss(shards.fetched, entry => leaders.some(node => has(node, entry)))
+  ledger.allowLoss([...shards.lost, ...shards.waiting])
 }
 
 export function has({ store }: AnyNode, { shard, key }: Entry): boolean {

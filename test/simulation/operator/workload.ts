@@ -92,7 +92,8 @@ export class Workload {
   private next(clerk: Clerk): void {
     if (this.isStopped) return
     const { random, ledger } = this
-    const done = () => this.site.world.after(random.skewed(0, this.load.pauseMax), () => this.next(clerk))
+    const done = () =>
+      this.site.world.after(random.skewed(0, this.load.pauseMax), () => this.next(clerk))
     const known = ledger.entries.filter(isKnown)
     const recent = known.at(-random.skewed(1, known.length))
     const drawn = random.next()

@@ -19,7 +19,13 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/simulation/harness.test',
   ],
   // One chaos run, and the longest randomized tests.
-  ci: ['-chance.test', '/course/restarts.test', '/lmdb/stretches.test', '/chaos/kill-leader.test'],
+  ci: [
+    '-chance.test',
+    '/course/restarts.test',
+    '/lmdb/stretches.test',
+    '/chaos/kill-leader.test',
+    '/machines/scale.test',
+  ],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.
   extended: [
     '/chaos/',
