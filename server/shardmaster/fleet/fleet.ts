@@ -134,9 +134,14 @@ export class Fleet {
 
   private onReport(id: number, request: RequestOf<'machineReport'>, context: Context): void {
     const { report, verification } = request
+    const { current, newest, without } = context.rules
+    // A slow shardmaster can leave a new cluster at the oldest version, which admits no machine.
+    // No group has joined yet, so there is no data to keep readable for a rollback.
+    if (current.machinesMax === 0 && this.state.history.latestNum === 0)
+      context.rules.change({ rules: newest, without })
     const verdict = this.admission.onReport(report, verification, {
       now: context.now,
-      rules: context.rules.current,
+      rules: current,
       doubt: this.doubt(context),
       isRebuilt: this.state.history.first > 0,
     })

@@ -226,6 +226,17 @@ test('machines wait above the limit, and below cluster version 4', () => {
   assert.equal([old.view().machines, old.log.length], [[], 1])
 })
 
+test('a report raises the cluster version of a cluster that has had no group, and of no other', () => {
+  const masters = new Shardmasters(RULES[3])
+  const requested = []
+  masters.rules = { ...masters.rules, newest: 4, change: ({ rules }) => requested.push(rules) }
+  new Agent(1).report(masters)
+  assert.equal(requested, [4])
+  masters.change({ op: 'join', gid: 1, servers: FOUNDERS })
+  new Agent(1).report(masters)
+  assert.equal([masters.query().num, requested], [1, [4]])
+})
+
 test('applicants are bounded, and disappear once they are silent', () => {
   const masters = new Shardmasters()
   for (let number = 0; number <= APPLICANTS_MAX; number++)
