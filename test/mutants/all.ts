@@ -2,6 +2,7 @@
 
 import { ACCESS_MUTANTS } from './access.ts'
 import { ADDRESS_MUTANTS } from './addresses.ts'
+import { AGENT_MUTANTS } from './agent.ts'
 import { ANSWER_MUTANTS } from './answers.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
 import { ATOMIC_MUTANTS } from './atomic.ts'
@@ -102,6 +103,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...TRACE_MUTANTS,
   ...AUDIT_MUTANTS,
   ...WIRE_MUTANTS,
+  ...AGENT_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...DASHBOARD_MUTANTS,
   ...TOKEN_AND_LEADER_MUTANTS,
