@@ -1,7 +1,8 @@
-// What shardctl, the backup job, Prometheus and Grafana need to know about a deployment.
+// Generates a deployment's configuration for shardctl, the backup job, Prometheus and Grafana.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { ROOT } from '../local/foreman.ts'
 import { DASHBOARD_URL } from '../observe/dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES } from '../observe/local-prometheus.ts'
@@ -44,7 +45,8 @@ function scrapeConfig(plan: Plan): string {
   return prometheusConfig({
     cluster: plan.cluster,
     shardmasters: [...groupUrls(plan, 0), ...endpointUrls(plan)],
-    others: (['archive', 'dashboard'] as const).map(role => {
+    // Under agents the services may move, so the nodes list them too.
+    others: (plan.format === 1 ? SERVICES : []).map(role => {
       return { address: new URL(serviceUrl(plan, role)).host, role, group: 0, replica: 0 }
     }),
     tokenFile: 'reader.token',

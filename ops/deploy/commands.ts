@@ -210,7 +210,7 @@ function afterReplacementLines(folder: DeploymentFolder, old: string, successor:
   return [
     `Then update the addresses in ${folder.admin}: shardglass refresh ${out}`,
     `To undo it before ${successor} is admitted, stop it, delete its folder, and run: shardglass remove --machine ${successor} ${out}`,
-    `To undo it later, until ${old} is retired: ${shardctl(folder)} machine recommission ${old}`,
+    `To undo it later, until ${old} is retired: ${shardctl(folder)} machine decommission ${old} --undo`,
   ]
 }
 
@@ -230,6 +230,7 @@ function removeMachine(
         throw new Refusal([...lines, ...(isRegistered ? [alternative] : [])].join('\n'))
       }
       if (isRegistered) state = await retire(client, state.plan, name)
+      else folder.warnings.add(`${name} was never admitted: stop it for good, or it may still join`)
     }
     if (recordsOf(state.fleet, name).length > 0) {
       folder.update(previous, state.plan)
@@ -278,7 +279,7 @@ function recordsOf({ machines }: FleetView, name: string): readonly MachineView[
 
 function isRetired({ plan, fleet }: KnownState, name: string): boolean {
   const isNamed = (one: { readonly name: string }): boolean => one.name === name
-  return fleet !== null && fleet.machines.some(isNamed) && !plan.machines.some(isNamed)
+  return (fleet?.machines ?? []).some(isNamed) && !plan.machines.some(isNamed)
 }
 
 function groupSizeIn({ plan, members }: KnownState): GroupSize {

@@ -63,7 +63,13 @@ async function checkLeavers(client: ShardmasterClient): Promise<void> {
 
 function asManaged(plan: Plan): ManagedPlan {
   if (plan.format === 2) return plan
-  return { ...plan, format: 2, revision: 0, machines: [...machinesOf(plan)] }
+  // The controller evens out filled machines that differ by two replicas. A conversion moves nothing.
+  const loadMax = Math.max(...plan.machines.map(({ replicas }) => replicas.length))
+  const machines = machinesOf(plan).map(one => ({
+    ...one,
+    isFilled: one.gids.length >= loadMax - 1,
+  }))
+  return { ...plan, format: 2, revision: 0, machines }
 }
 
 /** The machines without an agent. Those that were added after the first run keep their folders. */

@@ -27,14 +27,14 @@ export function readMachineEnv(folder: string): MachineEnv {
   return { variables, warnings: [...warnings, ...overridden] }
 }
 
-/** For `eval` in shardglass.sh. */
+/** The `.env` as shell commands, which shardglass.sh evaluates. */
 export function exportLines(folder: string): readonly string[] {
   const { variables, warnings } = readMachineEnv(folder)
   for (const warning of warnings) console.error(`warning: ${warning}`)
   return Object.entries(variables).map(([name, value]) => `export ${name}=${quoted(value)}`)
 }
 
-/** As one word of sh. */
+/** Quotes a word for sh. */
 export function quoted(word: string): string {
   return /^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

@@ -31,7 +31,7 @@ export function createCa(parent: Issued | null = null, days = CA_DAYS): Issued {
   return sign(parent, { name: `Shardglass CA ${randomBytes(6).toString('hex')}`, days, extensions })
 }
 
-/** For a machine, as a server and as a peer. `host` must be a valid name or IP address. */
+/** Issues a machine's certificate, for use as a server and as a client. `host` must be a valid name or IP address. */
 export function issueCertificate(
   ca: Issued,
   host: string,
@@ -46,7 +46,7 @@ export function issueCertificate(
   return sign(ca, { ...options, name: host, extensions })
 }
 
-/** Self-signed without a CA. Valid from a day ago, for machines whose clocks are behind. */
+/** Self-signs if `ca` is null. The validity starts a day ago, to tolerate slow clocks. */
 export function sign(ca: Issued | null, request: SigningRequest): Issued {
   const key = request.key ?? newKey()
   const toMs = Date.now() + request.days * DAY_MS

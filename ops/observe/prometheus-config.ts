@@ -49,9 +49,7 @@ ${ruleFiles.map(file => `  - ${file}\n`).join('')}scrape_configs:
   # A single job, so that a target discovered twice has identical labels and is scraped once.
   - job_name: shardglass
 ${scheme}${authorization(plan, '    ')}    # Shardmasters, and the groups of the newest configuration, discovered through the shardmasters.
-${discoveries(plan)}    # Targets outside the configuration: the spare group, the trace archive and the dashboard.
-    static_configs:
-${plan.others.map(target).join('')}    # Give every target the same cluster label.
+${discoveries(plan)}${staticTargets(plan)}    # Give every target the same cluster label.
     relabel_configs:
       - target_label: cluster
         replacement: ${plan.cluster}
@@ -72,6 +70,13 @@ function discoveries(plan: ScrapePlan): string {
   const { targetFile, shardmasters } = plan
   if (targetFile !== undefined) return `    file_sd_configs:\n      - files: ['${targetFile}']\n`
   return `    http_sd_configs:\n${shardmasters.map(url => discovery(url, plan)).join('')}`
+}
+
+function staticTargets({ others }: ScrapePlan): string {
+  if (others.length === 0) return ''
+  return `    # Targets outside the configuration: the spare group, the trace archive and the dashboard.
+    static_configs:
+${others.map(target).join('')}`
 }
 
 function discovery(url: string, plan: ScrapePlan): string {

@@ -22,7 +22,7 @@ for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] >= 3)) {
 
   const shardglass = (line: string, root = ROOT): string => {
     const [node, ...args] = built('ops/deploy.js', [...line.split(' '), '--out', out], root)
-    return execFileSync(node, args, { encoding: 'utf8' })
+    return execFileSync(node, args, { encoding: 'utf8', stdio: 'pipe' })
   }
   const secrets = () =>
     readdirSync(out, { recursive: true })
@@ -63,6 +63,21 @@ for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] >= 3)) {
     const after = new Map(secrets())
     for (const [name, text] of before) assert.is(after.get(name), text, name)
     assert.ok(after.has('127.0.0.2/tls/node.key'))
+  })
+
+  test(`${release}: its new machines have no agent, and what needs one is refused`, () => {
+    shardglass('add --machines 127.0.0.3')
+    const output = shardglass('replace --machine 127.0.0.1 --with 127.0.0.4')
+    assert.match(output, 'units to 127.0.0.2, 127.0.0.3')
+    const procfile = readFileSync(join(out, '127.0.0.2/Procfile'), 'utf8')
+    assert.match(procfile, /^kv1: .* --join .* --archive https:\/\/127\.0\.0\.4:/m)
+    assert.not(readdirSync(out, { recursive: true }).some(name => name.endsWith('machine.json')))
+    for (const line of [
+      'add --machines 127.0.0.5 --spare',
+      'add --machines 127.0.0.5@a',
+      'refresh',
+    ])
+      assert.throws(() => shardglass(line), /run shardglass convert first/, line)
   })
 
   test(`${release}: every file that its Prometheus configuration then names exists`, () => {

@@ -24,18 +24,21 @@ import { expiryMs, readCertificates } from '../../../server/tls/certificates.ts'
 import { hasProgram } from '../../lab/chaos/command.ts'
 import { Child, ROOT } from '../../support/cluster/child.ts'
 import { freeBase, until } from '../../support/cluster/cluster.ts'
+import { blocks, commandOf, SCP } from '../../support/cluster/deploy-page.ts'
+import { childrenOf, isRunning, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { prepare } from '../../support/prepare.ts'
 
-const missing = ['prometheus', 'prometheus-alertmanager', 'systemd-analyze', 'curl'].filter(
-  name => !hasProgram(name),
-)
+const missing = [
+  'prometheus',
+  'prometheus-alertmanager',
+  'systemd-analyze',
+  'curl',
+  'foreman',
+].filter(name => !hasProgram(name))
 if (missing.length > 0) console.log(`SKIPPED: the deployment page needs ${missing.join(', ')}`)
 const test = suite('the deployment page')
-const PAGE = readFileSync(join(ROOT, 'docs/operate/deploy.md'), 'utf8')
 const NATIVE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
 const NET = `127.61.${process.pid % 250}.`
-const SCP =
-  'scp() { to=homes/$(echo "$3" | tr : /); mkdir -p "$(dirname "$to")"; cp "$1" "$2" "$to"; }'
 const CTL = 'shardctl --context prod/admin --timeout 2min'
 const folder = mkdtempSync(join(tmpdir(), 'deploy-'))
 const running = new Map<number | string, Child>()
@@ -77,11 +80,6 @@ function step(name, work) {
   })
 }
 
-function blocks(heading) {
-  const section = PAGE.split('\n## ').find(text => text.startsWith(`${heading}\n`))
-  return [...section.matchAll(/```sh\n(.*?)\n```/gs)].map(([, text]) => text)
-}
-
 function start(script, cwd = folder) {
   const local = script
     .replaceAll('10.0.0.', NET)
@@ -106,11 +104,8 @@ async function sh(script, expected = 0) {
   return child.output
 }
 
-function startMachine(number) {
-  running.set(
-    number,
-    start(`exec ${blocks('Create the cluster')[1]}`, join(folder, 'homes', NET + number)),
-  )
+function startMachine(number, command = `exec ${blocks('Create the cluster')[1]}`) {
+  running.set(number, start(command, join(folder, 'homes', NET + number)))
 }
 
 function edit(path, ...replacements) {
@@ -124,9 +119,10 @@ function edit(path, ...replacements) {
 
 /** As the page says, but on this test's ports, and without the delays before a notification. */
 function startMonitoring() {
-  const receivers = /```yaml\n(.*?)```/s
-    .exec(PAGE)[1]
-    .replace(/https:\S+/, `http://127.0.0.1:${webhook.address().port}/`)
+  const receivers = `${blocks('Monitor', { language: 'yaml' })[0]}\n`.replace(
+    /https:\S+/,
+    `http://127.0.0.1:${webhook.address().port}/`,
+  )
   edit(
     'prod/admin/prometheus/alertmanager.yml',
     ['receivers:\n  - name: people\n', receivers],
@@ -143,17 +139,27 @@ function startMonitoring() {
   running.set('prometheus', start(`exec ${prometheus} --web.listen-address=${prometheusAddress}`))
 }
 
-function commandOf(unit) {
-  return /ExecStart=(.*?[^\\])\n/s.exec(readFileSync(unit, 'utf8'))[1]
+function untilFleet(what, condition) {
+  return until(
+    what,
+    async () => condition(JSON.parse(await sh(`sleep 0.5; ${CTL} machines --json`))),
+    PATIENCE_MS,
+  )
 }
 
+const machineIn = ({ machines }, number) => machines.find(({ name }) => name === NET + number)
+
 function untilSeen(expression) {
-  return until(expression, async () => {
-    const url = `http://${prometheusAddress}/api/v1/query?query=${encodeURIComponent(expression)}`
-    const response = await fetch(url).catch(() => null)
-    await new Promise(done => setTimeout(done, 250))
-    return response?.ok && (await response.json()).data.result.length > 0
-  })
+  return until(
+    expression,
+    async () => {
+      const url = `http://${prometheusAddress}/api/v1/query?query=${encodeURIComponent(expression)}`
+      const response = await fetch(url).catch(() => null)
+      await new Promise(done => setTimeout(done, 250))
+      return response?.ok && (await response.json()).data.result.length > 0
+    },
+    PATIENCE_MS,
+  )
 }
 
 step('the tarball installs, and three machines serve a key', async () => {
@@ -163,7 +169,7 @@ step('the tarball installs, and three machines serve a key', async () => {
   const parts = ['package.json', 'dist', 'ops', 'dashboard', 'grafana', 'docs']
   execFileSync('cp', ['-R', ...parts, tree], { cwd: ROOT })
   await sh('cd tree; npm pack --silent --pack-destination ..')
-  await sh(blocks('Install')[0])
+  await sh(blocks('Install', { page: 'install.md' })[0])
   cpSync(join(ROOT, NATIVE), join(folder, 'global/lib/node_modules/shardglass', NATIVE))
   const [create, , use] = blocks('Create the cluster')
   await sh(create)
@@ -175,8 +181,15 @@ step('the tarball installs, and three machines serve a key', async () => {
   assert.match(await sh('shardglass run homes/10.0.0.1/shardglass', 78), 'running already')
 })
 
-step('systemd-analyze accepts the units', async () => {
-  assert.is(readdirSync(join(folder, 'prod', `${NET}1`, 'systemd')).length, 6)
+step('systemd-analyze accepts the units, and orders the target before the service', async () => {
+  const units = join(folder, 'prod', `${NET}1`, 'systemd')
+  assert.equal(readdirSync(units).sort(), ['shardglass.service', 'shardglass.target'])
+  // At this level it prints each unit as systemd would load it, with the implicit dependencies.
+  const loaded = await sh(
+    `SYSTEMD_LOG_LEVEL=debug systemd-analyze verify ${units}/*.target 2>/dev/null`,
+  )
+  for (const line of ['Before', 'ConsistsOf']) assert.match(loaded, `${line}: shardglass.service`)
+  assert.not.match(loaded, 'After: shardglass.service')
   assert.not.match(
     await sh('systemd-analyze verify prod/10.0.0.1/systemd/* prod/admin/backup/*.service'),
     'shardglass',
@@ -229,61 +242,100 @@ step("the dashboard takes a cluster's token, and reads the nodes over TLS", asyn
   })
 })
 
-step('renewed certificates are in use without a restart', async () => {
-  await sh(`export SHARDGLASS_DAYS=400\n${blocks('Renew the certificates')[0]}`)
-  const seconds =
-    expiryMs(readCertificates(join(folder, 'prod', `${NET}1`, 'tls/node.crt'))[0]) / 1000
-  assert.ok(seconds > Date.now() / 1000 + 399 * 86_400)
-  await untilSeen(
-    `count(shardglass_tls_expiry_timestamp_seconds{certificate="own"} >= ${seconds}) == 10`,
-  )
-  for (const { output } of running.values()) assert.not.match(output, 'restarting in')
+step(
+  'a replacement of the wrong machine moves nothing, and renew still covers that one',
+  async () => {
+    const [replace, undo] = blocks('Replace a machine')
+    const before = await sh(`${CTL} config --json`)
+    assert.match(await sh(replace), `${NET}3 is running`)
+    startMachine(6)
+    await untilFleet('the successor waits', ({ applicants }) =>
+      applicants.some(({ reason }) => reason.includes('still responds')),
+    )
+    await sh(`export SHARDGLASS_DAYS=400\n${blocks('Renew the certificates')[0]}`)
+    const seconds =
+      expiryMs(readCertificates(join(folder, 'prod', `${NET}1`, 'tls/node.crt'))[0]) / 1000
+    assert.ok(seconds > Date.now() / 1000 + 399 * 86_400)
+    await untilSeen(
+      `count(shardglass_tls_expiry_timestamp_seconds{certificate="own"} >= ${Math.floor(seconds) - 60}) == 10`,
+    )
+    await running.get(6).kill('SIGTERM')
+    await sh(`${undo}\nrm -r homes/10.0.0.6`)
+    assert.not.match(await sh('cat prod/admin/*.json'), `${NET}6`)
+    assert.is(await sh(`${CTL} config --json`), before)
+    await untilFleet('no process has restarted', ({ machines }) =>
+      machines.every(({ last }) => last?.replicas.every(one => one.uncleanExits === 0)),
+    )
+  },
+)
+
+step('a machine is added under foreman, gets a replica, and is removed', async () => {
+  const [, write, add] = blocks('Add machines')
+  assert.match(await sh(write), await sh(`echo ${add}`))
+  startMachine(5, 'cd shardglass; exec foreman start')
+  await sh(`export SHARDGLASS_TIMEOUT=120\n${add}`)
+  const [remove] = blocks('Remove a machine')
+  const refusal = await sh(remove.split('\n')[1], 78)
+  for (const text of [remove.split('\n')[0], `machine decommission ${NET}5`])
+    assert.match(refusal, text)
+  await sh(`export SHARDGLASS_TIMEOUT=120\n${remove}`)
+  await untilFleet('its retirement', fleet => machineIn(fleet, 5).state === 'retired')
+  await running.get(5).kill('SIGTERM')
+  await until('its port is free', () => reservePort(base, `${NET}5`))
 })
 
-step('a machine stops whole, its alert reaches the webhook, and another replaces it', async () => {
+step('a machine stops whole, and its alert reaches the webhook', async () => {
   const stoppedAt = Date.now()
-  await running.get(3).kill('SIGTERM')
-  assert.is(running.get(3).ended, 'code 0')
-  await until('its port is free', () => reservePort(base + 101, `${NET}3`))
+  const children = childrenOf(running.get(1).pid)
+  assert.is(children.length, 5)
+  await running.get(1).kill('SIGTERM')
+  assert.equal([running.get(1).ended, children.filter(isRunning)], ['code 0', []])
   await until('a notification', async () =>
     notified.some(
       ({ status, startsAt, labels: { alertname, instance } }) =>
         status === 'firing' &&
         alertname === 'ShardglassReplicaDown' &&
-        instance.startsWith(`${NET}3:`) &&
+        instance.startsWith(`${NET}1:`) &&
         Date.parse(startsAt) > stoppedAt - 10_000,
     ),
   )
-  await sh(blocks('Replace a machine')[0])
-  startMachine(4)
-  await untilSeen(`count(up{instance=~"${NET}4:.*"} == 1) == 3`)
 })
 
-step('a machine is added and removed', async () => {
-  const [write, add] = blocks('Add machines')
-  assert.match(await sh(write), await sh(`echo ${add}`))
-  startMachine(5)
-  await sh(`export SHARDGLASS_TIMEOUT=120\n${add}`)
-  const [remove] = blocks('Remove a machine')
-  assert.match(await sh(remove.split('\n')[1], 78), remove.split('\n')[0])
-  await sh(`export SHARDGLASS_TIMEOUT=120\n${remove}`)
-  await running.get(5).kill('SIGTERM')
+step('its successor takes over, and Prometheus and the backup job follow unchanged', async () => {
+  await sh(blocks('Replace a machine')[0].replace('10.0.0.3', '10.0.0.1'))
+  startMachine(6)
+  await untilFleet('its retirement', fleet => machineIn(fleet, 1).state === 'retired')
+  await untilSeen(`count(up{instance=~"${NET}6:.*"} == 1) == 5`)
+  await sh('shardctl --context backup --timeout 2min backup after.sgb')
+  await sh(blocks('Know the files')[0])
+  const generated = await sh(
+    'cd prod/admin; cat context.json backup/context.json prometheus/prometheus.yml',
+  )
+  assert.not.match(generated, `${NET}1:`)
+  assert.match(generated, `"archive": "https://${NET}6:${base + 200}"`)
+  await untilFleet('its zone', fleet => machineIn(fleet, 6).zone === 'a')
 })
 
 step("a new group, started with its unit's command, receives shards", async () => {
-  await sh('shardglass add --machines 10.0.0.6 --groups 1 --replicas 1 --out prod')
-  const home = join(folder, 'prod', `${NET}6`)
-  const command = commandOf(join(home, 'systemd/shardglass-kv3.service'))
+  await sh('shardglass add --machines 10.0.0.7 --groups 1 --replicas 1 --out prod')
+  const home = join(folder, 'prod', `${NET}7`)
+  const command = commandOf(join(home, 'systemd/shardglass.service'))
   // systemd passes on a trailing comment, and drops a line with `export`.
   writeFileSync(
     join(home, '.env'),
     'SHARDGLASS_LOG_LEVEL=info # why\nexport SHARDGLASS_LOG_FORMAT=json\n',
   )
-  running.set(6, start(`export SHARDGLASS_LOG_LEVEL='info # why'; exec ${command}`, home))
+  running.set(7, start(`export SHARDGLASS_LOG_LEVEL='info # why'; exec ${command}`, home))
   await untilSeen('up{group="3"} == 1')
-  assert.match(running.get(6).output, '"level":"info"')
+  assert.match(running.get(7).output, '"level":"info"')
   await sh(`${CTL} move 0-5 3 --wait`)
   assert.is(await sh(`${CTL} get greeting`), 'hello')
+})
+
+step('a spare machine is filled', async () => {
+  await sh(blocks('Add machines')[0])
+  startMachine(4)
+  await untilSeen(`up{instance=~"${NET}4:.*"} == 1`)
 })
 
 test.run()
