@@ -7,10 +7,22 @@ import { add, refresh, remove, replace } from './deploy/commands.ts'
 import { convert } from './deploy/convert.ts'
 import { init } from './deploy/init.ts'
 import { exportLines } from './deploy/machine-env.ts'
+import { rebuildAdmin } from './deploy/rebuild-admin.ts'
 import { renew } from './deploy/renew.ts'
 import { run } from './deploy/run.ts'
 
-const COMMANDS = new Map(Object.entries({ init, add, replace, remove, refresh, convert, renew }))
+const COMMANDS = new Map(
+  Object.entries({
+    init,
+    add,
+    replace,
+    remove,
+    refresh,
+    convert,
+    renew,
+    'rebuild-admin': rebuildAdmin,
+  }),
+)
 const [name = '', ...argv] = process.argv.slice(2)
 
 // `run` needs no guard against failed output: it only prints a log, and handles signals itself.

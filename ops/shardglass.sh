@@ -3,6 +3,7 @@
 # program, even as the first process of a container.
 
 usage='usage: shardglass start [--data DIR]   run a local cluster with its data in DIR (default: data)
+       shardglass start --machines 4   run one that heals itself, as on four machines
        shardglass reset [--data DIR]   delete the data of that cluster
        shardglass observe              run Prometheus for it, if installed
        shardglass init --machines A,B,C --out DIR
@@ -12,6 +13,7 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass refresh --out DIR    update the addresses in DIR/admin from the cluster
        shardglass convert --out DIR    give agents to the machines of release 0.3.0
        shardglass renew --out DIR      renew the certificates
+       shardglass rebuild-admin        make a lost DIR/admin again; --help lists the flags
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
 The command-line client is shardctl: see shardctl --help'
@@ -45,7 +47,7 @@ case $command in
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
-  init | run | add | replace | remove | refresh | convert | renew)
+  init | run | add | replace | remove | refresh | convert | renew | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

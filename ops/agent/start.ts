@@ -23,6 +23,7 @@ import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts
 import { processTls, startTls } from '../../server/tls/process-tls.ts'
 import { followCluster } from '../membership/follow-cluster.ts'
 import { Agent, type AgentOptions } from './agent.ts'
+import { credentialRoutes, finishInstall } from './credentials.ts'
 import { readAgentEnv } from './environment.ts'
 import { FILES, type MachineFile, readMachineFile } from './folder.ts'
 import { listenAddress } from './programs.ts'
@@ -51,6 +52,7 @@ async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle)
   const peerTokens = followPeerTokens(at('peerToken'), lifecycle)
   const tokens = new AcceptedTokens(at('tokens'), peerTokens, lifecycle)
   const tlsFiles = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
+  finishInstall(folder)
   await startTls(tlsFiles, { isPeer: true, host: machine.host }, lifecycle)
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
@@ -74,7 +76,10 @@ async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle)
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
   const agent = new Agent(options)
-  const server = await listen(options, routesOf(agent))
+  const server = await listen(options, [
+    ...routesOf(agent),
+    ...credentialRoutes(options, () => agent.reload()),
+  ])
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
     log('error', 'the cluster has refused this machine', { reason: file.state.refusal })

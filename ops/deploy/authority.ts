@@ -13,8 +13,14 @@ import { createCa, type Issued } from './openssl.ts'
 const NEXT_KEY = 'next-ca.key'
 
 export function readSigner(admin: string): Issued {
-  const [keyFile, bundle] = [join(admin, 'ca.key'), join(admin, 'ca.crt')]
-  if (!existsSync(keyFile)) throw new Refusal(`${keyFile} is missing: it signs the certificates`)
+  return readPair(admin, 'ca.key')
+}
+
+function readPair(admin: string, keyName: string): Issued {
+  const [keyFile, bundle] = [join(admin, keyName), join(admin, 'ca.crt')]
+  if (!existsSync(keyFile)) {
+    throw new Refusal(`${keyFile} is missing: put it back, or make a new CA with renew --ca add`)
+  }
   const key = `${readSecret(keyFile)}\n`
   const found = readCertificates(bundle).find(one => one.checkPrivateKey(createPrivateKey(key)))
   if (found === undefined) throw new Refusal(`${keyFile} matches no certificate in ${bundle}`)
@@ -33,22 +39,32 @@ export function addNextCa(admin: string): void {
   writeFileAtomically(admin, NEXT_KEY, key)
 }
 
-export function switchToNextCa(admin: string): void {
+export function readNextCa(admin: string): X509Certificate {
   if (!existsSync(join(admin, NEXT_KEY))) {
     throw new Refusal('there is no new CA to switch to: run renew --ca add first')
   }
+  return new X509Certificate(readPair(admin, NEXT_KEY).cert)
+}
+
+export function switchToNextCa(admin: string): void {
+  readNextCa(admin)
   renameSync(join(admin, NEXT_KEY), join(admin, 'ca.key'))
+}
+
+/** The CA that remains when the old ones are dropped. */
+export function readLastCa(admin: string): X509Certificate {
+  if (existsSync(join(admin, NEXT_KEY))) {
+    throw new Refusal('the machines still use the old CA: run renew --ca switch first')
+  }
+  return new X509Certificate(readSigner(admin).cert)
 }
 
 /** `issued`: the paths of the machines' certificates. */
 export function dropOldCas(admin: string, issued: readonly string[]): void {
-  if (existsSync(join(admin, NEXT_KEY))) {
-    throw new Refusal('the machines still use the old CA: run renew --ca switch first')
-  }
-  const { cert } = readSigner(admin)
+  const ca = readLastCa(admin)
   const isOld = (path: string): boolean =>
-    existsSync(path) && issuersOf(readCertificates(path), [new X509Certificate(cert)]) === null
+    existsSync(path) && issuersOf(readCertificates(path), [ca]) === null
   const old = issued.find(isOld)
   if (old !== undefined) throw new Refusal(`${old} is signed by the old CA: run renew first`)
-  writeFileAtomically(admin, 'ca.crt', cert)
+  writeFileAtomically(admin, 'ca.crt', ca.toString())
 }

@@ -36,9 +36,10 @@ export async function withCluster<Result>(
   plan: Plan,
   purpose: string,
   work: (client: ShardmasterClient) => Promise<Result>,
+  shardmasters: readonly string[] = groupUrls(plan, 0),
 ): Promise<Result> {
   const client = new ShardmasterClient({
-    shardmasters: groupUrls(plan, 0),
+    shardmasters,
     endpoints: endpointUrls(plan),
     token: readSecret(join(admin, 'admin.token')),
     ca: readBundle(admin),
@@ -66,8 +67,13 @@ export async function stateOf(client: ShardmasterClient, plan: ManagedPlan): Pro
 }
 
 /** Refuses if the cluster does not respond. */
-export function askCluster(folder: DeploymentFolder, plan: ManagedPlan): Promise<ClusterState> {
-  return withCluster(folder, plan, 'ask the cluster for its machines', one => stateOf(one, plan))
+export function askCluster(
+  folder: DeploymentFolder,
+  plan: ManagedPlan,
+  shardmasters?: readonly string[],
+): Promise<ClusterState> {
+  const ask = (client: ShardmasterClient) => stateOf(client, plan)
+  return withCluster(folder, plan, 'ask the cluster for its machines', ask, shardmasters)
 }
 
 /** Falls back to the plan as it is, with a warning, if the cluster does not respond. */

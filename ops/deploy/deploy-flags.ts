@@ -1,4 +1,4 @@
-// Flags of `shardglass init`, `add`, `replace`, `remove`, `refresh`, `convert` and `renew`.
+// Flags of the `shardglass` commands that write a deployment's folder.
 
 import { isIP } from 'node:net'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
@@ -37,6 +37,8 @@ const gids = listKind(
 )
 const groupCount = integer(1, MANAGED_GID_MAX).optional()
 const days = integer(1, CA_DAYS)
+/** The default validity of certificates. */
+export const DAYS = 365
 
 const out = flag('<dir>', "the deployment's folder", path)
 const machines = repeated(
@@ -57,7 +59,7 @@ export const INIT_FLAGS = {
   shards: flag(
     '<n>',
     'number of shards, fixed for good (default: 64)',
-    integer(1, SHARDS_MAX).default(64),
+    integer(1, SHARDS_MAX).optional(),
   ),
   basePort: flag(
     '<port>',
@@ -72,7 +74,15 @@ export const INIT_FLAGS = {
       .default(null),
   ),
   cluster: flag('<id>', 'cluster id (default: a random one)', identifier.optional()),
-  days: flag('<n>', 'validity of the certificates (default: 365)', days.default(365)),
+  days: flag('<n>', 'validity of the certificates (default: 365)', days.default(DAYS)),
+  reuse: {
+    ...flag(
+      '<dir>',
+      "keep this deployment's CA and client tokens, to restore its backup",
+      path.optional(),
+    ),
+    hasVariable: false,
+  },
 }
 
 export const ADD_FLAGS = {
@@ -107,6 +117,15 @@ export const REPLACE_FLAGS = {
 export const REFRESH_FLAGS = { out }
 export const CONVERT_FLAGS = { out }
 
+export const REBUILD_ADMIN_FLAGS = {
+  out,
+  from: flag('<host>', 'a machine that is running', host),
+  basePort: { ...INIT_FLAGS.basePort, help: "that machine's base port (default: 4100)" },
+  tokenFile: flag('<path>', 'file with an admin token', path),
+  tlsCa: flag('<path>', "the CA's certificate: tls/ca.crt of any machine", path),
+  caKey: flag('<path>', "the CA's key; without it, a new CA must follow", path.optional()),
+}
+
 export type AddOptions = OptionsOf<typeof ADD_FLAGS>
 export type ReplaceOptions = OptionsOf<typeof REPLACE_FLAGS>
 
@@ -115,6 +134,10 @@ export const RENEW_FLAGS = {
   out,
   days: flag('<n>', 'validity of the certificates (default: as before)', days.optional()),
   newKeys: { ...toggle("replace the machines' private keys too"), hasVariable: false },
+  filesOnly: {
+    ...toggle('only write the files, to be copied by hand; asks and checks no machine'),
+    hasVariable: false,
+  },
   ca: repeated('refused', {
     ...flag(
       '<step>',

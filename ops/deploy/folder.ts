@@ -38,6 +38,11 @@ export type NewMachines = {
 
 export type UpdateOptions = { readonly renewal?: Renewal; readonly newMachines?: NewMachines }
 
+/** Path in the deployment's folder → content. */
+export type Files = Readonly<Record<string, string>>
+
+const CA_FILES = ['admin/ca.crt', 'admin/ca.key', 'admin/next-ca.key']
+const TOKENS_FILE = 'admin/tokens.json'
 const PLAN_FILE = 'admin/cluster.json'
 export const BACKUP_TOKEN_FILE = 'admin/backup/backup.token'
 /** Prometheus's file keeps the name that it had before there was a monitor role. */
@@ -81,23 +86,33 @@ export class DeploymentFolder {
     throw new Refusal(`${taken} exists already and may hold secrets or data: nothing was written`)
   }
 
-  create(plan: ManagedPlan, newMachines: NewMachines): void {
+  /**
+   * The peer token is always new, so that no machine of a former cluster with the same `secrets`
+   * gets into this one.
+   */
+  create(plan: ManagedPlan, newMachines: NewMachines, secrets: Files): void {
     this.refuseTaken(['admin'])
     this.refuseExisting(plan.machines.map(({ name }) => name))
-    const ca = createCa()
+    this.createAdmin({ ...secrets, 'admin/peer.token': `${newToken()}\n` })
+    this.update(plan, plan, { newMachines })
+  }
+
+  createAdmin(files: Files): void {
+    this.refuseTaken(['admin'])
     mkdirSync(this.path, { recursive: true, mode: 0o700 })
     // Fails for the second of two concurrent runs.
     mkdirSync(this.admin, { mode: 0o700 })
-    const tokens = TOKENS.map(({ file, ...grant }) => {
-      const token = newToken()
-      this.write(file, `${token}\n`)
-      return { ...grant, hash: hashToken(token) }
-    })
-    this.write('admin/ca.key', ca.key)
-    this.write('admin/ca.crt', ca.cert)
-    this.write('admin/peer.token', `${newToken()}\n`)
-    this.write('admin/tokens.json', jsonText(tokens))
-    this.update(plan, plan, { newMachines })
+    for (const [path, text] of Object.entries(files)) this.write(path, text)
+  }
+
+  /** The CA and the tokens that clients know. Refuses if the CA cannot sign. */
+  clientSecrets(): Files {
+    readSigner(this.admin)
+    const paths = [...CA_FILES, TOKENS_FILE, ...TOKENS.map(({ file }) => file)]
+    const existing = paths.filter(path => path === TOKENS_FILE || this.read(path) !== undefined)
+    return Object.fromEntries(
+      existing.map(path => [path, readFileSync(join(this.path, path), 'utf8')]),
+    )
   }
 
   /** Everything is prepared before the first write, so a failure of openssl changes nothing. */
@@ -105,7 +120,10 @@ export class DeploymentFolder {
     const { renewal = 'nothing', newMachines } = options
     const planText = jsonText(PLAN.parse(plan))
     const credentials = machinesOf(plan).flatMap(one =>
-      below(one.name, this.credentials(one, plan.days, renewal)),
+      below(
+        one.name,
+        this.credentials(one, plan.days, renewal, newMachines?.firstStarts.has(one.name) === true),
+      ),
     )
     const [before, after] = [derivedFiles(previous), derivedFiles(plan)]
     for (const [path, text] of credentials) this.write(path, text)
@@ -131,7 +149,12 @@ export class DeploymentFolder {
     }
   }
 
-  private credentials(machine: Machine, days: number, renewal: Renewal): Record<string, string> {
+  private credentials(
+    machine: Machine,
+    days: number,
+    renewal: Renewal,
+    isNew: boolean,
+  ): Record<string, string> {
     const stored = (name: string): string | undefined => this.read(join(machine.name, name))
     const files: Record<string, string> = { 'tls/ca.crt': readBundle(this.admin) }
     if (stored('.env') === undefined) files['.env'] = ENV
@@ -140,6 +163,8 @@ export class DeploymentFolder {
     }
     const key = renewal === 'keys' ? undefined : stored('tls/node.key')
     if (renewal === 'nothing' && key !== undefined && stored('tls/node.crt')) return files
+    // An admin folder that was rebuilt without the CA's key has no certificates of running machines.
+    if (renewal === 'nothing' && !isNew && this.read('admin/ca.key') === undefined) return files
     const ca = readSigner(this.admin)
     const caEnd = expiryMs(new X509Certificate(ca.cert))
     if (caEnd < Date.now() + (days - 1) * DAY_MS) {
@@ -198,6 +223,18 @@ export class DeploymentFolder {
     mkdirSync(dirname(file), { recursive: true, mode: 0o755 })
     writeFileAtomically(dirname(file), basename(file), text)
     if (!SECRET.test(path)) chmodSync(file, 0o644)
+  }
+}
+
+export function newClientSecrets(): Files {
+  const { cert, key } = createCa()
+  const tokens = TOKENS.map(entry => ({ ...entry, token: newToken() }))
+  const grants = tokens.map(({ name, role, token }) => ({ name, role, hash: hashToken(token) }))
+  return {
+    ...Object.fromEntries(tokens.map(({ file, token }) => [file, `${token}\n`])),
+    'admin/ca.key': key,
+    'admin/ca.crt': cert,
+    [TOKENS_FILE]: jsonText(grants),
   }
 }
 

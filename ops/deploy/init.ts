@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { parseFlags } from '../../server/process/flags.ts'
 import { type MachineAddress, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { INIT_FLAGS } from './deploy-flags.ts'
-import { DeploymentFolder, type NewMachines } from './folder.ts'
+import { DeploymentFolder, type NewMachines, newClientSecrets } from './folder.ts'
 import { dealReplicas, foundingWarnings, nextGids } from './founding.ts'
 import { changeLines, type Lines, shardctl, startLines } from './instructions.ts'
 import { firstStartIn, urlsOf } from './machine-files.ts'
@@ -17,6 +17,8 @@ export type NewCluster = Pick<ManagedPlan, 'cluster' | 'basePort' | 'shards' | '
   readonly groups: number
   /** Per group, and of the shardmasters. */
   readonly replicas: number
+  /** A deployment whose CA and client tokens are kept. */
+  readonly former?: DeploymentFolder | null
 }
 
 export type Founding = {
@@ -25,13 +27,19 @@ export type Founding = {
   readonly warnings: readonly string[]
 }
 
+const SHARDS = 64
+
 export function init(argv: Lines): Lines {
-  const { out, ...flags } = parseFlags('shardglass init', INIT_FLAGS, argv)
+  const { out, reuse, ...flags } = parseFlags('shardglass init', INIT_FLAGS, argv)
   const { basePort, replicas } = flags
   const folder = new DeploymentFolder(out)
+  const former = reuse === undefined ? null : new DeploymentFolder(reuse)
+  const { cluster, shards = SHARDS } = former?.readPlan() ?? {}
   const plan = createDeployment(folder, {
     ...flags,
-    cluster: flags.cluster ?? `shardglass-${randomBytes(3).toString('hex')}`,
+    former,
+    shards: flags.shards ?? shards,
+    cluster: flags.cluster ?? cluster ?? `shardglass-${randomBytes(3).toString('hex')}`,
     groups: flags.groups ?? Math.max(2, Math.ceil(flags.machines.length / replicas)),
     machines: flags.machines.map(({ host, zone }) => ({ name: host, host, basePort, zone })),
   })
@@ -39,6 +47,7 @@ export function init(argv: Lines): Lines {
   return [
     ...startLines(folder, plan, names),
     `Then: ${shardctl(folder)} status`,
+    ...(former ? [`To bring the data back: ${shardctl(folder)} restore BACKUP`] : []),
     `Dashboard: ${serviceUrl(plan, 'dashboard')}, with the token in ${join(folder.admin, 'admin.token')}`,
     `Backups: install ${join(folder.admin, 'backup')} on a machine outside the cluster.`,
     `Alerts: add your receivers to ${join(folder.admin, 'prometheus/alertmanager.yml')}.`,
@@ -47,10 +56,10 @@ export function init(argv: Lines): Lines {
   ]
 }
 
-/** Writes a new CA, new tokens, and a folder for each machine. */
+/** Writes the admin folder, and a folder for each machine. */
 export function createDeployment(folder: DeploymentFolder, cluster: NewCluster): ManagedPlan {
   const { plan, newMachines, warnings } = planFounding(cluster)
-  folder.create(plan, newMachines)
+  folder.create(plan, newMachines, cluster.former?.clientSecrets() ?? newClientSecrets())
   for (const warning of warnings) folder.warnings.add(warning)
   return plan
 }

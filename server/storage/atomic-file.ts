@@ -33,6 +33,11 @@ function replaceFile(dir: string, name: string, text: string): void {
     fs.closeSync(temporary)
   }
   fs.renameSync(`${file}.new`, file)
+  syncFolder(dir)
+}
+
+/** Makes the names in a folder durable. */
+export function syncFolder(dir: string): void {
   const folder = fs.openSync(dir, 'r')
   try {
     fs.fsyncSync(folder)

@@ -1,0 +1,63 @@
+// `shardglass rebuild-admin`: makes a lost admin folder again, from an admin token and a running
+// machine. Without the CA's key, the folder can change the cluster only after a new CA.
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { parseFlags } from '../../server/process/flags.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { readCertificates, toPem } from '../../server/tls/certificates.ts'
+import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
+import type { MachineFile } from '../agent/folder.ts'
+import { callAgent } from './agents.ts'
+import { readSigner } from './authority.ts'
+import { askCluster } from './cluster.ts'
+import { DAYS, REBUILD_ADMIN_FLAGS } from './deploy-flags.ts'
+import { DeploymentFolder } from './folder.ts'
+import { changeLines, type Lines, shardctl } from './instructions.ts'
+import { quoted } from './machine-env.ts'
+import type { ManagedPlan } from './plan.ts'
+
+export async function rebuildAdmin(argv: Lines): Promise<Lines> {
+  const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
+  const { out, from: host, basePort, caKey } = flags
+  const access = { token: readSecret(flags.tokenFile), ca: toPem(readCertificates(flags.tlsCa)) }
+  const call = { path: SETTINGS_PATH, schema: SETTINGS }
+  const settings = await callAgent({ host, basePort }, access, call).catch(error => {
+    throw new Refusal(`cannot ask the agent of ${host}: ${describe(error)}`)
+  })
+  const folder = new DeploymentFolder(out)
+  folder.createAdmin({
+    'admin/admin.token': `${access.token}\n`,
+    'admin/ca.crt': access.ca,
+    'admin/peer.token': `${settings.peerToken}\n`,
+    'admin/tokens.json': `${settings.tokens}\n`,
+    ...(caKey !== undefined && { 'admin/ca.key': `${readSecret(caKey)}\n` }),
+  })
+  try {
+    if (caKey !== undefined) readSigner(folder.admin)
+    const { plan } = await askCluster(folder, emptyPlan(settings.machine), settings.shardmasters)
+    folder.update(plan, plan)
+  } catch (error) {
+    // Leave nothing that would refuse the next attempt.
+    rmSync(folder.admin, { recursive: true })
+    throw error
+  }
+  const token = quoted(join(folder.admin, 'prometheus/reader.token'))
+  return [
+    `${folder.admin} is rebuilt. Installed copies of its backup job and its Prometheus keep working.`,
+    'To install Prometheus again, first run:',
+    `  (umask 077; ${shardctl(folder)} token create monitoring --role monitor > ${token})`,
+    ...changeLines(folder),
+    ...(caKey === undefined
+      ? [
+          `It cannot issue certificates until it has a new CA: shardglass renew --ca add --out ${quoted(out)}`,
+        ]
+      : []),
+  ]
+}
+
+function emptyPlan({ cluster, basePort, shards, bind }: MachineFile): ManagedPlan {
+  const settings = { cluster, basePort, shards, bind, days: DAYS }
+  return { format: 2, ...settings, lastGid: 0, revision: 0, machines: [] }
+}
