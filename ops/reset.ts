@@ -8,6 +8,7 @@ import { describe } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
 import { localCluster } from './local/defaults.ts'
 import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
+import { agentsIn, MACHINES_FOLDER } from './local/machines.ts'
 import { answeringNodes } from './local/ports.ts'
 import { applyLocalEnv } from './local/variables.ts'
 
@@ -17,7 +18,7 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   const { folder, nodes, services, files } = cluster
-  const running = await answeringNodes([...nodes, ...services])
+  const running = await answeringNodes([...nodes, ...services, ...agentsIn(folder)])
   if (running.length > 0) {
     const names = running.map(({ name, port }) => `${name} ${port}`).join(', ')
     throw new Error(`the cluster is running (${names}); stop it first`)
@@ -26,7 +27,7 @@ async function main(): Promise<void> {
     console.log(`there is no ${folder}/`)
     return
   }
-  const besides = ['archive', 'dashboard', 'prometheus', 'prometheus.yml']
+  const besides = ['archive', 'dashboard', 'prometheus', 'prometheus.yml', MACHINES_FOLDER]
   const known = new Set([...nodes.map(({ name }) => name), ...besides])
   const stems = [...Object.values(files), cluster.log].map(file => basename(file))
   const isOurs = (name: string): boolean =>

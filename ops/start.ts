@@ -31,11 +31,16 @@ async function main(): Promise<void> {
   process.chdir(SHARDGLASS_HOME ?? ROOT)
   for (const warning of applyLocalEnv()) console.error(`${COMMAND}: warning: ${warning}`)
   const given = readFlags(COMMAND, START_FLAGS, process.argv.slice(2))
-  const { data, logs } = checkFlags(START_FLAGS, given)
+  const { data, logs, machines, basePort } = checkFlags(START_FLAGS, given)
   const logSettings = logSettingsOf(given)
   const isQuiet = !logs && Object.keys(logSettings).length === 0
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
+  if (machines !== undefined) {
+    const { runMachines } = await import('./local/machines.ts')
+    return runMachines({ data: cluster.folder, count: machines, basePort, isQuiet, logSettings })
+  }
+  if (basePort !== undefined) throw new Error('--base-port needs --machines')
   await refuseIfTaken(cluster, COMMAND)
   ensureSecrets(cluster)
   writeFileSync(cluster.loading, '', { mode: 0o600 })

@@ -1,6 +1,6 @@
 // Flags of `start` and `reset`.
 
-import { path } from '../../server/process/flag-values.ts'
+import { integer, path } from '../../server/process/flag-values.ts'
 import { flag, toggle } from '../../server/process/flags.ts'
 
 export const LOCAL_CLUSTER_FLAGS = {
@@ -9,5 +9,22 @@ export const LOCAL_CLUSTER_FLAGS = {
 
 export const START_FLAGS = {
   ...LOCAL_CLUSTER_FLAGS,
+  // Their variables belong to `shardglass init`.
+  machines: {
+    ...flag(
+      '<n>',
+      'run this many machines under agents, with TLS, to watch them heal',
+      integer(3, 9).optional(),
+    ),
+    hasVariable: false,
+  },
+  basePort: {
+    ...flag(
+      '<port>',
+      'with --machines: the first port; machine N has 1000 × (N − 1) more (default: 14100)',
+      integer(1024, 57_000).optional(),
+    ),
+    hasVariable: false,
+  },
   logs: toggle('print the full logs of all processes; implied by --log-level and --log-format'),
 }
