@@ -147,7 +147,10 @@ export type PaxosEvent =
     })
   /** The leader stepped down with the slot undecided; the next leader reports the outcome. */
   | (ProposalStats & { readonly type: 'slotAbandoned'; readonly reason: StepDownReason })
-  /** On the leader: an acceptor replied after the slot was decided. May be emitted twice. */
+  /**
+   * On the proposer: an acceptor replied after the slot was decided, or after the step-down. May be
+   * emitted twice.
+   */
   | {
       readonly type: 'acceptedLate'
       readonly slot: Slot

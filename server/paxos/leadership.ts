@@ -44,7 +44,7 @@ export type Follower = {
 }
 
 /** An accept record of the leader that is not durable yet. `record` is its record number. */
-type OwnVote = {
+export type OwnVote = {
   readonly record: number
   readonly slot: Slot
   readonly bytes: number
@@ -103,6 +103,9 @@ export type Leadership = {
   resendAt: number
   readonly thrifty: Thrifty
 }
+
+/** What is kept of the last leadership, only to report the acceptances that come after its end. */
+export type FormerLeadership = Pick<Leadership, 'ballot' | 'ownVotes'>
 
 /** Whether the leader may propose in one more slot. */
 export function canPropose(state: PeerState, leadership: Leadership): boolean {
@@ -195,6 +198,7 @@ export function stepDown(state: PeerState, reason: StepDownReason): void {
     state.lostWaiters.push(...inFlight.waiters)
     emitAtStepDown(state, leadership.ballot, slot, inFlight, reason)
   }
+  state.formerLeadership = { ballot: leadership.ballot, ownVotes: leadership.ownVotes }
   state.leadership = null
   // The last decided slot may have removed this replica from the membership.
   state.role = isMember(state, state.self) ? 'follower' : 'stranger'

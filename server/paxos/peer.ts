@@ -149,6 +149,7 @@ function initialFields() {
     readyAt: Number.NEGATIVE_INFINITY,
     candidate: null,
     leadership: null,
+    formerLeadership: null,
     catchUp: newCatchUp(),
     snapshotSource: null,
     withheldReplies: [],

@@ -11,6 +11,7 @@ import {
   type Follower,
   type Leadership,
   noteReply,
+  type OwnVote,
   type Proposal,
   stepDown,
 } from './leadership.ts'
@@ -150,6 +151,7 @@ export function isOwnVoteAwaited(state: PeerState, leadership: Leadership): bool
 
 /** Counts the leader's own vote for each of its accept records that is now durable. */
 export function onOwnRecordsDurable(state: PeerState): void {
+  reportFormerOwnVotes(state)
   const { leadership } = state
   if (leadership === null) return
   let done = 0
@@ -157,20 +159,37 @@ export function onOwnRecordsDurable(state: PeerState): void {
     if (own.record > state.durable) break
     done += 1
     leadership.ownBytes -= own.bytes
-    // Use `durableAt`, not `now`: durability is reported late when nothing waits for it.
-    const durableMicros = Math.max(0, state.durableAt - own.at)
-    vote(state, leadership, own.slot, {
-      replica: state.self.replica,
-      askedAt: own.at,
-      at: own.at + durableMicros,
-      durableMicros,
-      answeredMicros: durableMicros,
-    })
+    vote(state, leadership, own.slot, ownTiming(state, own))
   }
   leadership.ownVotes.splice(0, done)
 }
 
+/** Reports the own accept records that became durable after the step-down. They are no votes. */
+function reportFormerOwnVotes(state: PeerState): void {
+  if (state.formerLeadership === null) return
+  const { ballot, ownVotes } = state.formerLeadership
+  const done = ownVotes.findLastIndex(({ record }) => record <= state.durable) + 1
+  if (done === 0) return
+  for (const own of ownVotes.splice(0, done)) {
+    const timing = ownTiming(state, own)
+    state.effects.event({ type: 'acceptedLate', slot: own.slot, ballot, timing })
+  }
+}
+
+function ownTiming({ self, durableAt }: PeerState, { at }: OwnVote): AcceptorTiming {
+  // Use `durableAt`, not `now`: durability is reported late when nothing waits for it.
+  const durableMicros = Math.max(0, durableAt - at)
+  return {
+    replica: self.replica,
+    askedAt: at,
+    at: at + durableMicros,
+    durableMicros,
+    answeredMicros: durableMicros,
+  }
+}
+
 export function onAccepted(state: PeerState, from: Sender, message: Accepted): void {
+  reportIfFormer(state, from, message)
   const { leadership } = state
   if (leadership === null || compareBallots(message.ballot, leadership.ballot) !== 0) return
   const follower = leadership.followers.get(from.replica)
@@ -178,13 +197,22 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
   noteReply(state, follower, message)
   noteRoundTrip(leadership.roundTrip, state.now - message.sentAt)
   noteFollowerDurable(leadership, message.slot, state.now)
-  vote(state, leadership, message.slot, {
-    replica: from.replica,
-    askedAt: message.sentAt,
-    at: state.now,
-    durableMicros: message.durableMicros,
-    answeredMicros: message.answeredMicros,
-  })
+  vote(state, leadership, message.slot, replyTiming(state, from, message))
+}
+
+/** Reports a reply that arrived after the step-down. It is no vote. */
+function reportIfFormer(state: PeerState, from: Sender, message: Accepted): void {
+  const { formerLeadership: former } = state
+  const { slot, ballot } = message
+  if (former === null || compareBallots(ballot, former.ballot) !== 0) return
+  if (!isMember(state, from)) return
+  const timing = replyTiming(state, from, message)
+  state.effects.event({ type: 'acceptedLate', slot, ballot, timing })
+}
+
+function replyTiming({ now }: PeerState, { replica }: Sender, message: Accepted): AcceptorTiming {
+  const { sentAt, durableMicros, answeredMicros } = message
+  return { replica, askedAt: sentAt, at: now, durableMicros, answeredMicros }
 }
 
 /**

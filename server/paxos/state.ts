@@ -8,7 +8,7 @@ import type { Ballot } from './ballot.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { Candidate } from './election.ts'
 import type { ElectionLoss, RejectReason, VotePhase } from './event.ts'
-import type { Leadership } from './leadership.ts'
+import type { FormerLeadership, Leadership } from './leadership.ts'
 import type { Log } from './log.ts'
 import type { MembersChange } from './members.ts'
 import type { Member, Membership, Slot } from './message.ts'
@@ -129,6 +129,7 @@ export type PeerState = {
   electionAt: number
   candidate: Candidate | null
   leadership: Leadership | null
+  formerLeadership: FormerLeadership | null
   catchUp: CatchUp
   snapshotSource: SnapshotSource | null
   applied: Slot

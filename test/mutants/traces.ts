@@ -53,6 +53,27 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     by: { file: TOLD, test: 'the quorum, and later' },
   },
   {
+    name: 'answer-to-a-former-leader-untold',
+    file: 'server/paxos/proposer.ts',
+    find: '  reportIfFormer(state, from, message)\n',
+    replace: '',
+    by: { file: TOLD, test: "a follower's acceptance" },
+  },
+  {
+    name: 'own-write-of-a-former-leader-untold',
+    file: 'server/paxos/proposer.ts',
+    find: '  reportFormerOwnVotes(state)\n',
+    replace: '',
+    by: { file: TOLD, test: "the leader's own acceptance" },
+  },
+  {
+    name: 'answer-to-a-displaced-instance-untold',
+    file: 'server/telemetry/traces/instances.ts',
+    find: 'return this.emitLate(event, timing.askedAt)',
+    replace: 'return',
+    by: { file: INSTANCES, test: 'has displaced its instance' },
+  },
+  {
     name: 'learned-slot-untold',
     file: 'server/paxos/proposer.ts',
     find: '  emitDecided(state, leadership.ballot, slot, inFlight)\n  decideInOrder',

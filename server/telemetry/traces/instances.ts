@@ -61,11 +61,16 @@ export class Instances {
     this.close(this.add(event, { decidedAt: 0, isLearned: false, abandoned }))
   }
 
-  onLate({ slot, ballot, timing }: Of<'acceptedLate'>): void {
+  onLate(event: Of<'acceptedLate'>): void {
+    const { slot, ballot, timing } = event
     const record = this.ring[slot & (RING_SLOTS - 1)]
-    if (record === null || record === undefined || record.slot !== slot) return
-    if (compareBallots(record.facts.ballot, ballot) !== 0 || !record.addLate(timing)) return
-    if (record.isClosed) this.onAnswerTo(record, timing)
+    if (record === null || record === undefined) return
+    const order = record.slot - slot || compareBallots(record.facts.ballot, ballot)
+    // A later proposal has taken the instance's place in the ring.
+    if (order > 0) return this.emitLate(event, timing.askedAt)
+    // With an earlier one in its place, the instance was skipped during a pause.
+    if (order < 0 || !record.addLate(timing)) return
+    if (record.isClosed) this.emitLate(event, Math.max(timing.askedAt, record.facts.proposedAt))
     else if (record.isComplete) this.close(record)
   }
 
@@ -171,16 +176,15 @@ export class Instances {
     return compareBallots(won.ballot, ballot) === 0 ? won : null
   }
 
-  /** Writes a separate span for a response that came after the instance's span was exported. */
-  private onAnswerTo({ facts }: InstanceRecord, timing: AcceptorTiming): void {
+  /** Writes a separate span for a response that can no longer be added to the instance's span. */
+  private emitLate({ slot, ballot, timing }: Of<'acceptedLate'>, askedAt: number): void {
     const { time } = this.context
-    const { slot, ballot, proposedAt } = facts
-    const { replica: acceptor, askedAt, at, durableMicros, answeredMicros } = timing
+    const { replica: acceptor, at, durableMicros, answeredMicros } = timing
     this.acceptances.emit({
       slot,
       ballot,
       acceptor,
-      start: time.of(Math.max(askedAt, proposedAt)),
+      start: time.of(askedAt),
       events: [{ name: EVENT.accepted, at: time.of(at), attributes: {} }],
       outcome: {
         [ATTR.outcome]: 'late',

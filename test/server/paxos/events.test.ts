@@ -62,6 +62,28 @@ test("the decision event carries the quorum, and later acceptances are reported,
   )
 })
 
+for (const [whose, last, quorum] of [
+  ["a follower's", 2, [0, 1]],
+  ["the leader's own", 0, [1, 2]],
+] as const) {
+  test(`${whose} acceptance is reported once if it comes after the step-down`, () => {
+    const group = led()
+    group.request(0, 'x')
+    group.deliver(ofType('accept'))
+    for (const replica of quorum) group.sync(replica)
+    group.deliver(ofType('accepted'))
+    const [decided] = told(group, 0, 'slotDecided')
+    group.step(0, { type: 'handOver' })
+    assert.equal([group.status(0).role, told(group, 0, 'acceptedLate')], ['follower', []])
+    group.settle()
+    const late = told(group, 0, 'acceptedLate')
+    assert.equal(
+      late.map(({ slot, ballot, timing }) => [slot, ballot, timing.replica]),
+      [[decided?.slot, decided?.ballot, last]],
+    )
+  })
+}
+
 test('a resent accept is reported with its slot', () => {
   const group = led()
   group.request(0, 'x')

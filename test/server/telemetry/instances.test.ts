@@ -114,7 +114,7 @@ test('a repeated or foreign answer changes nothing, and one after the end is ign
     const ballot = { ...BALLOT, round }
     return { type: 'acceptedLate', slot: 7, ballot, timing: timing(replica, 1_003_000) }
   }
-  collector.tell([late(1), late(0), late(2, 2)], 1_003_000)
+  collector.tell([late(1), late(0), late(2, 4)], 1_003_000)
   assert.is(collector.spans.length, 0)
   collector.tell([late(2), late(2)], 1_004_000)
   assert.is(collector.spans.length, 1)
@@ -149,6 +149,23 @@ test('an acceptor that answers much later is recorded beside the span that was a
   assert.is(answer?.attributes['shardglass.acceptor'], 2)
   assert.is(answer?.attributes['shardglass.outcome'], 'late')
   assert.is(answer?.end, wall(9_000_000))
+})
+
+test('an answer is recorded even if a later slot or ballot has displaced its instance', () => {
+  for (const later of [decided(7 + 1_024), decided(7, { ballot: { ...BALLOT, round: 5 } })]) {
+    const collector = leader()
+    collector.tell([decided(7), later], 1_001_000)
+    const late = { slot: 7, ballot: BALLOT, timing: timing(2, 1_003_000) }
+    collector.tell([{ type: 'acceptedLate', ...late }], 1_003_000)
+    collector.events.stop()
+    const answers = collector
+      .named('paxos.accept')
+      .map(({ parentSpanId, attributes }) => [parentSpanId, attributes['shardglass.acceptor']])
+    assert.equal(answers, [[instanceIds(LOG, 7, '3.0').spanId, 2]])
+    for (const span of collector.named('paxos.instance')) {
+      assert.is(steps(span).filter(name => name === 'accepted').length, 2)
+    }
+  }
 })
 
 test('a thinned span summarises its events in attributes', () => {
