@@ -303,6 +303,9 @@ test('nothing was dropped, thinned or refused, and the nodes say so', async () =
 const LOST = /^shardglass_trace_spans_total\{(.*result="(?:dropped|failed)".*)\} (\d+)$/gm
 
 test('each acceptor that took part is in the span, as the logs of all nodes have it', async () => {
+  // Stopping a leader starts an election. Its successor then decides slots whose acceptors may
+  // stop between their write and their response, and no span can report those.
+  const lastSlots = await slotsAnsweredByAll()
   for (const { name, isRunning } of cluster.nodes) {
     if (isRunning) await cluster.kill(name, 'SIGTERM')
   }
@@ -313,35 +316,61 @@ test('each acceptor that took part is in the span, as the logs of all nodes have
       const unsaid: string[] = []
       for (const { slot, ballot } of await acceptedIn(folder)) {
         const span = spans.get(slot)?.find(line => line.ballot === ballot)
-        if (span === undefined || watch.isExcused(gid, slot)) continue
+        if (span === undefined || watch.isExcused(gid, slot) || slot > lastSlots[gid]) continue
         looked += 1
-        const isThere = span.acceptors.some(({ acceptor }) => acceptor === replica)
-        const isTold = isThere || (await isToldApart({ gid, slot, ballot, replica }))
-        if (!isTold) unsaid.push(`${name}: ${slot} under ${ballot}`)
+        if (!(await isTold(span, replica))) unsaid.push(`${name}: ${slot} under ${ballot}`)
       }
-      assert.equal(unsaid, [])
+      assert.equal(unsaid, [], `up to slot ${lastSlots[gid]}, but ${JSON.stringify(watch.excused)}`)
     }
     for (const [slot, lines] of spans) {
-      for (const { quorum, acceptors } of lines) {
-        assert.ok(acceptors.length >= (quorum ?? 2), `slot ${slot} has the quorum that decided it`)
+      for (const line of lines) {
+        const hasQuorum = line.acceptors.length >= (line.quorum ?? 2)
+        assert.ok(
+          hasQuorum || (await isLearned(line)),
+          `slot ${slot} has the quorum that decided it`,
+        )
       }
     }
   }
   assert.ok(looked > 500, `${looked} acceptances`)
 })
 
-/** An answer that came when the instance's span had left. */
-async function isToldApart(of: {
-  readonly gid: number
-  readonly slot: number
-  readonly ballot: string
-  readonly replica: number
-}): Promise<boolean> {
-  const { spans } = value(await archive.client.instance(of.gid, of.slot))
+/**
+ * Has each group decide a new slot, and returns by gid one for which the archive has the responses
+ * of all replicas. An acceptor responds in order, so it owes no response for an earlier slot.
+ */
+async function slotsAnsweredByAll(): Promise<readonly number[]> {
+  const { decided } = await watch.look()
+  await cluster.shardmasters().move(60, 2)
+  await settled()
+  const slots: number[] = []
+  for (const gid of GROUPS) {
+    await until(`a new slot of group ${gid} with all its acceptors`, async () => {
+      const { instances } = value(await archive.client.instances({ gid, limit: PAGE }))
+      for (const line of instances.filter(({ slot }) => slot > decided[gid])) {
+        const told = await Promise.all(cluster.group(gid).map(node => isTold(line, node.replica)))
+        if (told.every(Boolean)) slots[gid] = Math.max(slots[gid] ?? 0, line.slot)
+      }
+      return slots[gid] !== undefined
+    })
+  }
+  return slots
+}
+
+/** In the instance's span, or in a span of its own if the response came when that had left. */
+async function isTold(line: InstanceLine, replica: number): Promise<boolean> {
+  if (line.acceptors.some(({ acceptor }) => acceptor === replica)) return true
+  const { spans } = value(await archive.client.instance(line.gid, line.slot))
   return spans.some(({ name, attributes }) => {
-    const isOf = attributes['shardglass.ballot'] === of.ballot
-    return name === SPAN.accept && isOf && attributes['shardglass.acceptor'] === of.replica
+    const isOf = attributes['shardglass.ballot'] === line.ballot
+    return name === SPAN.accept && isOf && attributes['shardglass.acceptor'] === replica
   })
+}
+
+/** Whether another replica reported the decision before the leader had its own quorum. */
+async function isLearned({ gid, slot, spanId }: InstanceLine): Promise<boolean> {
+  const { spans } = value(await archive.client.instance(gid, slot))
+  return spans.find(span => span.spanId === spanId)?.attributes['shardglass.reason'] === 'learned'
 }
 
 /** What an acceptor made durable. */
