@@ -53,12 +53,14 @@ export async function upgradeUnderLoad(release: Release, seed: number): Promise<
     ({ Clerk }) => new Clerk({ ...place, timeoutMs: GENEROUS_MS }),
   )
   const shardmasters = cluster.shardmasters(GENEROUS_MS)
+  const loads: { stop(): Promise<unknown> }[] = []
   try {
     await reachVersion(cluster, CLUSTER_VERSION[release])
     const transacting = CLUSTER_VERSION[release] >= 2 ? clerks : []
     const transactions = transacting.map((clerk, at) => startTransactions(clerk, `sums-${at}`))
     const writers = clerks.map(clerk => new Writers(clerk, WRITERS))
     const moving = new Moves(shardmasters, random)
+    loads.push(...transactions, ...writers, moving)
     const back = random.between(1, 3)
     const lanes = [0, 1, 2].map(async gid => {
       const names = random.shuffled(cluster.group(gid).map(({ name }) => name))
@@ -67,10 +69,13 @@ export async function upgradeUnderLoad(release: Release, seed: number): Promise<
       for (const name of undone) await changeBuild(cluster, name, root)
       for (const name of undone) await changeBuild(cluster, name)
     })
+    // After a failure, a lane that went on would start nodes when the cluster has been stopped.
+    await Promise.allSettled(lanes)
     await Promise.all(lanes)
     await finish(cluster)
     const moves = await moving.stop()
-    for (const stopAndCheck of transactions) await stopAndCheck()
+    await Promise.all(transactions.map(one => one.stop()))
+    for (const one of transactions) await one.check()
     await featuresProgram(library, place)
     await Promise.all(writers.map(writer => writer.stop()))
     for (const writer of writers) assert.equal(await writer.check(), [])
@@ -88,8 +93,11 @@ export async function upgradeUnderLoad(release: Release, seed: number): Promise<
     const outputs = cluster.nodes.map(({ name, output }) => `${name}:\n${output.slice(-2_000)}`)
     throw new Error(`seed ${seed}: ${cause}\n${outputs.join('\n')}`, { cause })
   } finally {
+    // After a failure the loads still run. Closing their clients ends the calls that they wait for.
+    const stopped = Promise.allSettled(loads.map(load => load.stop()))
     await Promise.all(clerks.map(clerk => clerk.close()))
     await cluster.stop()
+    await stopped
   }
 }
 
@@ -127,8 +135,11 @@ async function refusesToStart(cluster: TestCluster, name: string, root: string):
   assert.match(cluster.node(name).output, /reason=.*newer/)
 }
 
-/** Transactions that add 1 to keys in both groups. Returns what stops them and checks the sums. */
-function startTransactions(clerk: Clerk, prefix: string): () => Promise<void> {
+/** Transactions that add 1 to keys in both groups. After `stop`, `check` compares the sums. */
+function startTransactions(
+  clerk: Clerk,
+  prefix: string,
+): { stop(): Promise<void>; check(): Promise<void> } {
   const adds = Array.from(
     { length: 6 },
     (_, at) => ({ op: 'add', key: `${prefix}/${at}`, amount: 1 }) as const,
@@ -142,10 +153,14 @@ function startTransactions(clerk: Clerk, prefix: string): () => Promise<void> {
     }
   })()
   running.catch(() => undefined) // reported when they are stopped
-  return async () => {
-    isStopping = true
-    await running
-    for (const { key } of adds) assert.is(Number((await clerk.get(key))?.value), committed, key)
+  return {
+    stop: () => {
+      isStopping = true
+      return running
+    },
+    check: async () => {
+      for (const { key } of adds) assert.is(Number((await clerk.get(key))?.value), committed, key)
+    },
   }
 }
 
