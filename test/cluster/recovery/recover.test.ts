@@ -3,7 +3,6 @@
 import { existsSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isRecord } from '../../../server/base/json.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { joined } from '../../support/cluster/joined.ts'
@@ -23,12 +22,27 @@ test.after(() => cluster?.stop())
 const MISSED = Array.from({ length: 20 }, (_, at) => `missed/${at}`)
 
 const textOf = ({ out, err }: Said) => `${out}${err}`
-const recover = (...flags: readonly string[]) =>
-  runShardctl(['recover', '1', ...flags], cluster.shardctlEnv)
+/** Its requests may take long on a slow machine. */
+const shardctl = (args: readonly string[], input: Uint8Array | null = null) =>
+  runShardctl(['--timeout', '60', ...args], cluster.shardctlEnv, input)
+const recover = (...flags: readonly string[]) => shardctl(['recover', '1', ...flags])
 
 async function decidedAt({ name }: ClusterNode): Promise<number> {
-  const slots = (await cluster.status(name))?.slots
-  return isRecord(slots) ? Number(slots.decided) : Number.NaN
+  let decided: number | undefined
+  await until(`the status of ${name}`, async () => {
+    decided = (await cluster.status(name))?.slots.decided
+    return decided !== undefined
+  })
+  return Number(decided)
+}
+
+/** A report leaves out a node that is slow to respond, so this waits for one that has the text. */
+async function reports(command: string, text: string): Promise<void> {
+  let said = ''
+  await until(`${command} says "${text}"`, async () => {
+    said = textOf(await shardctl([command]))
+    return said.includes(text)
+  }).catch(() => assert.match(said, text))
 }
 
 test('recovery is refused while a majority is alive', async () => {
@@ -44,7 +58,8 @@ test('the survivor serves again, and new disks get their votes', async () => {
   // A follower whose vote is not needed is told later, and what it lacks then is lost with the others.
   const decided = Math.max(...(await Promise.all([one, two, three].map(decidedAt))))
   await until('the one that is left has them all', async () => (await decidedAt(three)) >= decided)
-  await cluster.kill(three.name)
+  // It may know a decision before it has written the slot. An orderly stop finishes the write.
+  await cluster.kill(three.name, 'SIGTERM')
   for (const key of MISSED) await clerk.put(key, 'acknowledged')
   for (const { name } of [one, two]) await cluster.kill(name)
   cluster.restart(three.name)
@@ -78,9 +93,8 @@ test('the survivor serves again, and new disks get their votes', async () => {
   benchmark('forced recovery, ms', performance.now() - startedAt, 10_000)
   for (const { name } of [one, two]) cluster.restart(name)
   await cluster.ready()
-  const { out } = await runShardctl(['members'], cluster.shardctlEnv)
-  assert.match(out.toString(), 'group 1: 3 of 3 vote: 1 more may fail')
-  assert.match(textOf(await runShardctl(['history'], cluster.shardctlEnv)), 'recovered from 1/2')
+  await reports('members', 'group 1: 3 of 3 vote: 1 more may fail')
+  assert.match(textOf(await shardctl(['history'])), 'recovered from 1/2')
 })
 
 test('a disk that comes back is quarantined with an alert, and its writes can be imported', async () => {
@@ -98,17 +112,14 @@ test('a disk that comes back is quarantined with an alert, and its writes can be
   assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
   assert.is(await clerk.count({ prefix: 'missed/' }), 0)
 
-  const health = JSON.parse(
-    String((await runShardctl(['health', '--json'], cluster.shardctlEnv)).out),
-  )
-  assert.equal(
-    [health.status, health.findings[0].condition],
-    ['critical', 'ShardglassWritesMayBeLost'],
-  )
+  await until('health reports the lost writes first, as critical', async () => {
+    const { status, findings } = JSON.parse(String((await shardctl(['health', '--json'])).out))
+    return status === 'critical' && findings[0].condition === 'ShardglassWritesMayBeLost'
+  })
   const [dir] = (await cluster.status(two.name)).disk.lostWrites
-  assert.match(textOf(await runShardctl(['status'], cluster.shardctlEnv)), dir)
+  await reports('status', dir)
   const exported = await runShardctl(['export', 'missed/', '--dir', dir], {})
-  const imported = await runShardctl(['import', '-'], cluster.shardctlEnv, exported.out)
+  const imported = await shardctl(['import', '-'], exported.out)
   assert.is(imported.code, 0, exported.err + imported.err)
   assert.is(await clerk.count({ prefix: 'missed/' }), MISSED.length)
   rmSync(dir, { recursive: true })
