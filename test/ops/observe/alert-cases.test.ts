@@ -64,22 +64,14 @@ test('every alert has its case', () => {
 })
 
 if (hasPromtool) {
-  test('every alert fires in its case and not in the neighbouring one', () => {
-    let tried = 0
-    for (const group of ALERT_GROUPS) {
-      for (const stepSeconds of [5, 60]) {
-        const cases = CASES.filter(
-          ({ alert, stepSeconds: own = 5 }) =>
-            own === stepSeconds && group.alerts.some(({ name }) => name === alert),
-        )
-        tried += cases.length
-        if (cases.length === 0) continue
-        const { ok, output } = run(group, cases, stepSeconds)
-        assert.ok(ok, output)
-      }
-    }
-    assert.is(tried, CASES.length)
-  })
+  for (const one of CASES) {
+    test(`${one.alert} fires in its case and not in the neighbouring one`, () => {
+      const group = ALERT_GROUPS.find(({ alerts }) => alerts.some(({ name }) => name === one.alert))
+      assert.ok(group)
+      const { ok, output } = run(group, [one], one.stepSeconds ?? 5)
+      assert.ok(ok, output)
+    })
+  }
 
   test('a case that does not hold is reported', () => {
     const [first] = CASES
