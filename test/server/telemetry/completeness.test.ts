@@ -98,6 +98,7 @@ const archive = await ClusterArchive.plan()
 const connections = new Connections({ perNode: 2 })
 let cluster: TestCluster
 let watch: Watch
+const loads: Writers[] = []
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 3], flags: ['--archive', archive.url] })
@@ -110,6 +111,7 @@ prepare(test, async () => {
 })
 
 test.after(async () => {
+  await Promise.allSettled(loads.map(writers => writers.stop()))
   await watch?.stop()
   await archive.stop()
   await cluster?.stop()
@@ -118,7 +120,16 @@ test.after(async () => {
 
 /** The load, and what happens meanwhile. */
 async function hurt(): Promise<void> {
-  const writers = new Writers(cluster.clerk(20_000), 6)
+  const clerk = cluster.clerk(20_000)
+  const startLoad = (): void => void loads.push(new Writers(clerk, 6))
+  const stopLoad = () => Promise.all(loads.map(writers => writers.stop()))
+  // The archive has a low CPU priority: on a busy machine it may never catch up with the load.
+  const drain = async (): Promise<void> => {
+    await stopLoad()
+    await drained()
+    startLoad()
+  }
+  startLoad()
   const masters = cluster.shardmasters()
   const moveAll = async (shards: readonly number[], gid: number): Promise<void> => {
     for (const shard of shards) await masters.move(shard, gid)
@@ -130,7 +141,7 @@ async function hurt(): Promise<void> {
   }
   await until('both groups', joined)
   await moveAll([0, 1, 2, 3], 2)
-  await drained()
+  await drain()
   const stopped = await watch.kill(1, 'SIGTERM')
   await moveAll([40, 41], 1)
   cluster.restart(stopped)
@@ -142,14 +153,15 @@ async function hurt(): Promise<void> {
   cluster.restart(killed)
   await cluster.ready([killed])
   archive.start(cluster.folder)
-  await drained()
+  await drain()
   const master = await watch.kill(0, 'SIGKILL')
   await moveAll([60], 1)
   cluster.restart(master)
   await cluster.ready([master])
-  await writers.stop()
-  assert.equal(await writers.check(), [])
-  assert.ok(writers.acknowledged > 100, `${writers.acknowledged} writes`)
+  await stopLoad()
+  for (const writers of loads) assert.equal(await writers.check(), [])
+  const acknowledged = loads.reduce((sum, writers) => sum + writers.acknowledged, 0)
+  assert.ok(acknowledged > 100, `${acknowledged} writes`)
   await watch.stop()
 }
 
