@@ -4,7 +4,7 @@
 // archive is down.
 
 import { compareBallots } from '../../paxos/ballot.ts'
-import type { AcceptorTiming, PaxosEvent, ProposalStats } from '../../paxos/event.ts'
+import type { PaxosEvent, ProposalStats } from '../../paxos/event.ts'
 import type { Member } from '../../paxos/message.ts'
 import { ATTR, EVENT } from '../otlp/span-model.ts'
 import type { Acceptances } from './acceptances.ts'
