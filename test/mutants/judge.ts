@@ -121,7 +121,8 @@ async function rewrite(tree: string, file: string, source: string): Promise<void
 }
 
 function runCatcher(tree: string, by: Catcher, scope: Scope): Promise<Run> {
-  const catching = 'test' in by ? { CATCHING_TEST: by.test, CATCHING_SCOPE: scope } : {}
+  const name = 'test' in by ? [by.row, by.test].filter(Boolean).join(' ') : null
+  const catching = name === null ? {} : { CATCHING_TEST: name, CATCHING_SCOPE: scope }
   return runNode(commandOf(by), {
     cwd: tree,
     env: {

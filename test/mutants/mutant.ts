@@ -13,8 +13,11 @@ export type Mutant = {
 }
 
 export type Catcher =
-  /** A test file; one of the tests that fail has this in its name. */
-  | { readonly file: string; readonly test: string }
+  /**
+   * A test file; one of the tests that fail has this in its name. If a table makes many such tests,
+   * `row` selects one by the word that precedes `test` in its name.
+   */
+  | { readonly file: string; readonly test: string; readonly row?: string }
   /** Arguments of `npm run sim`: at least one of the seeds is violated. */
   | { readonly simulation: string }
 

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
-const CASES = 'test/ops/observe/alert-cases.test.ts'
+const CASES = { file: 'test/ops/observe/alert-cases.test.ts', test: 'fires in its case' }
 const SCRAPED = 'test/ops/observe/local-prometheus.test.ts'
 
 export const OBSERVE_MUTANTS: readonly Mutant[] = [
@@ -53,28 +53,28 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/observe/alerts-groups.ts',
     find: 'group:shardglass_failures_survived:min < 0',
     replace: 'group:shardglass_failures_survived:min < -1',
-    by: { file: CASES, test: 'ShardglassQuorumLost' },
+    by: { ...CASES, row: 'ShardglassQuorumLost' },
   },
   {
     name: 'replica-without-a-vote-counted',
     file: 'ops/observe/recording-rules.ts',
     find: '(shardglass_paxos_is_voter or 0 * ',
     replace: '(',
-    by: { file: CASES, test: 'ShardglassQuorumLost' },
+    by: { ...CASES, row: 'ShardglassQuorumLost' },
   },
   {
     name: 'lagging-follower-called-an-owner',
     file: 'ops/observe/alerts-shards.ts',
     find: ' and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1) > 1',
     replace: ') > 1',
-    by: { file: CASES, test: 'ShardglassShardTwoOwners' },
+    by: { ...CASES, row: 'ShardglassShardTwoOwners' },
   },
   {
     name: 'timeouts-no-errors',
     file: 'server/http/traffic.ts',
     find: "  'timeout',\n  'disk-full',",
     replace: "  'disk-full',",
-    by: { file: CASES, test: 'ShardglassErrorBudgetBurnsFast' },
+    by: { ...CASES, row: 'ShardglassErrorBudgetBurnsFast' },
   },
   {
     name: 'spare-group-not-scraped',
@@ -88,14 +88,14 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     file: 'ops/observe/alerts-shards.ts',
     find: '{direction="in"}[1m]',
     replace: '[1m]',
-    by: { file: CASES, test: 'ShardglassHandoffStuck' },
+    by: { ...CASES, row: 'ShardglassHandoffStuck' },
   },
   {
     name: 'long-move-called-stuck',
     file: 'ops/observe/alerts-shards.ts',
     find: '`unless on (cluster) (',
     replace: '`unless on (cluster, group) (',
-    by: { file: CASES, test: 'ShardglassHandoffStuck' },
+    by: { ...CASES, row: 'ShardglassHandoffStuck' },
   },
   {
     name: 'leaving-group-not-scraped',

@@ -57,14 +57,14 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/proposer.ts',
     find: '  reportIfFormer(state, from, message)\n',
     replace: '',
-    by: { file: TOLD, test: "a follower's acceptance" },
+    by: { file: TOLD, test: 'comes after the step-down' },
   },
   {
     name: 'own-write-of-a-former-leader-untold',
     file: 'server/paxos/proposer.ts',
     find: '  reportFormerOwnVotes(state)\n',
     replace: '',
-    by: { file: TOLD, test: "the leader's own acceptance" },
+    by: { file: TOLD, test: 'comes after the step-down' },
   },
   {
     name: 'answer-to-a-displaced-instance-untold',
