@@ -238,6 +238,7 @@ export class PeerChannel {
       socket.destroy()
       return false
     }
+    if (this.to.address !== null) presence.reachedAt = this.to.url
     context.reachability.onMet(peer.from, peer.versions)
     this.openedAt = performance.now()
     this.resetUnanswered()

@@ -19,6 +19,8 @@ export type PeerIdentity = {
   readonly votes?: () => string | undefined
   /** Returns the cluster version that is or will soon be in force. Peers must support it. */
   readonly leastRules: () => number
+  /** This process expects to be reached at the URL that its peers have for its replica id. */
+  readonly isListed?: boolean
 }
 
 /**
@@ -50,6 +52,7 @@ export type PeerHello = {
   /** How often the peer's data directory has been started, or 0 if the peer does not count. */
   readonly count: number
   readonly votes?: string
+  readonly isListed?: boolean
   readonly versions: Versions
 }
 
@@ -127,6 +130,12 @@ function rangeIn(header: PeerHeaders[string]): Range | null {
  */
 export const DUPLICATE_STATUS = 423
 
+/** Rejects another incarnation of a replica while that replica responds at its own URL. */
+export const ID_IN_USE = {
+  status: 409,
+  detail: 'another process with this replica id runs at the address of the replica',
+}
+
 /** The headers by which this process identifies itself, without the token. */
 export function ownHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   const { self, start, cluster, count } = identity
@@ -139,6 +148,7 @@ export function ownHeaders(identity: PeerIdentity, to: Address | null): Record<s
     'shardglass-start': start,
     ...(count === 0 ? {} : { 'shardglass-count': String(count) }),
     ...(votes === undefined ? {} : { 'shardglass-votes': votes }),
+    ...(identity.isListed === true && { 'shardglass-listed': '1' }),
     'shardglass-frames': FRAMES_VERSION,
     ...VERSION_HEADERS,
   }
@@ -207,6 +217,7 @@ function senderOf({ self, leastRules }: PeerIdentity, headers: PeerHeaders): Che
     start: start ?? '',
     count,
     ...(typeof votes === 'string' && { votes }),
+    ...(headers['shardglass-listed'] === '1' && { isListed: true }),
     versions,
   }
 }

@@ -4,6 +4,9 @@
 // rejects the other. A duplicate is reported only if the first process answers a ping sent after
 // the second appeared. Other frames prove nothing: after a normal restart, frames of the ended
 // process may still wait in a socket.
+//
+// Two processes with one replica id but different directories are no danger to Paxos, but would keep
+// displacing each other's connections. The process that was dialled at the replica's URL wins.
 
 import { randomBytes } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
@@ -23,6 +26,12 @@ export type Presence = {
   /** The random start id of the process. */
   readonly start: string
   readonly versions: Versions
+  /** Whether the process expects to be reached at its replica's URL. */
+  readonly isListed: boolean
+  /** The URL at which the process was last dialled; null if it has only connected by itself. */
+  reachedAt: string | null
+  /** The IP address from which the process last connected; null if it has only been dialled. */
+  from: string | null
   readonly links: Set<Connection>
   /** When its last frame arrived, in ms of `performance.now`. */
   heardAt: number
@@ -34,6 +43,8 @@ export type Presence = {
 
 /** The result of pinging a process: it answered, its connections closed, or the ping timed out. */
 export type PresenceAnswer = 'there' | 'gone' | 'silent'
+
+export type Admission = Presence | PresenceAnswer | 'occupied'
 
 export class PeerStarts {
   private readonly present = new Map<number, Presence>()
@@ -50,7 +61,7 @@ export class PeerStarts {
    * within PEER_DUPLICATE_MS. A process that has been silent for longer is presumed dead and
    * replaced.
    */
-  enter({ from: sender, start, versions }: PeerHello): Presence | null {
+  enter({ from: sender, start, versions, isListed = false }: PeerHello): Presence | null {
     const key = addressKey(sender)
     const known = this.present.get(key)
     const heardAt = this.nowMs()
@@ -62,21 +73,36 @@ export class PeerStarts {
       if (heardAt - known.heardAt < PEER_DUPLICATE_MS) return null
     }
     if (known !== undefined) known.isReplaced = true
-    const [links, pendingChecks] = [
-      new Set<Connection>(),
-      new Set<(answer: PresenceAnswer) => void>(),
-    ]
-    const presence = { sender, start, versions, links, heardAt, isReplaced: false, pendingChecks }
+    const presence: Presence = {
+      ...{ sender, start, versions, isListed, heardAt },
+      ...{ reachedAt: null, from: null, isReplaced: false },
+      links: new Set(),
+      pendingChecks: new Set(),
+    }
     this.present.set(key, presence)
     return presence
   }
 
-  /** Like `enter`, but resolves a conflict by pinging the earlier process. */
-  admit(hello: PeerHello, done: (entered: Presence | PresenceAnswer) => void): void {
+  /**
+   * Like `enter`, for a connection that the peer opened, but resolves a conflict by pinging the
+   * earlier process. `url` is the replica's current URL. The result is `occupied` if another
+   * incarnation responds there.
+   */
+  admit(hello: PeerHello, url: string | null, done: (entered: Admission) => void): void {
+    const known = this.presenceOf(hello.from)
+    const isOther = known !== null && known.sender.incarnation !== hello.from.incarnation
+    if (!isOther || url === null || known.reachedAt !== url) return this.admitOnce(hello, done)
+    this.ping(known, answer => {
+      if (answer === 'there') done('occupied')
+      else this.admitOnce(hello, done)
+    })
+  }
+
+  private admitOnce(hello: PeerHello, done: (entered: Admission) => void): void {
     const presence = this.enter(hello)
     if (presence !== null) return done(presence)
     this.checkEarlier(hello.from, answer => {
-      if (answer === 'gone') this.admit(hello, done)
+      if (answer === 'gone') this.admitOnce(hello, done)
       else done(answer)
     })
   }
@@ -101,6 +127,10 @@ export class PeerStarts {
     for (const link of this.present.get(addressKey(peer))?.links ?? []) link.destroy(failure)
   }
 
+  presenceOf(peer: Address): Presence | null {
+    return this.present.get(addressKey(peer)) ?? null
+  }
+
   isConnected(peer: Address): boolean {
     return this.present.has(addressKey(peer))
   }
@@ -109,11 +139,16 @@ export class PeerStarts {
   checkEarlier(duplicate: Sender, done: (answer: PresenceAnswer) => void): void {
     const first = this.present.get(addressKey(duplicate))
     if (first === undefined) return done('gone')
-    const settle = (answer: PresenceAnswer): void => {
-      clearTimeout(timer)
-      if (!first.pendingChecks.delete(settle)) return
+    this.ping(first, answer => {
       if (answer === 'there') this.onDuplicate(duplicate)
       done(answer)
+    })
+  }
+
+  private ping(first: Presence, done: (answer: PresenceAnswer) => void): void {
+    const settle = (answer: PresenceAnswer): void => {
+      clearTimeout(timer)
+      if (first.pendingChecks.delete(settle)) done(answer)
     }
     const timer = setTimeout(settle, PEER_DUPLICATE_PING_MS, 'silent')
     first.pendingChecks.add(settle)

@@ -16,6 +16,7 @@ import {
   checkPeer,
   DUPLICATE_STATUS,
   FRAMES_VERSION,
+  ID_IN_USE,
   ownHeaders,
   type PeerHeaders,
   type PeerHello,
@@ -31,11 +32,14 @@ import { type PeerNote, Reachability, type Refused, refusedNote } from './reacha
 import { admits, NO_START_COUNTS, ROLLED_BACK, type StartCounts } from './rollback-detection.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
-export type { PeerTokens } from './identity.ts'
+export { ID_IN_USE, type PeerTokens } from './identity.ts'
 export { type PeerNote, refusedNote } from './reachability.ts'
 export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'
 
 export type TransportMode = 'channel' | 'post'
+
+/** A peer that connects from the IP address `from`, and does not respond at its replica's `url`. */
+export type Stray = { readonly from: string; readonly url: string }
 
 export type TransportOptions<Request, Reply> = {
   readonly self: Sender
@@ -46,6 +50,8 @@ export type TransportOptions<Request, Reply> = {
   readonly peerTokens: PeerTokens
   /** The cluster version that peers must support (see PeerIdentity); default 0. */
   readonly leastRules?: () => number
+  /** See PeerIdentity; default false. */
+  readonly isListed?: boolean
   readonly mode: TransportMode
   /** The schema of forwarded requests: `shardkvCalls` or `shardmasterCalls`. */
   readonly calls: CallSchema<Request, Reply>
@@ -126,7 +132,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       onDuplicate = ignored,
       onRoundTrip = ignored,
     } = options
-    const { onRolledBack = ignored } = options
+    const { onRolledBack = ignored, isListed = false } = options
     const { self, cluster, peerTokens } = options
     const votes = () => startCounts.witness?.histories()
     const starts = new PeerStarts(peer => {
@@ -136,8 +142,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
-      ...{ startCounts, onRolledBack },
-      identity: { self, start, cluster, peerTokens, leastRules, count: startCounts.count, votes },
+      ...{ startCounts, onRolledBack, isListed },
+      identity: { self, start, cluster, peerTokens, leastRules, count: startCounts.count, votes, isListed },
       reachability: new Reachability(onNote, onRules),
     }
     this.channels = new PeerChannels(this.context, this.calls)
@@ -236,7 +242,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { headers, url } = request
-    const { identity, starts, onNote } = this.context
+    const { identity, starts, onNote, resolve } = this.context
     const isChannel = url === CHANNEL_PATH && headers.upgrade?.toLowerCase() === CHANNEL_PROTOCOL
     if (!isChannel) return this.refuse(socket, 404, 'no such channel')
     if (this.isClosed) return this.refuse(socket, 503, 'stopping')
@@ -249,7 +255,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     if (!speaksFrames(headers)) return refuse(OTHER_FRAMES)
     const onError = () => socket.destroy()
     socket.on('error', onError) // the socket may fail while admission waits for a pong
-    starts.admit(checked, entered => {
+    starts.admit(checked, resolve(checked.from), entered => {
+      if (entered === 'occupied') return refuse(ID_IN_USE)
       if (entered === 'there')
         return this.refuse(
           socket,
@@ -266,6 +273,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
         starts.leave(entered, null)
         return void socket.destroy()
       }
+      entered.from = request.socket.remoteAddress ?? null
       socket.write(switchingProtocols(ownHeaders(identity, checked.from)))
       this.channels.accept(entered, socket, head)
       socket.off('error', onError)
@@ -280,6 +288,19 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** The peers to which this process has dialled a channel. */
   peers(): readonly PeerState[] {
     return this.channels.states()
+  }
+
+  /**
+   * Describes a peer that expects to be reached at its replica's URL, but was not. Null for any
+   * other peer, and when sending by POST, which reaches a peer only at that URL.
+   */
+  strayOf(peer: Sender): Stray | null {
+    const { starts, resolve, mode } = this.context
+    const presence = starts.presenceOf(peer)
+    if (mode === 'post' || presence?.isListed !== true) return null
+    const url = resolve(peer)
+    if (url === null || presence.reachedAt === url) return null
+    return { from: presence.from ?? presence.reachedAt ?? '?', url }
   }
 
   /** The cluster versions that the peer supported at its last contact, or null before the first. */

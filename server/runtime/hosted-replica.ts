@@ -23,7 +23,9 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
+import { withReplacement } from './discovery/join.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
+import { StrayLearners } from './discovery/stray-learners.ts'
 import { defragRoute } from './disk/defrag.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
 import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
@@ -172,18 +174,25 @@ export class HostedReplica<Request, Reply> {
     const { gid, options, calls } = this.parts
     const { peerTokens, peerLines, telemetry } = this.process
     const { incarnation, startCounts } = this.storage
+    const strays = new StrayLearners({
+      strayOf: peer => this.transport.strayOf(peer),
+      voters: () => this.host.status().members,
+      log: this.process.lifecycle.log,
+    })
     return new Transport<Request, Reply | GroupReply>({
       ...peerLines,
       self: { gid, replica: options.replica, incarnation },
       cluster: options.cluster,
       peerTokens,
       leastRules: () => this.core.marked,
+      isListed: (this.parts.found?.formerUrl ?? null) === null,
       mode: options.peerTransport,
       calls,
       startCounts:
         this.disk === null ? startCounts : { ...startCounts, witness: this.disk.witness },
       resolve: address => this.resolve(address),
       onMessage: (from, message) => {
+        if (strays.intercepts(from, message)) return
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
       },
       onCall: (request, done) => this.host.submit(request, done),
@@ -268,7 +277,7 @@ export class HostedReplica<Request, Reply> {
       ownHosts: [new URL(options.advertise).host],
       ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
       status: () => ({
-        ...host.status(),
+        ...withReplacement(host.status(), this.parts.found),
         ...this.diskStatus(),
         peers: transport.peers(),
         ...(this.placement.isDraining && { isDraining: true }),

@@ -13,6 +13,7 @@ import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
 import type { EventSink } from '../telemetry/telemetry.ts'
 import type { Addresses } from './discovery/addresses.ts'
+import type { JoinResult } from './discovery/join.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 
 /** What a node's routes are built from. */
@@ -35,10 +36,8 @@ export type NodeParts<Request, Reply> = {
   /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
   readonly addresses: Addresses
-  /** Whether the node was started with `--join`. */
-  readonly isJoining: boolean
-  /** The replica's address in the configuration, if it joins at a different one. */
-  readonly formerUrl?: string | null
+  /** What --join discovered; null without that flag. */
+  readonly found: JoinResult | null
   readonly createApp: (parts: AppParts<Request, Reply | GroupReply>) => HttpApp
   /** The metrics that only this kind of node has. */
   readonly ownMetrics: (counted: Counted) => OwnSources

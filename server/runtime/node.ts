@@ -85,9 +85,10 @@ export async function startNode<Request, Reply>(
  * directory is opened, because opening it would record an id that may be wrong.
  */
 async function waitIfDuplicate<Request, Reply>(
-  { kind, gid, options, formerUrl: url = null }: NodeParts<Request, Reply>,
+  { kind, gid, options, found }: NodeParts<Request, Reply>,
   { auth, peerTokens, lifecycle: { log, onFatal } }: NodeProcess,
 ): Promise<void> {
+  const url = found?.formerUrl ?? null
   if (url === null) return
   const { cluster, replica } = options
   const identity = { kind, cluster, gid, replica, incarnation: '' }
@@ -102,13 +103,13 @@ async function waitIfDuplicate<Request, Reply>(
  * large. Returns null if nothing was copied.
  */
 async function copyIfNew<Request, Reply>(
-  { options, addresses, isJoining }: NodeParts<Request, Reply>,
+  { options, addresses, found }: NodeParts<Request, Reply>,
   directory: DataDirectory | null,
   { auth, peerTokens, lifecycle: { log, onFatal } }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   dropPart(directory)
-  if (!isJoining && !options.learner && options.machineId === undefined) return null
+  if (found === null && !options.learner && options.machineId === undefined) return null
   const { identity } = directory
   const startupServer = new StartupServer({ auth, onFault: onFatal, options, identity, log })
   const copied = await copyStore({

@@ -72,8 +72,7 @@ export async function startShardkv(
         }),
       ],
       addresses,
-      isJoining: found !== null,
-      formerUrl: found?.formerUrl ?? null,
+      found,
       createApp: ({ counted: { events, nowMicros }, moreRoutes = [], ...parts }) =>
         createShardkvApp({
           ...parts,
@@ -90,7 +89,7 @@ export async function startShardkv(
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
           describe: key => locations.of(key),
-          cluster: () => ({ ...locations.cluster(), sourceOf: shard => machine.sourceOf(shard) }),
+          cluster: () => ({ ...locations.cluster(), identity: addresses.identity, sourceOf: shard => machine.sourceOf(shard) }),
         }),
     },
     lifecycle,

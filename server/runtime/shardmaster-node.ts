@@ -90,8 +90,7 @@ export async function startShardmaster(
         roster.onStep()
       },
       addresses,
-      isJoining: found !== null,
-      formerUrl: found?.formerUrl ?? null,
+      found,
       createApp: parts => {
         const gateway = createShardmasterGateway(parts.gatewayOptions)
         const moreRoutes = [

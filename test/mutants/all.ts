@@ -42,6 +42,7 @@ import { RELEASE_MUTANTS } from './releases.ts'
 import { REPLACING_MUTANTS } from './replacing.ts'
 import { RESTORE_MUTANTS } from './restore.ts'
 import { RULES_MUTANTS } from './rules.ts'
+import { SEAT_MUTANTS } from './seats.ts'
 import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
 import { SIMULATION_MUTANTS } from './simulation.ts'
@@ -63,6 +64,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...READ_MUTANTS,
   ...MEMBER_MUTANTS,
+  ...SEAT_MUTANTS,
   ...SHELL_MUTANTS,
   ...STORE_MUTANTS,
   ...DISK_MUTANTS,

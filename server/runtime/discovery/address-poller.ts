@@ -4,7 +4,7 @@
 // configuration, because its peers may have moved. It also polls every 2 s during handoffs: a group
 // may then adopt no configuration for minutes, and so miss that the other side has moved. That poll
 // goes to one shardmaster only, since each poll costs both ends a new connection, and dozens of
-// them would delay clients.
+// them would delay clients. A configuration without the cluster's identity causes one such poll too.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { BackgroundTask } from '../../process/lifecycle.ts'
@@ -67,7 +67,7 @@ export class AddressPoller {
     const { status, hasMoves, addresses } = this.options
     const mayBeLost = !status().isReady || !addresses.hasConfig
     if (mayBeLost || nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
-    if (hasMoves?.() !== true) return null
+    if (hasMoves?.() !== true && !addresses.mayLackIdentity) return null
     return (await this.fetchFromOne()) ?? (await this.fetchFromMany(nowMs))
   }
 

@@ -18,6 +18,7 @@
 import type { Address } from '../../base/contract.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
+import type { ClusterIdentity } from '../../shardmaster/identity.ts'
 
 export type AddressSources = {
   readonly cluster: string
@@ -46,6 +47,7 @@ export type MemberAddresses = {
   readonly moved: Config['groups']
   /** The replica id of the reporting node, if it is a shardmaster. */
   readonly shardmaster?: number
+  readonly identity?: ClusterIdentity
 }
 
 /** A shardmaster whose base URL in the configuration differs from the one in this node's flags. */
@@ -67,6 +69,7 @@ export class Addresses {
   fallbacks: readonly MovedShardmaster[] = []
   private readonly sources: AddressSources
   private reported: MemberAddresses | null = null
+  private reportedIdentity: ClusterIdentity | undefined
 
   constructor(sources: AddressSources) {
     this.sources = sources
@@ -118,6 +121,20 @@ export class Addresses {
   /** Records another node's report. A report from a lagging node does not replace a newer one. */
   onReport(report: MemberAddresses): void {
     if (this.reported === null || report.config >= this.reported.config) this.reported = report
+    this.reportedIdentity ??= report.identity
+  }
+
+  /**
+   * The cluster's identity. A group that a silent replica keeps below cluster version 4 cannot store
+   * it, and takes it from another node's report.
+   */
+  get identity(): ClusterIdentity | undefined {
+    return this.sources.config()?.identity ?? this.reportedIdentity
+  }
+
+  /** Whether this replica's configuration may be a copy without the identity, as far as it knows. */
+  get mayLackIdentity(): boolean {
+    return this.identity === undefined && this.config > (this.reported?.config ?? 0)
   }
 
   /**
@@ -152,7 +169,9 @@ export class Addresses {
       },
     }
     const { cluster, shardmaster } = this.sources
-    const optional = { shardmaster: { type: 'integer', description: 'its id, if it is one' } }
+    const optional = {
+ shardmaster: { type: 'integer', description: 'its id, if it is one' },
+ identity: { type: 'object', description: 'as in /v1/config' } }
     const schema = {
       type: 'object',
       required: Object.keys(properties),
@@ -172,7 +191,7 @@ export class Addresses {
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
         responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
       },
-      handle: () => jsonResponse({ cluster, ...this.all(), shardmaster }),
+      handle: () => jsonResponse({ cluster, ...this.all(), shardmaster, identity: this.sources.config()?.identity }),
     }
   }
 

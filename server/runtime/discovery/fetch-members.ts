@@ -3,11 +3,12 @@
 
 import { isRecord } from '../../base/json.ts'
 import { callNode, jsonOf } from '../../client/call-node.ts'
-import { decodeMembers } from '../../client/config-decode.ts'
+import { decodeMembers, decodeOrNull } from '../../client/config-decode.ts'
 import type { Answer } from '../../client/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import { TlsError } from '../../client/tls-error.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
+import { identitySchema } from '../../shardmaster/identity.ts'
 import type { MemberAddresses } from './addresses.ts'
 
 export type Caller = { readonly cluster: string; readonly peerTokenFile: string }
@@ -68,5 +69,7 @@ function membersIn(response: Answer, cluster: string): MemberAddresses | string 
   if (other !== cluster) return `belongs to the cluster ${String(other)}`
   const moved = decodeMembers({ groups: value.moved }) ?? {}
   const sender = typeof shardmaster === 'number' ? { shardmaster } : {}
-  return { config: typeof config === 'number' ? config : -1, groups, moved, ...sender }
+  const identity = decodeOrNull(identitySchema, value.identity)
+  const optional = { ...sender, ...(identity && { identity }) }
+  return { config: typeof config === 'number' ? config : -1, groups, moved, ...optional }
 }

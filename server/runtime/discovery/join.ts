@@ -2,10 +2,14 @@
 // that URL. It saves them in its data directory, because the URL may be dead at the next start.
 // Once the node votes, it registers its own address (register-address.ts), which lets one machine
 // replace another.
+//
+// The flags stay, but the order to replace a replica acts once. If the saved addresses show that the
+// seat has changed hands since this directory last ran, the node does not claim the seat again.
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { ReplicaStatus } from '../../base/contract.ts'
 import { isRecord } from '../../base/json.ts'
 import { decodeMembers } from '../../client/config-decode.ts'
 import { Refusal } from '../../process/lifecycle.ts'
@@ -30,8 +34,10 @@ export type JoinResult = {
   readonly flags: readonly string[]
   /** The addresses as the cluster knows them. */
   readonly groups: Groups
-  /** This replica's address in the cluster's view, if that differs from its actual one. */
+  /** The address in the cluster's view that this node sets out to replace by its own, or null. */
   readonly formerUrl: string | null
+  /** The address to which this directory has lost its seat, or null. */
+  readonly replacedBy: string | null
 }
 
 /** Polls until a node lists this replica, or the timeout passes. Throws a Refusal. */
@@ -75,11 +81,33 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
     )
   }
   const flags = ['--replica', String(replica), '--peers', withIds(servers.with(replica, url))]
+  const other = listed === replica ? null : (servers[replica] ?? null)
+  const before = saved?.[String(gid)]?.[replica]
+  const isReplaced = other !== null && before !== undefined && !isSameAddress(before, other)
+  if (isReplaced) log('error', replacedText(other), { event: 'replicaReplaced' })
   return {
     flags: gid === 0 ? flags : [...flags, '--shardmasters', withIds(found['0'] ?? [])],
     groups: found,
-    formerUrl: listed === replica ? null : (servers[replica] ?? null),
+    formerUrl: isReplaced ? null : other,
+    replacedBy: isReplaced ? other : null,
   }
+}
+
+function replacedText(url: string): string {
+  return (
+    `this replica was replaced by the one at ${url}: stop this node, or start it with an empty ` +
+    'data directory to replace that one'
+  )
+}
+
+/** Adds the reason to the status of a replica that was replaced, and so cannot become ready. */
+export function withReplacement<Status extends ReplicaStatus>(
+  status: Status,
+  found: JoinResult | null,
+): Status {
+  const url = found?.replacedBy ?? null
+  if (url === null || status.isReady) return status
+  return { ...status, machine: { ...status.machine, problem: replacedText(url) } }
 }
 
 /**

@@ -1,10 +1,14 @@
 // Has the shardmasters record this replica's address in a configuration. A replica that was started
 // with `--join` may be at an address that no other node knows. Registration waits until the replica
 // is a voter: the group does not depend on a learner, which may also have been started by mistake.
+//
+// An outdated directory also takes itself for a voter. So a replica overwrites any address but the
+// one that it set out to replace only while it is ready, which proves that it still votes.
 
 import type { PeerCaller } from '../../base/backend.ts'
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { GroupReply } from '../../base/machine.ts'
+import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { placesOf } from '../../shardmaster/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
@@ -25,13 +29,24 @@ export type RegistrationOptions = {
 
 const RETRY_MS = 200
 const REFUSED_MS = 10_000
+const TAKEN_MS = 2_000
 const ATTEMPT_MS = 2_000
 
 /** Retries until the configuration has this replica's address. */
 export function startAddressRegistration(registration: RegistrationOptions): { stop(): void } {
   const { gid, log, options, node, found } = registration
-  saveMembers(options.data, found.groups)
-  const { advertise: url } = options
+  const { advertise: url, replica } = options
+  // Once this directory has held the seat, the saved addresses must keep saying so (join.ts).
+  const seated = { ...found.groups, [gid]: found.groups[gid]?.with(replica, url) ?? [] }
+  saveMembers(options.data, found.replacedBy === null ? found.groups : seated)
+  const onRegistered = (): void => {
+    log('info', 'address is registered', { gid, url })
+    try {
+      saveMembers(options.data, seated)
+    } catch (error) {
+      log('warn', 'failed to save the addresses', { error: describe(error) })
+    }
+  }
   let timer: NodeJS.Timeout | null = null
   let isStopped = false
   let number = 0
@@ -45,7 +60,11 @@ export function startAddressRegistration(registration: RegistrationOptions): { s
     const reply = await register(registration, number)
     if (isStopped) return
     if (reply?.type === 'known') return
-    if (reply?.type === 'config') return log('info', 'address is registered', { gid, url })
+    if (reply?.type === 'config') return onRegistered()
+    if (reply?.type === 'taken') {
+      timer = setTimeout(() => void attempt(), TAKEN_MS)
+      return
+    }
     if (reply !== null) number += 1
     const isRefused = reply?.type === 'refused'
     if (isRefused && reply.detail !== refusal) {
@@ -67,8 +86,11 @@ function isVoter({ role }: Pick<ReplicaStatus, 'role'>): boolean {
   return role !== 'forming' && role !== 'stranger'
 }
 
-/** The shardmasters' reply, or `known` if the address needs no change. */
-type Outcome = ShardmasterReply | GroupReply | { readonly type: 'known' }
+/**
+ * The shardmasters' reply, `known` if the address needs no change, or `taken` if this replica may not
+ * change it now.
+ */
+type Outcome = ShardmasterReply | GroupReply | { readonly type: 'known' | 'taken' }
 
 /**
  * Makes one attempt to register the address. Returns null if no leader responded. `acked` is the
@@ -83,6 +105,9 @@ async function register(registration: RegistrationOptions, acked: number): Promi
   const servers = placesOf(config, gid) ?? found.groups[String(gid)] ?? []
   // A replica that was removed must not add itself back.
   if (!servers[replica] || servers[replica] === url) return { type: 'known' }
+  const status = node.status()
+  const isProven = status.isReady && isVoter(status)
+  if (servers[replica] !== found.formerUrl && !isProven) return { type: 'taken' }
   return await callLeader(registration, {
     type: 'change',
     change: { op: 'address', gid, servers: servers.with(replica, url) },

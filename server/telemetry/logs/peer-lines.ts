@@ -5,7 +5,7 @@
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import { TLS_PREFIX } from '../../client/tls-error.ts'
-import type { PeerNote } from '../../network/transport.ts'
+import { ID_IN_USE, type PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'
 import { RepeatFilter } from './repeat-filter.ts'
@@ -73,6 +73,9 @@ const ADDRESSES = 'check the addresses in --peers and --shardmasters'
 function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
   const fields = { peer: says, ...(from === null ? {} : { from }) }
   if (detail.startsWith(TLS_PREFIX)) return error('rejected a node', { ...fields, reason: detail })
+  if (detail === ID_IN_USE.detail) {
+    return error('rejected a stray process: its replica runs at another address', fields)
+  }
   switch (status) {
     case 401:
       return error(`rejected a node with a different peer token: ${SAME_TOKEN}`, fields)
@@ -99,6 +102,9 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
   const fields = { url, ...(peer === null ? {} : { wanted: nameOf(peer) }) }
   if (detail.startsWith(TLS_PREFIX)) {
     return error('cannot connect to a peer', { ...fields, reason: detail })
+  }
+  if (detail === ID_IN_USE.detail) {
+    return error('another process runs as this replica, at its configured address: stop this one', fields)
   }
   switch (status) {
     case 410: // this process exits and logs the reason itself

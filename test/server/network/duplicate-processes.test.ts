@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import type { Message, Sender } from '../../../server/base/contract.ts'
 import { PEER_DUPLICATE_MS, PEER_DUPLICATE_PING_MS } from '../../../server/base/limits.ts'
 import type { PeerHello } from '../../../server/network/identity.ts'
+import { StrayLearners } from '../../../server/runtime/discovery/stray-learners.ts'
 import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
 import {
   introduce,
@@ -166,6 +167,7 @@ test("a replica that hears a peer's former process does not take itself for a du
   a.urls.set('1/1', former.url)
   a.transport.send([former.self], beat(1))
   await until(() => former.received.length === 1, 'the former life')
+  a.urls.delete('1/1') // the process at the replica's address would keep its place
   const next = await dialRaw(a, former.self)
   former.transport.send([a.self], beat(2))
   await until(() => a.transport.counters.failures.twin === 1, 'its last words')
@@ -187,6 +189,77 @@ test("a duplicate at the original's address is sent nothing while the original r
   await until(() => told.length > 0, 'the copy')
   assert.equal(told[0], b.self)
   assert.equal(decidedOf(copy), [])
+})
+
+/** Replica 0, which has dialled replica 1, and another incarnation of replica 1 elsewhere. */
+async function withStray() {
+  const notes = []
+  const a = await start({ replica: 0, onNote: note => notes.push(note) })
+  const rightful = await start({ replica: 1, isListed: true })
+  const stray = await start({ replica: 1, incarnation: 'bb', isListed: true })
+  introduce(a, rightful)
+  stray.urls.set('1/0', a.url)
+  a.transport.send([rightful.self], beat(0))
+  await until(() => rightful.received.length === 1, 'the dial')
+  return { a, rightful, stray, notes }
+}
+
+function untilHeard(a: PeerNode, sender: PeerNode): Promise<void> {
+  return until(() => {
+    sender.transport.send([a.self], beat(9))
+    return a.received.some(({ from }) => from.incarnation === sender.self.incarnation)
+  }, `a message from ${sender.self.incarnation}`)
+}
+
+test("another incarnation does not displace the process at the replica's address", async () => {
+  const { a, rightful, stray, notes } = await withStray()
+  stray.transport.send([a.self], beat(1))
+  await until(() => notes.length > 0, 'the rejection')
+  assert.equal([notes[0].type, notes[0].status, notes[0].from], ['peerRefused', 409, '127.0.0.1'])
+  rightful.transport.send([a.self], beat(2))
+  await until(() => a.received.length > 0, 'the rightful process')
+  assert.equal([decidedOf(a), a.transport.counters.failures.twin], [[2], 0])
+})
+
+test('another incarnation is admitted once the address of the replica has changed', async () => {
+  const { a, stray } = await withStray()
+  a.urls.set('1/1', stray.url)
+  await untilHeard(a, stray)
+})
+
+test("a learner's progress counts only if the learner is reached at its replica's address", async () => {
+  const { a, rightful, stray } = await withStray()
+  const lines = []
+  let [now, voters] = [0, [rightful.self]]
+  const strays = new StrayLearners({
+    strayOf: peer => a.transport.strayOf(peer),
+    voters: () => voters,
+    log: (_level, _text, fields) => lines.push(fields),
+    nowMs: () => now,
+  })
+  const isIgnored = () => strays.intercepts(stray.self, { type: 'heartbeatReply' })
+  await rightful.kill()
+  await untilHeard(a, stray)
+  assert.equal([isIgnored(), isIgnored(), lines], [true, true, []])
+  now += 5_000
+  assert.equal([isIgnored(), isIgnored()], [true, true])
+  const named = { peer: '1/1', incarnation: 'bb', from: '127.0.0.1', url: rightful.url }
+  assert.equal(lines, [{ event: 'strayLearner', ...named }])
+  voters = [stray.self]
+  assert.is(isIgnored(), false, 'a voter is heard from anywhere')
+  voters = []
+  a.urls.set('1/1', stray.url)
+  a.transport.meet([stray.self])
+  await until(() => !isIgnored(), 'the corrected address')
+})
+
+test("a learner's machine arrives with its heartbeat reply", async () => {
+  const [a, b] = [await start({ replica: 0 }), await start({ replica: 1 })]
+  introduce(a, b)
+  const reply = { ...beat(1), type: 'heartbeatReply', applied: 1, machine: '0123456789abcdef' }
+  b.transport.send([a.self], reply)
+  await until(() => a.received.length === 1, 'the reply')
+  assert.equal(a.received[0].message, reply)
 })
 
 test.run()

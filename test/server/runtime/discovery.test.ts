@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AddressPoller } from '../../../server/runtime/discovery/address-poller.ts'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
-import { findGroup } from '../../../server/runtime/discovery/join.ts'
+import { findGroup, saveMembers } from '../../../server/runtime/discovery/join.ts'
 import { joinOptions, shardkvOptions } from '../../../server/runtime/options.ts'
 import { type Said, type ScriptedNode, scriptedNode } from '../client/scripted-node.ts'
 
@@ -99,6 +99,58 @@ test('--join finds each shardmaster under its own id', async () => {
   const { flags } = await findGroup(1, joinOptions('shardkv', argv)!, () => undefined)
   const { shardmasters, peers } = shardkvOptions([...argv, ...flags])
   assert.equal({ 0: shardmasters, 1: peers }, groups)
+})
+
+test('a node whose configuration has no identity asks a shardmaster for it, once', async () => {
+  const identity = { id: '0123456789abcdef', bornAt: 5 }
+  for (const told of [identity, undefined]) {
+    const given = { gid: 1, shardmasters: [nodes[0].url], peers: [], cluster: 'test' }
+    const addresses = new Addresses({ ...given, config: () => ({ num: 1, groups: {} }) })
+    const poller = new AddressPoller({ caller, addresses, status: () => ({ isReady: true }) }, 0)
+    const body = JSON.stringify({ config: 1, groups: {}, identity: told })
+    nodes[0].answer = () => ({ status: 200, body })
+    for (const ms of [2_000, 4_000]) await poller.poll(ms)
+    assert.equal([addresses.identity, nodes[0].got.splice(0).length], [told, 1])
+  }
+})
+
+const [OWN, FIRST, NEXT] = [1, 2, 3].map(port => `http://127.0.0.1:${port}`)
+/** The replica's address as saved in the directory and as listed now, and what the node concludes. */
+const CLAIMS = {
+  'an empty directory claims the seat': [null, FIRST, { formerUrl: FIRST }],
+  'an unfinished replacement goes on': [FIRST, FIRST, { formerUrl: FIRST }],
+  'the holder of the seat claims nothing': [FIRST, OWN, {}],
+  'a directory that was replaced does not claim the seat again': [OWN, NEXT, { replacedBy: NEXT }],
+  'nor does one that another replacement has overtaken': [FIRST, NEXT, { replacedBy: NEXT }],
+}
+
+for (const [name, [saved, listed, expected]] of Object.entries(CLAIMS)) {
+  test(`--join with --replica: ${name}`, async () => {
+    const data = mkdtempSync(join(folder, 'data-'))
+    const groupsWith = url => ({ 0: [nodes[0].url], 1: [url] })
+    if (saved !== null) saveMembers(data, groupsWith(saved))
+    const body = JSON.stringify({ config: 5, groups: groupsWith(listed) })
+    nodes[0].answer = () => ({ status: 200, body })
+    const argv = [
+      ...['--cluster', 'test', '--gid', '1', '--replica', '0', '--listen', '127.0.0.1:1'],
+      ...['--join', nodes[0].url, '--data', data, '--peer-token-file', caller.peerTokenFile],
+    ]
+    const { formerUrl, replacedBy } = await findGroup(1, joinOptions('shardkv', argv), () => {})
+    assert.equal({ formerUrl, replacedBy }, { formerUrl: null, replacedBy: null, ...expected })
+  })
+}
+
+test('a node under an agent may have gaps in --peers, and may not use --join', () => {
+  const argv = [
+    ...['--cluster', 'test', '--gid', '1', '--replica', '2', '--listen', '127.0.0.1:1'],
+    ...['--peers', `0=${FIRST},2=${OWN}`, '--shardmasters', NEXT, '--storage', 'memory'],
+    ...['--tokens-file', 't', '--peer-token-file', caller.peerTokenFile],
+  ]
+  const managed = [...argv, '--machine-id', '0123456789abcdef']
+  assert.equal(shardkvOptions(managed).peers, [FIRST, '', OWN])
+  assert.throws(() => shardkvOptions(argv), /without a gap/)
+  assert.throws(() => shardkvOptions([...managed, '--join', NEXT]), /excludes --join/)
+  assert.throws(() => shardkvOptions([...argv, '--machine-id', 'box-1']), /16 hex digits/)
 })
 
 test.run()

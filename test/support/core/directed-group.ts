@@ -36,8 +36,14 @@ export class AppendMachine implements Machine<string, AppendReply> {
   readonly ranBy: number[] = []
   private readonly wanted: () => readonly number[] | null
 
-  constructor(wanted: () => readonly number[] | null = () => null) {
+  readonly seats: () => readonly string[] | null
+
+  constructor(
+    wanted: () => readonly number[] | null = () => null,
+    seats: () => readonly string[] | null = () => null,
+  ) {
     this.wanted = wanted
+    this.seats = seats
   }
 
   replicas(): readonly number[] | null {
@@ -131,6 +137,10 @@ export class DirectedGroup {
   private nextId = 1
   /** Who is to vote: noticed with the next command. */
   wanted: readonly number[] | null = null
+  /** The machine of each seat, noticed likewise. */
+  seats: readonly string[] | null = null
+  /** Options of replicas under an agent, from their next start on. */
+  readonly managed = new Map<number, { machineId?: string; isLearner?: boolean }>()
 
   constructor(count: number, settings: Partial<Settings> = {}, rules: readonly Rules[] = RULES) {
     this.count = count
@@ -168,7 +178,7 @@ export class DirectedGroup {
     store: TinyStore,
     how: { readonly isForcedRecovery?: boolean; readonly copied?: CopiedFrom } = {},
   ): Life {
-    const machine = new AppendMachine(() => this.wanted)
+    const machine = new AppendMachine(() => this.wanted, () => this.seats)
     const micros = (this.lives[replica]?.micros ?? 0) + 1_000_000
     const core = createReplica({
       gid: 1,
@@ -181,6 +191,7 @@ export class DirectedGroup {
       nowMicros: micros,
       machine,
       rules: this.older.has(replica) ? [RULES[0]] : this.rules,
+      ...this.managed.get(replica),
       ...how,
     })
     const { length } = records

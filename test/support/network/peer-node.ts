@@ -41,6 +41,7 @@ export type PeerNodeOptions = {
   readonly port?: number
   readonly onRoundTrip?: (peer: Address, micros: number) => void
   readonly start?: string
+  readonly isListed?: boolean
   readonly leastRules?: () => number
   readonly onRules?: (peer: Address, rules: Range) => void
   readonly onDuplicate?: (peer: Sender | null) => void

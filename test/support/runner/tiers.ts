@@ -48,6 +48,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/recovery/bad-disks.test',
     '/recovery/lost-disks.test',
     '/cluster/new-machines.test',
+    '/cluster/old-machines.test',
     '/recovery/recover-shardmasters.test',
     '/simulation/', // .ci/run simulates 120 seeds itself
   ],
