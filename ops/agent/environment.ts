@@ -12,7 +12,9 @@ export function readAgentEnv(folder: string, machine: MachineFile): MachineEnv {
   const { settings, warnings } = readEnvFile(join(folder, FILES.env), PROCESS_VARIABLES)
   const surroundings = { machine, id: '', shardmasters: [] }
   const programs = [
-    ...[0, 1].map(gid => replicaProgram(surroundings, { gid, replica: 0, peers: [] })),
+    ...[0, 1].map(gid =>
+      replicaProgram(surroundings, { gid, replica: 0, peers: [], isLearner: true }),
+    ),
     ...SERVICES.map(service => serviceProgram(surroundings, service)),
   ]
   const overridden = settings.flatMap(({ name, place }) => {

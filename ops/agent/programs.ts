@@ -11,7 +11,7 @@ import { FILES, type MachineFile } from './folder.ts'
 /** A subcommand of `shardglass` with its flags. */
 export type Program = {
   readonly command: string
-  readonly flags: Readonly<Record<string, string | number>>
+  readonly flags: Readonly<Record<string, string | number | true>>
 }
 
 /** `shardmasters`: base URLs by replica id. */
@@ -35,13 +35,19 @@ export function listenAddress(
 
 export function replicaProgram(
   { machine, id, shardmasters }: Surroundings,
-  { gid, replica, peers }: Pick<PlannedReplica, 'gid' | 'replica' | 'peers'>,
+  {
+    gid,
+    replica,
+    peers,
+    isLearner,
+  }: Pick<PlannedReplica, 'gid' | 'replica' | 'peers' | 'isLearner'>,
 ): Program {
   const name = replicaName(gid)
   const flags = {
     cluster: machine.cluster,
     name: `${name}-${machine.name.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX),
     'machine-id': id,
+    ...(isLearner && ({ learner: true } as const)),
     replica,
     peers: withIds(peers),
     advertise: urlAt(machine, gid),
@@ -68,7 +74,12 @@ export function serviceProgram({ machine, shardmasters }: Surroundings, service:
 }
 
 export function argumentsOf({ command, flags }: Program): readonly string[] {
-  return [command, ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, `${value}`])]
+  return [
+    command,
+    ...Object.entries(flags).flatMap(([name, value]) =>
+      value === true ? [`--${name}`] : [`--${name}`, `${value}`],
+    ),
+  ]
 }
 
 function commonFlags(machine: MachineFile, listener: Listener, name: string): Program['flags'] {

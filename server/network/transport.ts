@@ -143,7 +143,16 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
       ...{ startCounts, onRolledBack, isListed },
-      identity: { self, start, cluster, peerTokens, leastRules, count: startCounts.count, votes, isListed },
+      identity: {
+        self,
+        start,
+        cluster,
+        peerTokens,
+        leastRules,
+        count: startCounts.count,
+        votes,
+        isListed,
+      },
       reachability: new Reachability(onNote, onRules),
     }
     this.channels = new PeerChannels(this.context, this.calls)

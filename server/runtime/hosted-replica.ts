@@ -75,7 +75,8 @@ export class HostedReplica<Request, Reply> {
       self: { replica, incarnation },
       peers: idsIn(options.peers),
       machineId: options.machineId,
-      isLearner: options.learner,
+      // A group that begins empty needs a bootstrap, whatever its agent has passed.
+      isLearner: options.learner && !('beginEmpty' in options && options.beginEmpty),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,

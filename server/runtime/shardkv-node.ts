@@ -89,7 +89,11 @@ export async function startShardkv(
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
           describe: key => locations.of(key),
-          cluster: () => ({ ...locations.cluster(), identity: addresses.identity, sourceOf: shard => machine.sourceOf(shard) }),
+          cluster: () => ({
+            ...locations.cluster(),
+            identity: addresses.identity,
+            sourceOf: shard => machine.sourceOf(shard),
+          }),
         }),
     },
     lifecycle,

@@ -24,7 +24,7 @@ export const SEAT_MUTANTS: readonly Mutant[] = [
     file: PROMOTION,
     find: '&& hasSeat(state, replica, learner)',
     replace: '',
-    by: promoted('on another machine never joins the voters'),
+    by: promoted('a learner '),
   },
   {
     name: 'seat-learner-bootstraps',

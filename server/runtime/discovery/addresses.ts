@@ -170,8 +170,9 @@ export class Addresses {
     }
     const { cluster, shardmaster } = this.sources
     const optional = {
- shardmaster: { type: 'integer', description: 'its id, if it is one' },
- identity: { type: 'object', description: 'as in /v1/config' } }
+      shardmaster: { type: 'integer', description: 'its id, if it is one' },
+      identity: { type: 'object', description: 'as in /v1/config' },
+    }
     const schema = {
       type: 'object',
       required: Object.keys(properties),
@@ -191,7 +192,13 @@ export class Addresses {
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
         responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
       },
-      handle: () => jsonResponse({ cluster, ...this.all(), shardmaster, identity: this.sources.config()?.identity }),
+      handle: () =>
+        jsonResponse({
+          cluster,
+          ...this.all(),
+          shardmaster,
+          identity: this.sources.config()?.identity,
+        }),
     }
   }
 

@@ -41,7 +41,12 @@ export class StrayLearners {
       this.strays.set(replica, { incarnation, reportAt: nowMs() + REPORT_AFTER_MS })
     } else if (nowMs() >= known.reportAt) {
       known.reportAt = Number.POSITIVE_INFINITY
-      log('error', TEXT, { event: 'strayLearner', peer: `${gid}/${replica}`, incarnation, ...stray })
+      log('error', TEXT, {
+        event: 'strayLearner',
+        peer: `${gid}/${replica}`,
+        incarnation,
+        ...stray,
+      })
     }
     return true
   }

@@ -43,6 +43,8 @@ export type PlannedReplica = Pick<AssignedReplica, 'gid' | 'replica' | 'since'> 
   readonly peers: readonly string[]
   /** Whether its directory must be created first. */
   readonly isNew: boolean
+  /** Whether it was added to an existing group, and so must never bootstrap one. */
+  readonly isLearner: boolean
 }
 
 /** To be carried out in the order of its fields, after ending every process that it does not list. */
@@ -116,7 +118,8 @@ export function planMachine<D extends Directory>(
     const { gid, replica, since, order } = entry
     const isNew = !directories.some(directory => belongsTo(directory, entry, state))
     if (order !== 'run' || (isNew && !mayCreate)) return []
-    return [{ gid, replica, since, isNew, peers: peersOf(state, entry, address) }]
+    const isLearner = since > 0 && entry.founders === null
+    return [{ gid, replica, since, isNew, isLearner, peers: peersOf(state, entry, address) }]
   })
   // A directory without an order stays where it is, unless another replica needs its place.
   const mustLeave = (directory: D): boolean => {

@@ -104,7 +104,10 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
     return error('cannot connect to a peer', { ...fields, reason: detail })
   }
   if (detail === ID_IN_USE.detail) {
-    return error('another process runs as this replica, at its configured address: stop this one', fields)
+    return error(
+      'another process runs as this replica, at its configured address: stop this one',
+      fields,
+    )
   }
   switch (status) {
     case 410: // this process exits and logs the reason itself

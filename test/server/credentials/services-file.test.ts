@@ -78,7 +78,10 @@ test("the dashboard's open sessions query the archive at its new address", async
     await clients.of('token').archive.status()
   }
   await clients.close()
-  assert.equal(archives.map(({ asked }) => asked.length), [1, 1])
+  assert.equal(
+    archives.map(({ asked }) => asked.length),
+    [1, 1],
+  )
 })
 
 test.run()

@@ -7,8 +7,8 @@ import * as assert from 'uvu/assert'
 import type { Message, Sender } from '../../../server/base/contract.ts'
 import { PEER_DUPLICATE_MS, PEER_DUPLICATE_PING_MS } from '../../../server/base/limits.ts'
 import type { PeerHello } from '../../../server/network/identity.ts'
-import { StrayLearners } from '../../../server/runtime/discovery/stray-learners.ts'
 import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
+import { StrayLearners } from '../../../server/runtime/discovery/stray-learners.ts'
 import {
   introduce,
   type PeerNode,

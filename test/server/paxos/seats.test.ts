@@ -71,7 +71,10 @@ test('a voter that was replaced does not get its vote back with its old director
   group.lives[2] = old
   group.pass(3_000)
   assert.equal([old.machine.log, votes(group, 2)], ['xy', false])
-  assert.equal(refusals(group).map(({ machine }) => machine), [WRONG])
+  assert.equal(
+    refusals(group).map(({ machine }) => machine),
+    [WRONG],
+  )
 })
 
 for (const learners of [[], [0], [1, 2]]) {

@@ -178,7 +178,10 @@ export class DirectedGroup {
     store: TinyStore,
     how: { readonly isForcedRecovery?: boolean; readonly copied?: CopiedFrom } = {},
   ): Life {
-    const machine = new AppendMachine(() => this.wanted, () => this.seats)
+    const machine = new AppendMachine(
+      () => this.wanted,
+      () => this.seats,
+    )
     const micros = (this.lives[replica]?.micros ?? 0) + 1_000_000
     const core = createReplica({
       gid: 1,

@@ -51,7 +51,9 @@ const touched = ({ setAside, remove, keep }) => [...setAside, ...remove, ...keep
 test('a first start creates its replicas without admission, once', () => {
   const fresh = initialState(ID, FIRST)
   const first = plan(fresh, [], false)
-  assert.equal(first.replicas, [{ gid: 1, replica: 0, since: 0, isNew: true, peers: urls(4201) }])
+  assert.equal(first.replicas, [
+    { gid: 1, replica: 0, since: 0, isNew: true, isLearner: false, peers: urls(4201) },
+  ])
   assert.equal(first.services, ['archive'])
   const founded = withPlanDone(fresh, first)
   assert.equal(started(founded, [directory({ since: 0 })], false), [{ gid: 1, isNew: false }])
@@ -92,7 +94,9 @@ test('absence is never an order', () => {
     directory({ isSetAside: true, since: 1 }),
   ])
   assert.equal(touched(next), [])
-  assert.equal(next.replicas, [{ gid: 1, replica: 0, since: 5, isNew: false, peers: urls(4201) }])
+  assert.equal(next.replicas, [
+    { gid: 1, replica: 0, since: 5, isNew: false, isLearner: true, peers: urls(4201) },
+  ])
   const replaced = withOrders(state, assigned([entry({ since: 6 })], { epoch: 1, revision: 11 }))
   assert.equal(replaced.unlisted, [])
 })
