@@ -1,7 +1,7 @@
 // `shardctl machine decommission`: previews the moves, gives the order, and waits for retirement.
 
 import { escaped } from '../../server/process/log.ts'
-import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
+import { type FleetView, isSilent } from '../../server/shardmaster/fleet/view.ts'
 import { confirm } from './confirmation.ts'
 import {
   followController,
@@ -23,7 +23,8 @@ export async function decommission(
   const { shardmasters, isJson } = session
   if (flags.undo && flags.wait) throw new UsageError('give --undo or --wait, not both')
   const timeout = new WaitTimeout(flags.waitSeconds)
-  const { name, state } = machineNamed(await managedFleet(session), text)
+  const machine = machineNamed(await managedFleet(session), text)
+  const { name, state } = machine
   const isPreview = flags.plan === true
   if (flags.undo === true) {
     const undo = { op: 'recommission', name } as const
@@ -42,7 +43,10 @@ export async function decommission(
   const result = await shardmasters.changeMachines(action)
   session.hasChanged = true
   if (isJson) showResult(session, result)
-  else say(escaped(`keep ${name} running until it is retired; until then, --undo keeps it`))
+  else {
+    const advice = isSilent(machine) ? '' : 'keep it running, and '
+    say(escaped(`until ${name} is retired, ${advice}--undo takes the order back`))
+  }
   return flags.wait === true ? waitForRetirement(session, name, timeout) : CODE.ok
 }
 

@@ -98,4 +98,11 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     replace: 'false',
     by: { file: 'test/server/shardkv/recovery/across-rebuild.test.ts', test: 'stays suspended' },
   },
+  {
+    name: 'cluster-recovery-loses-more-than-previewed',
+    file: 'ops/recovery/cluster-recovery.ts',
+    find: 'if (more.length > 0)',
+    replace: 'if (more.length < 0)',
+    by: { file: 'test/ops/recovery/cluster-recovery.test.ts', test: 'the preview has not named' },
+  },
 ]

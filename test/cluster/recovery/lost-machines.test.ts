@@ -19,7 +19,6 @@ test.after(() => cluster?.stop())
 async function shardctl(code: number, ...args: string[]): Promise<string> {
   const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
   const text = `${said.out}${said.err}`
-  if (process.env.CTL_SHOW) console.error(`$ ${args.join(' ')}\n${text}`)
   assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
   return text
 }
@@ -77,7 +76,7 @@ test('one recover brings the cluster back from one machine', async () => {
 
 test('a decommission can be undone until the machine is retired', async () => {
   for (const number of [4, 5]) {
-    await cluster.shardglass('add', cluster.host(number), '--spare')
+    await cluster.shardglass('add', '--machines', cluster.host(number), '--spare')
     cluster.start(number)
   }
   await cluster.untilFleet('both are admitted', ({ machines }) => machines.length === 5)
