@@ -94,7 +94,8 @@ test('a record that is ahead shows a loss even without a rebuild, and pauses the
   assert.is(masters.view().pausedBy, 'the recovery of the shardmasters')
   assert.match(masters.view().history[0].reason, 'machine m1 has restored its record')
   // A change of the outdated record must not make it win over the agent's.
-  masters.act({ op: 'decommission', name: 'm2' })
+  masters.pass(2_000).act({ op: 'decommission', name: 'm2' })
+  assert.is(masters.recordOf(second).state, 'decommissioning')
   second.report(masters)
   assert.equal(entriesOf(second.record), entriesOf(lost.recordOf(second)))
   assert.is(second.record.replicas.length, 1)
