@@ -48,6 +48,12 @@ export class Faults {
     return true
   }
 
+  /** It runs what it last had, until it hears from the shardmasters. */
+  bootCutOff(machine: Machine): Promise<void> {
+    machine.switchOn()
+    return this.cutOff(machine)
+  }
+
   /** Sleeps for between two multiples of `repair after`. */
   wait(min: number, max: number): Promise<void> {
     const { time, options } = this.site

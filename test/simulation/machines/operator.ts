@@ -3,8 +3,10 @@
 
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { editMembers, type MemberEdit } from '../../../server/shardmaster/member-changes.ts'
 import { Random } from '../../support/random.ts'
 import type { Faults } from './faults.ts'
+import { presentGids } from './health.ts'
 import { Machine } from './machine.ts'
 import type { Site } from './site.ts'
 import type { Terminal } from './terminal.ts'
@@ -20,6 +22,7 @@ export class Operator {
     addGroup: () => this.addGroup(),
     leave: () => this.leave(),
     members: () => this.changeMembers(),
+    reuse: () => this.faults.on(machine => this.reuseId(machine)),
     replace: () => this.faults.on(machine => this.replace(machine)),
   }
   private readonly site: Site
@@ -44,26 +47,24 @@ export class Operator {
     machine.switchOn()
   }
 
-  /** `shardctl members add`, `remove` or `replace`: one of `removed` and `target` may be null. */
-  setMembers(gid: number, removed: number | null, target: Machine | null): Promise<boolean> {
+  /** `shardctl members add`, `remove` or `replace`. */
+  async editMembers(gid: number, edit: MemberEdit): Promise<boolean> {
     const { groups, config } = this.site
-    const servers = [...groups.places(gid)]
     const voters = groups.memberships.get(gid)?.members.map(({ replica }) => replica) ?? []
-    let free = 0
-    while (servers[free] || voters.includes(free)) free += 1
-    if (target !== null) servers[free] = urlAt(target.address, gid)
-    if (removed !== null) servers[removed] = ''
-    const change = { op: 'address', gid, servers: Array.from(servers, url => url ?? '') } as const
-    return this.terminal.change(change, config!.num)
+    const servers = editMembers({ gid, servers: groups.places(gid), voters }, edit)
+    if (typeof servers === 'string') return false
+    const isDone = await this.terminal.change({ op: 'address', gid, servers }, config!.num)
+    if (isDone) this.site.note('remedy', `members ${edit.op}`, String(gid))
+    return isDone
   }
 
-  /** The admitted machines that run, and have no replica of the group. */
-  targetsFor(gid: number): readonly Machine[] {
+  /** The group's URLs on the admitted machines that run, and have no replica of it. */
+  targetsFor(gid: number): readonly string[] {
     const places = this.site.groups.places(gid)
-    return this.site.machines.filter(({ isOn, address, volume: { state } }) => {
+    return this.site.machines.flatMap(({ isOn, address, volume: { state } }) => {
       const url = urlAt(address, gid)
       const isActive = state.assignment?.record.state === 'active' && state.refusal === null
-      return isOn && isActive && !places.includes(url) && !this.site.listening.has(url)
+      return isOn && isActive && !places.includes(url) && !this.site.listening.has(url) ? url : []
     })
   }
 
@@ -115,28 +116,41 @@ export class Operator {
     if (await terminal.change({ op: 'leave', gid }, num)) site.note('remedy', 'leave', String(gid))
   }
 
-  /** Only in a group whose replicas all vote and run, since shardctl warns otherwise. */
-  private async changeMembers(): Promise<void> {
+  /** Never takes a running voter from a group that lacks one, since shardctl warns of that. */
+  private async changeMembers(gid = this.random.pick(presentGids(this.site))): Promise<void> {
     const { site, random } = this
-    const gid = random.pick([0, ...gidsOf(site.config!.groups)])
     const places = site.groups.places(gid)
-    const voters = site.groups
-      .voters(gid)
-      .filter(one => one.isUp && places[one.replica] === one.url)
-    const targets = this.targetsFor(gid)
-    if (voters.length !== places.filter(Boolean).length) return
-    const kind = voters.length > 3 ? 'remove' : random.pick(['add', 'replace', 'replace'])
-    if (kind !== 'remove' && targets.length === 0) return
-    const removed = kind === 'add' ? null : random.pick(voters).replica
-    const isDone = await this.setMembers(
-      gid,
-      removed,
-      kind === 'remove' ? null : random.pick(targets),
-    )
-    if (isDone) site.note('remedy', `members ${kind}`, String(gid))
-    if (kind !== 'add' || random.chance(0.5)) return
-    await this.faults.wait(0.5, 2)
-    await this.changeMembers()
+    const seats = [...places.keys()].filter(id => places[id] !== '')
+    const voters = site.groups.voters(gid).filter(({ isUp }) => isUp)
+    const weak = seats.filter(id => !voters.some(({ url }) => url === places[id]))
+    const urls = this.targetsFor(gid)
+    if (!site.groups.isPresent(gid) || weak.length > 1) return
+    const op = seats.length > 3 ? 'remove' : random.pick(['add', 'replace', 'replace'] as const)
+    if (op !== 'remove' && urls.length === 0) return
+    const url = op === 'remove' ? '' : random.pick(urls)
+    await this.editMembers(gid, { op, replica: weak[0] ?? random.pick(seats), url })
+    // A second change reuses the id that the first has freed.
+    if (random.chance(0.4)) return
+    await this.faults.wait(0.2, 1.5)
+    await this.changeMembers(gid)
+  }
+
+  /** A machine is down while its replica's id goes to another, and boots without hearing of that. */
+  private async reuseId(machine: Machine): Promise<void> {
+    const { site, faults, random } = this
+    const held = machine.volume.directories.filter(({ isUp, gid }) => isUp && site.groups.isPresent(gid))
+    if (held.length === 0) return
+    const { gid, replica } = random.pick(held)
+    const votes = () => site.groups.memberships.get(gid)?.members.some(one => one.replica === replica)
+    machine.switchOff()
+    const isFree = await site.time.until(() => !votes(), 2 * site.options.repairAfterMs)
+    if (isFree && (await site.time.until(() => site.groups.isAtFullStrength(gid), 5_000))) {
+      site.note('incident', 'a machine returns while its replica id is reused', machine.name)
+      this.add()
+      await faults.wait(0.1, 0.3)
+      const changing = this.changeMembers(gid)
+      await Promise.all([changing, faults.wait(0, 1).then(() => faults.bootCutOff(machine))])
+    } else machine.switchOn()
   }
 
   /** By another machine, or by a new disk in the same one. */

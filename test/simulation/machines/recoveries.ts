@@ -7,6 +7,7 @@ import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
 import { placesOf } from '../../../server/shardmaster/config.ts'
+import { withReplica } from '../../../server/shardmaster/member-changes.ts'
 import type { Ledger } from '../operator/ledger.ts'
 import { allowPreviewedLoss, has } from '../operator/recoveries.ts'
 import { viewOf } from '../operator/terminal.ts'
@@ -88,14 +89,8 @@ export class Recoveries {
     const survivor = site.listening.get(preview.chosen.url)!.replica
     const { replica, url } = survivor
     if (gid !== 0 && places[replica] !== url) {
-      const servers = Array.from(
-        { length: Math.max(places.length, replica + 1) },
-        (_, id) => places[id] ?? '',
-      )
-      if (
-        !(await this.terminal.change({ op: 'address', gid, servers: servers.with(replica, url) }))
-      )
-        return false
+      const servers = withReplica(places, replica, url)
+      if (!(await this.terminal.change({ op: 'address', gid, servers }))) return false
       site.note('remedy', 'give a removed survivor its address', survivor.name)
     }
     if ((await this.request(preview, survivor, true))?.type !== 'granted') return false

@@ -123,7 +123,7 @@ export class MachinesRun {
   private async disturb(): Promise<void> {
     const { random, faults, operator } = this
     const running: Promise<unknown>[] = []
-    for (let left = random.between(2, 6); left > 0; left--) {
+    for (let left = random.between(2, 7); left > 0; left--) {
       const { kinds } = random.chance(0.55) ? faults : operator
       const names = Object.keys(kinds)
       running.push(kinds[random.pick([names[0]!, ...names])]!())
@@ -170,7 +170,8 @@ export class MachinesRun {
     const machine = this.random.pick(dead)
     this.site.note('incident', 'a dead machine boots again', machine.name)
     machine.volume.isLost = false
-    machine.switchOn()
+    if (this.random.chance(0.5)) machine.switchOn()
+    else await this.faults.bootCutOff(machine)
   }
 
   /** What the controller leaves to a person, once it has been idle for a while. */
@@ -202,10 +203,10 @@ export class MachinesRun {
       const dead = site.groups
         .voters(gid)
         .find(one => !one.machine.isOn && places[one.replica] === one.url)
-      const [target] = operator.targetsFor(gid)
-      if (dead === undefined || target === undefined) continue
-      if (await operator.setMembers(gid, dead.replica, target)) {
-        return site.note('remedy', 'members replace, during a standstill', dead.name)
+      const [url] = operator.targetsFor(gid)
+      if (dead === undefined || url === undefined) continue
+      if (await operator.editMembers(gid, { op: 'replace', replica: dead.replica, url })) {
+        return site.note('remedy', 'end a standstill by hand', dead.name)
       }
     }
   }

@@ -23,6 +23,7 @@ export const WITH_MACHINES = [
   'incident: a machine flaps',
   'incident: a machine gets its disk back',
   'incident: a machine is cut off from the shardmasters',
+  'incident: a machine returns while its replica id is reused',
   'incident: a short reboot of a drained machine',
   'incident: a short reboot of all machines',
   'incident: a short reboot of one machine',
