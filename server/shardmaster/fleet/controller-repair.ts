@@ -7,6 +7,7 @@ import {
   type Group,
   groupName,
   isAtFullStrength,
+  isRunAs,
   type Machine,
   otherDiskOf,
   type Seat,
@@ -119,6 +120,8 @@ function isStarting(round: Round, gid: number, seat: Seat): boolean {
 function replace(round: Round, wanted: Wanted): void {
   const { group, seat, purpose, cause } = wanted
   const { gid } = group
+  const returned = returnedDisk(round, wanted)
+  if (returned !== null) return move(round, { ...wanted, target: returned })
   const need = needOf(group, seat)
   const heirs = heirsOf(round, seat).filter(heir => fits(heir, need))
   const accepts = (machine: Machine): boolean => !hasFailedOn(round, gid, machine)
@@ -149,6 +152,13 @@ export function heirsOf(
   if (machine === null) return []
   const successor = survey.machines.get(machine.record.successor ?? '')
   return [successor, otherDiskOf(machine, survey)].flatMap(heir => heir ?? [])
+}
+
+/** The disk that the seat's machine had before, if it is back and still runs this very replica. */
+function returnedDisk({ survey }: Round, { group, seat }: Wanted): Machine | null {
+  const disk = seat.machine && otherDiskOf(seat.machine, survey)
+  const entries = disk !== null && isAvailable(disk) ? disk.record.replicas : []
+  return entries.some(entry => entry.gid === group.gid && isRunAs(entry, seat.replica)) ? disk : null
 }
 
 /** The voter that a failed learner was to replace, which takes its seat back. */

@@ -131,7 +131,9 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
     const entry = entries.find(one => one.machine === machine && isRunAs(one, replica))
     const observed = entry === undefined ? null : observationOf(entry)
     const member = leader?.members.find(one => one.replica === replica)
-    const isSame = observed === null || observed.incarnation === member?.incarnation
+    const isMember = (one: Entry) => observationOf(one)?.incarnation === member?.incarnation
+    // A seat that is not seen counts as its id's voter, unless that is seen elsewhere.
+    const isSame = entry !== undefined && observed !== null ? isMember(entry) : !entries.some(isMember)
     const votes = member !== undefined && isSame
     const isResponding = votes && (member.silentMicros ?? 0) < RESPONSIVE_MICROS
     return [

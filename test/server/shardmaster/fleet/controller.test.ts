@@ -104,6 +104,27 @@ test('a machine with a new disk is rebuilt in place, and its old id is retired l
   assertAtRest(fleet)
 })
 
+for (const [when, isStuck] of [['before', true], ['after', false]]) {
+  test(`a disk that is mounted again ${when} its successor votes gets its seat back`, () => {
+    const fleet = three()
+    const old = fleet.machine('c')
+    old.isUp = false
+    fleet.run(REPAIR_AFTER + 1)
+    const fresh = fleet.add('c', { isStuck })
+    for (const group of fleet.groups.values()) group.isFlushing = false
+    fleet.run(5)
+    assert.is(fleet.config.seats[0][2], fresh.id)
+    fresh.isUp = false
+    fleet.run(10)
+    old.isUp = true
+    for (const group of fleet.groups.values()) group.isFlushing = true
+    fleet.run(2 * REPAIR_AFTER)
+    assert.equal(fleet.config.seats[0], ['a0', 'b1', old.id])
+    assert.is(fresh.state, 'retired')
+    assertAtRest(fleet)
+  })
+}
+
 test('a group without a majority is left alone', () => {
   const fleet = new ModelFleet('a b c d e f', 'a b c', 'd e f').run(5)
   for (const name of ['e', 'f']) fleet.machine(name).isUp = false
