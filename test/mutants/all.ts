@@ -23,6 +23,7 @@ import { IDENTITY_MUTANTS } from './identity.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LOCK_MUTANTS } from './locks.ts'
 import { LOG_MUTANTS } from './log.ts'
+import { MACHINE_MUTANTS } from './machines.ts'
 import { MEMBER_MUTANTS } from './members.ts'
 import { METRIC_MUTANTS } from './metrics.ts'
 import { LIFE_MUTANTS } from './missing-data.ts'
@@ -112,5 +113,6 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...METRIC_MUTANTS,
   ...OBSERVE_MUTANTS,
   ...OPERATOR_MUTANTS,
+  ...MACHINE_MUTANTS,
   ...SIMULATION_MUTANTS,
 ]

@@ -158,7 +158,9 @@ export function heirsOf(
 function returnedDisk({ survey }: Round, { group, seat }: Wanted): Machine | null {
   const disk = seat.machine && otherDiskOf(seat.machine, survey)
   const entries = disk !== null && isAvailable(disk) ? disk.record.replicas : []
-  return entries.some(entry => entry.gid === group.gid && isRunAs(entry, seat.replica)) ? disk : null
+  return entries.some(entry => entry.gid === group.gid && isRunAs(entry, seat.replica))
+    ? disk
+    : null
 }
 
 /** The voter that a failed learner was to replace, which takes its seat back. */

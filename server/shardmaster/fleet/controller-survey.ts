@@ -133,7 +133,8 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
     const member = leader?.members.find(one => one.replica === replica)
     const isMember = (one: Entry) => observationOf(one)?.incarnation === member?.incarnation
     // A seat that is not seen counts as its id's voter, unless that is seen elsewhere.
-    const isSame = entry !== undefined && observed !== null ? isMember(entry) : !entries.some(isMember)
+    const isSame =
+      entry !== undefined && observed !== null ? isMember(entry) : !entries.some(isMember)
     const votes = member !== undefined && isSame
     const isResponding = votes && (member.silentMicros ?? 0) < RESPONSIVE_MICROS
     return [

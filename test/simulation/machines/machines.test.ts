@@ -1,30 +1,121 @@
-// A few seeds with machines. `npm run sim -- --machines` runs many more, and test/mutants/machines.ts shows that each of
-// its checks can fail.
+// Directed runs with machines, one for each check of the simulation. test/mutants/machines.ts plants a bug against each.
+// `npm run sim -- --machines` draws its runs from seeds instead.
 
-import { test } from 'uvu'
+import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { addResult, noTotals } from '../totals.ts'
-import { runMachinesSeed } from './run-seed.ts'
-import { COMMON } from './sometimes.ts'
+import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { SECOND, SLOW_SETTINGS } from './options.ts'
+import { MachinesRun, REBOOTS, runMachinesSeed } from './run-seed.ts'
 
-const SEEDS = 12
+const test = suite('simulated machines')
 
-test('a cluster of machines heals itself under drawn faults, and comes to rest', async () => {
-  const totals = noTotals()
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const result = await runMachinesSeed(seed)
-    assert.is(result.violation, null, `seed ${seed}`)
-    assert.ok(result.operations > 0, `seed ${seed}: clients got something done`)
-    addResult(totals, result)
-  }
-  assert.equal(
-    COMMON.filter(name => totals.counters[name] === undefined),
-    [],
-  )
+/** A learner is promoted as late as if it had much to copy. */
+const SLOW_COPY = { settings: { ...SLOW_SETTINGS, promoteAfter: 8 * SECOND } }
+
+/** The shardmasters start on m0 to m2, and group 1 on the next three, counted round. Returns the counters. */
+async function play(options, scenario: (run: MachinesRun) => Promise<unknown>) {
+  const { machines = 4 } = options
+  const run = new MachinesRun({
+    ...{ seed: 1, machines, founders: machines, zones: 0, groups: 1, shardCount: 4 },
+    ...{ repairAfterMs: 6_000, flushEvery: SECOND / 2, settings: SLOW_SETTINGS, ...options },
+  })
+  await run.site.time.run(run.play(() => scenario(run)))
+  return run.site.world.counters
+}
+
+async function until({ site }: MachinesRun, what: string, condition: () => boolean) {
+  assert.ok(await site.time.until(condition, 60_000), what)
+}
+
+test('no write is lost when all replicas of a group move, one after the other', async () => {
+  // Learners need a snapshot, and no comparison of replicas finds a wrong one before a client does.
+  const never = 3_600 * SECOND
+  const settings = { ...SLOW_SETTINGS, retainedSlots: 4, compare: never, compareQuiet: never }
+  const counters = await play({ machines: 9, settings }, async ({ site, terminal }) => {
+    await site.time.sleep(10_000)
+    for (const name of ['m3', 'm4', 'm5']) await terminal.act({ op: 'decommission', name })
+  })
+  assert.is(counters.get('step: retire'), 3)
 })
 
-test('the same seed gives the same run of machines', async () => {
+test('a decommissioned machine keeps its votes until its successors have theirs', async () => {
+  const counters = await play(SLOW_COPY, run =>
+    run.terminal.act({ op: 'decommission', name: 'm2' }),
+  )
+  assert.is(counters.get('step: retire'), 1)
+})
+
+test('a machine that comes back late keeps its data until its group is at full strength', async () => {
+  const counters = await play(SLOW_COPY, async run => {
+    const { machines, groups } = run.site
+    machines[3].switchOff()
+    await until(run, 'the voter is removed', () => groups.voters(1).length === 2)
+    machines[3].switchOn()
+  })
+  assert.ok(counters.get('outcome: directory deleted') >= 1)
+})
+
+test('all groups and services return to full strength after the death of a machine', async () => {
+  const counters = await play({}, async ({ site }) => site.machines[0].switchOff())
+  assert.is(counters.get('step: place, to repair'), 2)
+  assert.is(counters.get('step: serve'), 2)
+})
+
+test('the controller comes to rest when the replicas cannot be divided evenly', async () => {
+  const counters = await play({ founders: 3, groups: 2 }, async () => {})
+  assert.is(counters.get('step: place, to even-out'), 2)
+})
+
+test('no replica is moved to a full machine', async () => {
+  const counters = await play({ machines: 6, founders: 4, repairAfterMs: 15_000 }, async run => {
+    const { machines, groups } = run.site
+    const full = [2, 4, 5].map(index => machines[index])
+    for (const machine of full) machine.setFull(true)
+    machines[3].switchOff()
+    await run.site.time.sleep(20_000)
+    assert.not(groups.isAtFullStrength(1))
+    for (const machine of full) machine.setFull(false)
+  })
+  assert.ok(counters.has('step: note'))
+})
+
+test('a machine that boots with a reused replica id does not get the vote', async () => {
+  const counters = await play({ machines: 8 }, async run => {
+    const { site, terminal, operator } = run
+    const { machines, groups, time } = site
+    const [old, last] = [machines[3], machines[7]]
+    await terminal.act({ op: 'pause' })
+    old.switchOff()
+    for (const [replica, target] of [
+      [0, machines[6]],
+      [3, last],
+    ]) {
+      const url = urlAt(target.address, 1)
+      await operator.editMembers(1, { op: 'replace', replica, url })
+      await until(run, `${url} votes`, () => groups.voters(1).some(voter => voter.url === url))
+    }
+    last.switchOff()
+    old.cutOff = 'agent'
+    old.switchOn()
+    await time.sleep(20_000)
+    old.cutOff = null
+    last.switchOn()
+  })
+  assert.ok(counters.has('outcome: a learner without a seat is refused'))
+})
+
+for (const kind of REBOOTS) {
+  test(`a short reboot of ${kind} moves nothing`, async () => {
+    const counters = await play({ machines: 6, repairAfterMs: 12_000 }, run =>
+      run.rebootBriefly(kind, 1),
+    )
+    assert.is(counters.get(`incident: a short reboot of ${kind}`), 1)
+  })
+}
+
+test('the same seed gives the same run', async () => {
   const [first, second] = [await runMachinesSeed(3), await runMachinesSeed(3)]
+  assert.is(first.violation, null)
   assert.is(first.traceHash, second.traceHash)
   assert.equal([...first.counters], [...second.counters])
 })

@@ -138,10 +138,13 @@ export class Operator {
   /** A machine is down while its replica's id goes to another, and boots without hearing of that. */
   private async reuseId(machine: Machine): Promise<void> {
     const { site, faults, random } = this
-    const held = machine.volume.directories.filter(({ isUp, gid }) => isUp && site.groups.isPresent(gid))
+    const held = machine.volume.directories.filter(
+      ({ isUp, gid }) => isUp && site.groups.isPresent(gid),
+    )
     if (held.length === 0) return
     const { gid, replica } = random.pick(held)
-    const votes = () => site.groups.memberships.get(gid)?.members.some(one => one.replica === replica)
+    const votes = () =>
+      site.groups.memberships.get(gid)?.members.some(one => one.replica === replica)
     machine.switchOff()
     const isFree = await site.time.until(() => !votes(), 2 * site.options.repairAfterMs)
     if (isFree && (await site.time.until(() => site.groups.isAtFullStrength(gid), 5_000))) {

@@ -20,6 +20,8 @@ const LOAD = { clients: 1, pauseMax: 3 * SECOND }
 /** From a machine's boot to the first report of its replicas, and from its last report to its failure. */
 const REPORTS_MS = 1_500
 
+export const REBOOTS = ['one machine', 'all machines', 'a drained machine'] as const
+
 export async function runMachinesSeed(
   seed: number,
   trace?: (line: string) => void,
@@ -43,11 +45,11 @@ export async function runMachinesSeed(
 
 export class MachinesRun {
   readonly site: Site
+  readonly terminal: Terminal
+  readonly operator: Operator
   private readonly random: Random
-  private readonly terminal: Terminal
   private readonly workload: Workload
   private readonly faults: Faults
-  private readonly operator: Operator
   private readonly recoveries: Recoveries
 
   constructor(options: SiteOptions) {
@@ -62,19 +64,25 @@ export class MachinesRun {
     this.recoveries = new Recoveries(site, this.terminal, ledger)
   }
 
-  async play(): Promise<void> {
-    const { random, workload } = this
+  /** Founds the cluster, lets `scenario` happen beside the clients, and checks the outcome. */
+  async play(scenario = () => this.drawnScenario()): Promise<void> {
+    const { workload } = this
     await this.found()
     workload.start()
-    if (random.chance(0.25)) await this.rebootBriefly()
+    await scenario()
+    await this.settle()
+    workload.stop()
+    await workload.audit()
+  }
+
+  private async drawnScenario(): Promise<void> {
+    const { random } = this
+    if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
     await this.disturb()
     if (random.chance(0.3)) {
       await this.settle(0)
       await (random.chance(0.5) ? this.disturb() : this.bootTheDead())
     }
-    await this.settle()
-    workload.stop()
-    await workload.audit()
   }
 
   /** Returns once the first groups have joined. */
@@ -140,13 +148,12 @@ export class MachinesRun {
     await time.sleep(this.random.skewed(0, 4_000))
   }
 
-  /** A reboot within `repair after`, or within a drain, moves nothing. */
-  private async rebootBriefly(): Promise<void> {
+  /** A reboot within `repair after`, or within a drain, moves nothing. Each lasts at least `shareMin` of that. */
+  async rebootBriefly(kind: (typeof REBOOTS)[number], shareMin = 0): Promise<void> {
     const { site, random, terminal } = this
     const { time, invariants, options } = site
     await this.settle(0)
-    const kind = random.pick(['one machine', 'all machines', 'a drained machine'])
-    const machines = kind === 'all machines' ? site.machines : [random.pick(site.machines)]
+    const machines = kind === 'all machines' ? site.machines : [random.pick(site.running()).machine]
     const { name } = machines[0]!
     const isDrained = kind === 'a drained machine'
     const allowedMs = options.repairAfterMs * (isDrained ? 2 : 1)
@@ -155,7 +162,8 @@ export class MachinesRun {
     site.note('incident', `a short reboot of ${kind}`)
     const reboots = machines.map(async machine => {
       machine.switchOff()
-      await time.sleep(allowedMs - REPORTS_MS - random.skewed(0, allowedMs - REPORTS_MS))
+      const longest = allowedMs - REPORTS_MS
+      await time.sleep(longest - random.skewed(0, longest * (1 - shareMin)))
       machine.switchOn()
     })
     await Promise.all([...reboots, time.sleep(allowedMs + 2_000)])

@@ -1,25 +1,11 @@
-// What runs with machines must have met, or they test less than they say.
+// What `SEEDS_FOR_ALL` runs with machines must have met at least once, or they test less than they say.
 
-/** Met in most seeds. */
-export const COMMON = [
-  'incident: a machine dies',
-  'outcome: directory deleted',
-  'step: delete',
-  'step: forget',
-  'step: join',
-  'step: place, to follow',
-  'step: place, to repair',
-  'step: serve',
-  'step: stop',
-]
-
-/** Met at least once in `SEEDS_FOR_ALL` seeds. */
 export const WITH_MACHINES = [
-  ...COMMON,
   'incident: a dead machine boots again',
   'incident: a disk fills up',
   'incident: a machine boots without its disk',
   'incident: a machine comes back late',
+  'incident: a machine dies',
   'incident: a machine flaps',
   'incident: a machine gets its disk back',
   'incident: a machine is cut off from the shardmasters',
@@ -32,6 +18,7 @@ export const WITH_MACHINES = [
   'incident: the network is lossy',
   'outcome: a report is refused',
   'outcome: a report is waiting',
+  'outcome: directory deleted',
   'outcome: two processes with one id displace each other',
   'remedy: add a group',
   'remedy: add a machine',
@@ -47,10 +34,17 @@ export const WITH_MACHINES = [
   'remedy: replace a disk',
   'remedy: replace a machine',
   'remedy: undo',
+  'step: delete',
+  'step: forget',
+  'step: join',
   'step: merge',
   'step: note',
   'step: place, to decommission',
   'step: place, to even-out',
+  'step: place, to follow',
+  'step: place, to repair',
   'step: place, to spread',
   'step: retire',
+  'step: serve',
+  'step: stop',
 ]

@@ -17,6 +17,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/tidy.test',
     '/lmdb-store.test',
     '/simulation/harness.test',
+    '/machines/machines.test',
   ],
   // One chaos run, and the longest randomized tests.
   ci: [

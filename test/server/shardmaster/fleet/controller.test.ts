@@ -104,7 +104,10 @@ test('a machine with a new disk is rebuilt in place, and its old id is retired l
   assertAtRest(fleet)
 })
 
-for (const [when, isStuck] of [['before', true], ['after', false]]) {
+for (const [when, isStuck] of [
+  ['before', true],
+  ['after', false],
+]) {
   test(`a disk that is mounted again ${when} its successor votes gets its seat back`, () => {
     const fleet = three()
     const old = fleet.machine('c')
