@@ -104,9 +104,10 @@ function fateOf(
   entry: Entry,
   formation: string | null,
 ): 'wait' | 'keep' | 'delete' {
-  const { config } = round.inputs
+  const { config, isRebuilt } = round.inputs
   // An epoch shows that there was a recovery or an empty start, which the directory may precede.
-  const hasRecovered = config.epoch !== undefined
+  // The shardmasters' own raises none.
+  const hasRecovered = config.epoch !== undefined || (entry.gid === 0 && isRebuilt)
   if (group === undefined) {
     const others = round.survey.entries.get(entry.gid) ?? []
     if (others.some(({ order }) => order === 'run') || !isReleased(round, entry.gid)) return 'wait'

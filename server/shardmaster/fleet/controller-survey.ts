@@ -19,6 +19,8 @@ export type ControllerInputs = {
   /** Some group reports holding a shard that belongs to another. */
   readonly isHandingOver: boolean
   readonly isUpgrading: boolean
+  /** The shardmasters have lost data at some time, and were rebuilt. */
+  readonly isRebuilt: boolean
   /** Why the configuration must not be changed or trusted, as before a rebuild; else null. */
   readonly obstacle: string | null
   /** When this leader was elected, µs. */

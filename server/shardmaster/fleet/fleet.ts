@@ -197,6 +197,7 @@ export class Fleet {
       contacts: this.admission.contacts,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
       isUpgrading: upgrade.isUnderWay(context),
+      isRebuilt: this.state.history.first > 0,
       obstacle: this.doubt(context),
       electedAt: this.admission.leadsSince,
       now,

@@ -128,6 +128,16 @@ for (const [when, isStuck] of [
   })
 }
 
+test("a shardmaster's directory from before their recovery is kept", () => {
+  const fleet = four()
+  fleet.machine('c').isUp = false
+  fleet.isRebuilt = true
+  fleet.elect()
+  fleet.run(LONG)
+  const orders = fleet.machine('c').replicas.map(({ gid, order }) => `${gid} ${order}`)
+  assert.equal(orders, ['0 stop', '2 delete'])
+})
+
 test('a group without a majority is left alone', () => {
   const fleet = new ModelFleet('a b c d e f', 'a b c', 'd e f').run(5)
   for (const name of ['e', 'f']) fleet.machine(name).isUp = false

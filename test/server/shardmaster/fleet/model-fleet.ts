@@ -14,6 +14,7 @@ export class ModelFleet {
   revision = 0
   pausedBy = null
   isUpgrading = false
+  isRebuilt = false
   isHandingOver = false
   config = { ...initialConfig(4, 'hash'), addresses: {}, seats: {} }
   machines = []
@@ -80,6 +81,7 @@ export class ModelFleet {
     return {
       registry: { revision, machines, repairAfterMs: REPAIR_AFTER * 1000, pausedBy, lastGid: 0 },
       ...{ config, contacts, isUpgrading, isHandingOver, shardmasters: [], obstacle: null },
+      isRebuilt: this.isRebuilt,
       electedAt: this.electedAt * 1e6,
       now: { micros: this.seconds * 1e6, wallMs: this.seconds * 1000 },
     }
