@@ -12,6 +12,8 @@ export class Groups {
   /** gid → the newest membership that is in effect on any replica. */
   readonly memberships = new Map<number, Membership>()
   private readonly site: Site
+  /** The membership that each replica has in effect. */
+  private readonly known = new Map<Replica, Membership>()
   private readonly byIncarnation = new Map<string, Replica>()
 
   constructor(site: Site) {
@@ -23,7 +25,9 @@ export class Groups {
   }
 
   /** Returns whether it is newer than all that were known. */
-  onMembership(gid: number, membership: Membership): boolean {
+  onMembership(replica: Replica, membership: Membership): boolean {
+    const { gid } = replica
+    this.known.set(replica, membership)
     const known = this.memberships.get(gid)
     if (known !== undefined && rootLogId(known.id) !== rootLogId(membership.id)) {
       throw new Violation(`group ${gid} was bootstrapped twice`)
@@ -44,12 +48,20 @@ export class Groups {
     return members.flatMap(({ incarnation }) => this.replicaOf(incarnation) ?? [])
   }
 
-  hasMajority(
-    gid: number,
-    counts: (voter: Replica) => boolean,
-    members = this.memberships.get(gid)?.members ?? [],
-  ): boolean {
-    return this.voters(gid, members).filter(counts).length * 2 > members.length
+  /**
+   * Whether the replicas that count could elect a leader. If none of them has learned that the newest membership is in
+   * effect, they need a majority of the earlier one too.
+   */
+  hasMajority(gid: number, counts: (replica: Replica) => boolean): boolean {
+    const newest = this.memberships.get(gid)
+    if (newest === undefined) return false
+    const known = [...this.known]
+      .filter(([one, { id }]) => id === newest.id && !one.isSetAside && counts(one))
+      .map(([, membership]) => membership)
+      .sort((one, other) => (other.number ?? 0) - (one.number ?? 0))
+    return [newest, known[0] ?? newest].every(
+      ({ members }) => this.voters(gid, members).filter(counts).length * 2 > members.length,
+    )
   }
 
   leader(gid: number): Replica | undefined {

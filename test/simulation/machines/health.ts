@@ -1,5 +1,6 @@
 // Finds why a cluster of machines is not as the controller should leave it, judged from inside machines and replicas.
 
+import { wasRecovered } from '../../../server/paxos/forced-recovery.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
@@ -27,7 +28,10 @@ export function ailmentOf(site: Site): string | null {
     const ailment = weaknessOf(site, gid, machines) ?? shardsOf(site, gid)
     if (ailment !== null) return `group ${gid} ${ailment}`
   }
-  const isKept = replica => replica.isSetAside && config.epoch !== undefined
+  // After a recovery, only a person deletes a directory that may be from before it.
+  const isKept = ({ isSetAside, gid }) =>
+    isSetAside &&
+    (config.epoch !== undefined || wasRecovered(groups.memberships.get(gid)?.id ?? ''))
   for (const machine of site.machines.filter(({ isOn }) => isOn)) {
     const { directories, state } = machine.volume
     if (state.refusal !== null) continue

@@ -41,9 +41,7 @@ export class Invariants {
       case 'recovered':
       case 'formed':
       case 'membersChanged':
-        return event.formation === null
-          ? undefined
-          : this.onMembership(replica.gid, event.formation)
+        return event.formation === null ? undefined : this.onMembership(replica, event.formation)
       case 'applied':
         return replica.gid === 0 ? this.onConfig(replica.stateMachine.config()) : undefined
       case 'fleetChanged':
@@ -98,11 +96,12 @@ export class Invariants {
     return groups.voters(replica.gid).includes(replica) && groups.isNeeded(replica.gid)
   }
 
-  private onMembership(gid: number, membership: Membership): void {
+  private onMembership(replica: Replica, membership: Membership): void {
+    const { gid } = replica
     const { groups, failedAt } = this.site
     const before = groups.memberships.get(gid)
     this.noteFullStrength()
-    if (!groups.onMembership(gid, membership) || before === undefined) return
+    if (!groups.onMembership(replica, membership) || before === undefined) return
     if (before.id !== membership.id) {
       for (const { incarnation } of before.members) this.givenUp.add(incarnation)
       return

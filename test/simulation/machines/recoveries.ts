@@ -81,7 +81,11 @@ export class Recoveries {
     const listed = configs.map(config => placesOf(config, gid)).find(Boolean)
     const machines = site.machines.flatMap(({ volume }) => volume.state.assignment?.record ?? [])
     const places = listed ?? site.groups.places(gid)
-    const preview = previewRecovery({ gid, configs, places, machines, views: this.views() })
+    const inputs = { gid, configs, places, machines, views: this.views() }
+    const best = previewRecovery(inputs)
+    // If only learners are left, the refusal names one.
+    const from = best.type === 'refused' ? /--from \d+\/(\d)/.exec(best.detail)?.[1] : undefined
+    const preview = from === undefined ? best : previewRecovery({ ...inputs, from })
     if (preview.type === 'refused') {
       site.trace(`recover ${gid}: ${preview.detail}`)
       return false
