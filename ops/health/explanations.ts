@@ -17,8 +17,9 @@ export function replicaDown(evidence: Evidence): Explanation {
   if (hasNoVote(evidence)) {
     return {
       text: `${evidence.process} does not respond, and has no vote: it is new, or a recovery has given it up.`,
-      action:
-        'Replace it, or start it with an empty directory; never with one from before a recovery.',
+      action: evidence.isManaged
+        ? 'Leave it to its agent and the controller; shardctl machines shows what they do.'
+        : 'Replace it, or start it with an empty directory; never with one from before a recovery.',
     }
   }
   const isLast = evidence.ofGroup('failuresTolerated')[0]?.value === 0
@@ -80,7 +81,8 @@ export function quorumLost(evidence: Evidence): Explanation {
 
 export function machineSilent({ series, observation }: Evidence): Explanation {
   const holds = (detail: Detail): boolean => observation.details(detail).length > 0
-  if (mayHaveRecovered(observation)) {
+  // The learner of a running repair also has no vote, and is down until it has started.
+  if (!holds('runningRepairs') && mayHaveRecovered(observation)) {
     const resume = holds('paused') ? ', run shardctl repair resume,' : ''
     return {
       action: `If a recovery has given it up, keep it switched off: add a machine${resume} and decommission this one.`,

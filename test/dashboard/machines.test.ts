@@ -265,6 +265,22 @@ test('a dead machine is one finding, which says what becomes of it', async () =>
   }
 })
 
+test("a repair's learner that has not started yet is not taken for a recovery", async () => {
+  killM2({ work: [work('running', 'replica 1/3 is starting')] }, 400_000)
+  const { config, metrics } = rig.cluster
+  const groups = { ...config.groups, 1: [...urlsOf(1), 'http://127.0.1.4:4000'] }
+  rig.cluster.config = { ...config, num: config.num + 1, groups }
+  metrics.set(urlsOf(1)[0], {
+    'paxos_peer_silence_seconds{peer="1"}': 0,
+    'paxos_peer_silence_seconds{peer="2"}': 0,
+  })
+  await later()
+  const [{ action, symptoms }] = verdict().findings
+  assert.match(action, /^The controller is repairing it/)
+  const learner = symptoms.find(({ text }) => text.includes('127.0.1.4'))
+  assert.match(learner.action, /^Leave it to its agent and the controller/)
+})
+
 test('a completed repair leaves a note and no finding', async () => {
   const { replicas, last } = machineOf(2)
   const stopped = replicas.map(one => ({ ...one, order: 'stop' }))
