@@ -177,8 +177,12 @@ function History(props: {
               </td>
               <td>{visible(entry.actor)}</td>
               <td class="wrap">
-                {visible(sentence(entry.reason))}{' '}
-                {cluster !== null && <a href={`/traces/${fleetTraceId(cluster, entry)}`}>trace</a>}
+                <p>
+                  {visible(sentence(entry.reason))}{' '}
+                  {cluster !== null && (
+                    <a href={`/traces/${fleetTraceId(cluster, entry)}`}>trace</a>
+                  )}
+                </p>
               </td>
             </tr>
           ))}

@@ -144,7 +144,7 @@ test('the majority and the tolerated failures are counted among the voters', asy
   statuses.set(leader, { ...alone, members: alone.members.slice(0, 1) })
   for (const added of urlsOf(1).slice(1)) statuses.delete(added)
   await later()
-  assert.match(await told(), /^ Warning Group 1: \S+ does not respond, leaving no margin/)
+  assert.match(await told(), /^ Warning Group 1: \S+ does not respond, and has no vote/)
   assert.match(await textOf('/groups/1'), 'quorum is 1')
 })
 

@@ -266,7 +266,9 @@ test('a dead machine is one finding, which says what becomes of it', async () =>
 })
 
 test("a repair's learner that has not started yet is not taken for a recovery", async () => {
-  killM2({ work: [work('running', 'replica 1/3 is starting')] }, 400_000)
+  rig.cluster.statuses.delete(urlsOf(1)[1])
+  const starting = { work: [work('running', 'replica 1/3 is catching up')] }
+  show(fleetOf(4, starting, { m2: { silentMs: 400_000 } }))
   const { config, metrics } = rig.cluster
   const groups = { ...config.groups, 1: [...urlsOf(1), 'http://127.0.1.4:4000'] }
   rig.cluster.config = { ...config, num: config.num + 1, groups }
