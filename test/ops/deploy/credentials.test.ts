@@ -26,7 +26,7 @@ let cluster: ManagedCluster
 
 prepare(test, async () => {
   cluster = await ManagedCluster.start()
-  await cluster.shardctl('--timeout', '2min', 'put', 'kept', 'safe')
+  await cluster.shardctl('put', 'kept', 'safe')
 })
 
 test.after(() => cluster?.stop())
@@ -35,7 +35,7 @@ const outside = name => join(cluster.folder, name)
 const tlsFile = (number, name) => readFileSync(join(cluster.home(number), 'tls', name), 'utf8')
 const served = (number, listener) =>
   servedAt({ host: cluster.host(number), basePort: cluster.basePort }, listener)
-const kept = () => cluster.shardctl('--timeout', '2min', 'get', 'kept')
+const kept = () => cluster.shardctl('get', 'kept')
 
 function refusalOf(...args) {
   return cluster.shardglass(...args).then(
@@ -143,7 +143,7 @@ test('after the loss of all data, clients keep their CA and tokens in a cluster 
     ca: cluster.ca,
     token: (await cluster.shardctl('token', 'create', 'app', '--role', 'writer')).trim(),
   }
-  await cluster.shardctl('--timeout', '2min', 'backup', outside('backup'))
+  await cluster.shardctl('backup', outside('backup'))
   await Promise.all(MACHINES.map(number => cluster.kill(number)))
   rmSync(outside('machines'), { recursive: true })
   renameSync(cluster.out, outside('former'))
@@ -161,7 +161,7 @@ test('after the loss of all data, clients keep their CA and tokens in a cluster 
   assert.is.not(peerToken(cluster.out), peerToken(outside('former')))
   for (const number of [1, 2, 4]) cluster.start(number)
   await cluster.fullStrength()
-  await cluster.shardctl('--timeout', '2min', 'restore', outside('backup'))
+  await cluster.shardctl('restore', outside('backup'))
   const clerk = cluster.clerk(access)
   const read = () =>
     clerk.get('kept').then(
