@@ -4,6 +4,7 @@
 //   run ── its group confirms that the removal is durable ──▶ stop
 //       ── its group is at full strength ──▶ delete ── the agent reports it gone ──▶ forgotten
 
+import { isDurableOnMajority } from '../member-changes.ts'
 import { foundersOf } from './controller-groups.ts'
 import type { Round } from './controller-round.ts'
 import {
@@ -65,8 +66,11 @@ function stopIfRemoved(round: Round, group: Group, entry: Entry): void {
 function isDurable(round: Round, { seats, leader }: Group, key: string): boolean {
   if (leader === null) return false
   const first = round.first(key, { slot: leader.decided, at: round.now })
-  const durable = seats.filter(seat => seat.isVoter && (seat.observed?.durable ?? -1) >= first.slot)
-  return leader.heardAt >= first.at + CONFIRM_MICROS && durable.length * 2 > leader.members.length
+  const voters = leader.members.map(({ replica }) => replica)
+  const durableAt = (id: number) =>
+    seats.find(seat => seat.isVoter && seat.replica === id)?.observed?.durable ?? null
+  const isConfirmed = leader.heardAt >= first.at + CONFIRM_MICROS
+  return isConfirmed && isDurableOnMajority(voters, first.slot, durableAt)
 }
 
 /** Stops a group that has left, once it has held nothing for `repair after`. It may rejoin until then. */

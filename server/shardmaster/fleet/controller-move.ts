@@ -2,6 +2,7 @@
 // `shardctl members replace` makes: the group promotes the learner, and keeps the old replica as a
 // voter until then if it responds (paxos/promotion.ts).
 
+import { withReplica } from '../member-changes.ts'
 import type { Round } from './controller-round.ts'
 import type { Group, Machine, Seat } from './controller-survey.ts'
 import type { Need } from './placement.ts'
@@ -36,11 +37,8 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
     const reason = `replica ${gid}/${seat.replica} cannot move, as its group has no free replica id: remove a replica`
     return round.report('blocked', purpose, gid, reason)
   }
-  const length = Math.max(group.servers.length, replica + 1)
   const edited = (list: readonly string[], added: string): readonly string[] =>
-    Array.from({ length }, (_, id) =>
-      id === replica ? added : id === seat.replica ? '' : (list[id] ?? ''),
-    )
+    withReplica(list.with(seat.replica, ''), replica, added)
   const servers = edited(group.servers, urlAt(target.record, gid))
   const seats = edited(machineIdsOf(group), target.record.id)
   const effect = isInPlace
