@@ -6,6 +6,7 @@
 import { readFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
+import { keepReachableDeclarations } from './declarations.ts'
 import { withStableShapes } from './stable-shapes.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
@@ -90,3 +91,4 @@ await build({
 })
 // The library also runs on other runtimes, so it shares no chunk with the programs.
 await build({ ...common, entryPoints: [resolve(dist, 'server/client/clerk.js')] })
+keepReachableDeclarations(dist, resolve(dist, 'server/client/clerk.d.ts'))

@@ -1,7 +1,7 @@
 // The route by which `shardctl backup` runs one step of a backup on one replica. The steps are
 // defined in shardkv/backup/protocol.ts.
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { DecodeError } from '../../base/bytes.ts'
 import {
   BACKUP_PATH,
