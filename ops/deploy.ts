@@ -8,6 +8,7 @@ import { convert } from './deploy/convert.ts'
 import { init } from './deploy/init.ts'
 import { exportLines } from './deploy/machine-env.ts'
 import { rebuildAdmin } from './deploy/rebuild-admin.ts'
+import { refound } from './deploy/refound.ts'
 import { renew } from './deploy/renew.ts'
 import { run } from './deploy/run.ts'
 
@@ -20,6 +21,7 @@ const COMMANDS = new Map(
     refresh,
     convert,
     renew,
+    refound,
     'rebuild-admin': rebuildAdmin,
   }),
 )

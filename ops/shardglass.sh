@@ -13,6 +13,7 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass refresh --out DIR    update the addresses in DIR/admin from the cluster
        shardglass convert --out DIR    give agents to the machines of release 0.3.0
        shardglass renew --out DIR      renew the certificates
+       shardglass refound --out DIR    start empty shardmasters after all have lost their data
        shardglass rebuild-admin        make a lost DIR/admin again; --help lists the flags
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
@@ -47,7 +48,7 @@ case $command in
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
-  init | run | add | replace | remove | refresh | convert | renew | rebuild-admin)
+  init | run | add | replace | remove | refresh | convert | renew | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

@@ -8,7 +8,7 @@ import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
 /** `readmit` belongs to a recovery, which `shardctl recover` leads. */
-export type FormAction = Exclude<FleetAction, { op: 'readmit' }>
+export type FormAction = Exclude<FleetAction, { op: 'readmit' | 'refoundGroup' }>
 
 /** The fields that `parseAction` reads. */
 export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size'] as const

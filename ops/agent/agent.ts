@@ -23,6 +23,7 @@ import {
   withOrders,
   withPlanDone,
 } from '../../server/shardmaster/fleet/agent-plan.ts'
+import { adviceOnLoss } from '../../server/shardmaster/fleet/agent-refound.ts'
 import { type Listener, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import {
@@ -71,6 +72,7 @@ export class Agent {
   private readonly failures = new Set<string>()
   private listed: readonly DirectoryOnDisk[]
   private outcome: ReportOutcome | null = null
+  private advice: string | null = null
   private isConfirmed = false
   private hasNews = false
   private isStopping = false
@@ -108,7 +110,16 @@ export class Agent {
     const { outcome } = this
     if (this.options.file.state.refusal !== null) return this.options.file.state.refusal
     if (outcome?.type === 'waiting') return outcome.reason
-    return this.isConfirmed ? null : 'the shardmasters have sent no current orders'
+    return this.isConfirmed ? null : (this.advice ?? 'the shardmasters have sent no current orders')
+  }
+
+  get standing() {
+    const isHeard = this.outcome !== null && this.outcome.type !== 'failed'
+    return { directories: this.listed, isConfirmed: this.isConfirmed, isHeard }
+  }
+
+  restartOutdated(): void {
+    this.children.restartOutdated()
   }
 
   /** Call it once the agent's port is open, since the shardmasters connect back to it. */
@@ -170,6 +181,9 @@ export class Agent {
     this.outcome = outcome
     this.isConfirmed = outcome.type !== 'failed' && isCurrent(file.state, outcome)
     if (outcome.type !== 'failed') file.state = withOrders(file.state, outcome)
+    const advice = outcome.type === 'failed' ? adviceOnLoss(file.state, this.listed) : null
+    if (advice !== null && advice !== this.advice) log('warn', 'data is missing', { advice })
+    this.advice = advice
     const isNew = before?.type !== outcome.type
     if (outcome.type === 'unverified') return
     if (outcome.type === 'assigned') {

@@ -39,6 +39,7 @@ export class Child {
   private ended: Promise<void> = Promise.resolve()
   private restartTimer: NodeJS.Timeout | undefined
   private quickExits = 0
+  private startedAs: readonly string[] = []
   private isStopping = false
 
   /** Starts the process. */
@@ -55,6 +56,11 @@ export class Child {
   reload(): void {
     if (this.process !== null) this.process.kill('SIGHUP')
     else if (!this.isStopping) this.start()
+  }
+
+  /** Restarts the process if it would now get other arguments. */
+  restartIfOutdated(): void {
+    if (this.options.command().join() !== this.startedAs.join()) this.process?.kill('SIGTERM')
   }
 
   /** Resolves when the process has ended. */
@@ -74,7 +80,8 @@ export class Child {
   private start(): void {
     const { name, command, cwd, env, log, print } = this.options
     clearTimeout(this.restartTimer)
-    const [program = '', ...args] = command()
+    this.startedAs = command()
+    const [program = '', ...args] = this.startedAs
     const startedAt = performance.now()
     const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     this.process = child

@@ -146,6 +146,11 @@ export class Children {
     for (const child of this.services.values()) child.reload()
   }
 
+  restartOutdated(): void {
+    for (const { child } of this.replicas.values()) child.restartIfOutdated()
+    for (const child of this.services.values()) child.restartIfOutdated()
+  }
+
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
     await this.stopOthers({ replicas: [], services: [] })

@@ -27,6 +27,7 @@ import { credentialRoutes, finishInstall } from './credentials.ts'
 import { readAgentEnv } from './environment.ts'
 import { FILES, type MachineFile, readMachineFile } from './folder.ts'
 import { listenAddress } from './programs.ts'
+import { refoundingRoutes } from './refounding.ts'
 import { StateFile } from './state-file.ts'
 
 /** Space that the agent frees to save its orders on a full disk. */
@@ -78,6 +79,7 @@ async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle)
   const agent = new Agent(options)
   const server = await listen(options, [
     ...routesOf(agent),
+    ...refoundingRoutes(options, agent),
     ...credentialRoutes(options, () => agent.reload()),
   ])
   log('info', 'serving', { machine: machine.name, id: file.state.id })

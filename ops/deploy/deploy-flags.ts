@@ -117,6 +117,19 @@ export const REPLACE_FLAGS = {
 export const REFRESH_FLAGS = { out }
 export const CONVERT_FLAGS = { out }
 
+export const REFOUND_FLAGS = {
+  out,
+  machines: repeated('all', {
+    ...flag(
+      '<list>',
+      "the new shardmasters' machines (default: the former ones that respond, and others)",
+      hosts.optional(),
+    ),
+    hasVariable: false,
+  }),
+  yes: { ...toggle('do it; without it, only print the plan'), hasVariable: false },
+}
+
 export const REBUILD_ADMIN_FLAGS = {
   out,
   from: flag('<host>', 'a machine that is running', host),

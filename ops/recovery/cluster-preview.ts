@@ -42,7 +42,9 @@ export function clusterPreview(
         detail: `it runs without its data: check its mounts, or see shardctl recover ${gid}`,
       }
     }
-    return preview.isUnneeded ? [] : { gid, detail: preview.detail }
+    const canBegin = preview.isEmpty && cluster.machines.length > 0
+    const hint = canBegin ? `; shardctl recover ${gid} lets it begin empty` : ''
+    return preview.isUnneeded ? [] : { gid, detail: preview.detail + hint }
   })
   return { masters, groups, skipped }
 }

@@ -4,6 +4,7 @@
 // data.
 
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
+import type { ConfigView } from '../../server/client/config-decode.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
@@ -41,21 +42,20 @@ export async function acceptanceProcedure(
     const detail = `group ${gid} runs without its data, below cluster version 3: mount its directories, or start it with --begin-empty`
     return { type: 'refused', detail }
   }
-  const leaders = (await nodeViews(nodesOf(latest), token)).flatMap(({ status }) =>
-    status?.role === 'leader' && !status.machine.isDataMissing ? [status] : [],
-  )
+  const leaders = await leadersIn(latest, access)
   const isEmpty = (leaderStatus.machine.config ?? 0) === 0
   const configs = isEmpty ? [] : (await shardmasters.history(HISTORY_MAX)).toReversed()
   const shards = isEmpty
     ? emptyOutcomes(gid, latest.shards, leaders)
     : shardOutcomes({ survivor: leaderStatus, leaders, configs }).shards
+  const started = `Group ${gid} started with empty directories. If its disks exist, mount them instead: nothing is lost then.`
   const target = { gid, formation: leaderStatus.formation, urls, isEmpty }
   return {
     type: 'procedure',
     title: isEmpty ? `Let group ${gid} begin empty` : `Take back the directories of group ${gid}`,
     table: [],
     lines: [
-      ...(isEmpty ? emptyLines(gid, shards) : takeBackLines(leaderStatus, shards)),
+      ...(isEmpty ? [started, ...emptyLines(shards)] : takeBackLines(leaderStatus, shards)),
       'Versions jump above all that were issued, and watchers get a reset.',
       `Switch off first: any replica of group ${gid} that runs on other directories.`,
     ],
@@ -65,7 +65,14 @@ export async function acceptanceProcedure(
   }
 }
 
-function emptyOutcomes(
+/** The leaders of the groups that have their data. */
+export async function leadersIn(config: ConfigView, { token }: ClusterAccess) {
+  return (await nodeViews(nodesOf(config), token)).flatMap(({ status }) =>
+    status?.role === 'leader' && !status.machine.isDataMissing ? [status] : [],
+  )
+}
+
+export function emptyOutcomes(
   gid: number,
   owners: readonly number[],
   leaders: readonly NodeStatus[],
@@ -92,9 +99,8 @@ function emptyOutcomes(
   }
 }
 
-function emptyLines(gid: number, { lost, fetched }: ShardOutcomes): readonly string[] {
+export function emptyLines({ lost, fetched }: ShardOutcomes): readonly string[] {
   return [
-    `Group ${gid} started with empty directories. If its disks exist, mount them instead: nothing is lost then.`,
     lost.length > 0 && `LOST: all keys of shards ${ranges(lost)}. They begin empty.`,
     'Start every other group first, also one that has left and still holds shards. Shards from a ' +
       'silent group wait until it responds or is abandoned; one that left over an hour ago counts ' +

@@ -3,6 +3,7 @@
 import type { ClusterAccess } from './cluster-state.ts'
 import { acceptanceProcedure } from './data-acceptance.ts'
 import { confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
+import { refoundingProcedure } from './group-refounding.ts'
 import type { Procedure } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { previewLines, resultLines } from './recovery-text.ts'
@@ -21,8 +22,10 @@ export async function chooseRecovery(
   if (rebuild !== null) return rebuild
   const preview = await previewGroupRecovery(access, gid, from)
   if (preview.type === 'preview') return forcedProcedure(access, preview)
-  if (preview.isBlocked) return preview
-  return (gid === 0 ? null : await acceptanceProcedure(access, gid)) ?? preview
+  if (preview.isBlocked || gid === 0) return preview
+  const acceptance = await acceptanceProcedure(access, gid)
+  if (acceptance !== null || !preview.isEmpty) return acceptance ?? preview
+  return (await refoundingProcedure(access, gid)) ?? preview
 }
 
 function forcedProcedure(access: ClusterAccess, preview: RecoveryPreview): Procedure {

@@ -66,6 +66,8 @@ export type RecoveryRefusal = {
   readonly isUnneeded?: true
   /** The shardmasters must be recovered first. */
   readonly isBlocked?: true
+  /** No replica is reachable with data. */
+  readonly isEmpty?: true
 }
 
 export type RecoveryInputs = {
@@ -93,7 +95,11 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
     from === undefined
       ? voters[0]
       : candidates.find(({ status }) => String(status.replica) === from)
-  if (best === undefined) return { type: 'refused', detail: whyNoSurvivor(inputs, candidates) }
+  if (best === undefined) {
+    const isEmpty = from === undefined && candidates.length === 0
+    const detail = whyNoSurvivor(inputs, candidates)
+    return { type: 'refused', detail, ...(isEmpty && { isEmpty }) }
+  }
   const detail = whyUnnecessary(inputs, voters)
   if (detail !== null) return { type: 'refused', detail, isUnneeded: true }
   const statuses = views.flatMap(({ status }) => status ?? [])

@@ -11,7 +11,8 @@ import { previewRecovery, type RecoveryPreview, type RecoveryRefusal } from './r
 import { previewLines, resultLines, strengthLines } from './recovery-text.ts'
 
 const SURVEY_MS = 30_000
-const ALL_LOST = 'if all their disks are lost, start all shardmasters with empty directories first'
+const ALL_LOST =
+  'if all their disks are lost, start all shardmasters with empty directories first (under agents: shardglass refound)'
 
 export type ShardmasterRecovery = {
   readonly type: 'shardmasters'

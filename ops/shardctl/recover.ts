@@ -82,7 +82,7 @@ export async function recover(
 function withAdvice(error: unknown): never {
   if (!(error instanceof ShardglassError) || error.code !== 'timeout') throw error
   const advice =
-    'A recovery needs a shardmaster: start one that has its data, or all with empty directories'
+    'A recovery needs a shardmaster: start one that has its data, or all with empty directories (under agents: shardglass refound)'
   throw new ShardglassError({ ...error, detail: `${error.detail}. ${advice}` })
 }
 

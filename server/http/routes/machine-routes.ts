@@ -46,6 +46,7 @@ const ACTION = z.discriminatedUnion('op', [
   z.strictObject({ op: z.literal('drain'), name, forMs: count }),
   z.strictObject({ op: z.enum(['decommission', 'recommission', 'readmit']), name }),
   z.strictObject({ op: z.literal('addGroup'), gid: chosen, size: chosen }),
+  z.strictObject({ op: z.literal('refoundGroup'), gid: z.int().min(1) }),
 ])
 
 /** Wrapped, so that a body cannot pass for a problem. */

@@ -2,14 +2,15 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { FleetCommandOf } from './command.ts'
+import { refound } from './refound-group.ts'
 import type { AssignedReplica, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
-import { found, runningOf, type Scene } from './step-effects.ts'
+import { found, runningOf, type StepScene } from './step-effects.ts'
 
 /** The action's edit, null if all is as the action wants it, or why the action is refused. */
 export function effectOfAction(
   { action, actor, machines }: FleetCommandOf<'act'>,
-  scene: Scene,
+  scene: StepScene,
   wallMs: number,
 ): Edit | string | null {
   const { fleet } = scene
@@ -40,6 +41,8 @@ export function effectOfAction(
       const isRepeated = machines.length === 0 || isFoundedOn(gid, machines, fleet)
       return isRepeated ? null : found(gid, machines, scene)
     }
+    case 'refoundGroup':
+      return refound(action.gid, machines, scene)
     default:
       return unreachable(action)
   }

@@ -8,6 +8,7 @@ import { isRestoring, RESTORE_IN_PROGRESS } from '../restore.ts'
 import type { ControllerInputs } from './controller.ts'
 import { DRAIN_MS_MAX, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
 import { type Preview, planGroup, previewDecommission, previewDrain } from './previews.ts'
+import { planRefounding } from './refound-group.ts'
 import type { MachineRecord } from './registry.ts'
 import type { ActionResult, FleetAction } from './step.ts'
 import { runningOf } from './step-effects.ts'
@@ -48,6 +49,8 @@ export function planAction(
       return planned(action, `a replica is replaced once it is down for ${periodText(action.ms)}`)
     case 'addGroup':
       return addGroup(action, isPreview, inputs)
+    case 'refoundGroup':
+      return refoundGroup(action, inputs)
     default:
       return onMachine(action, inputs)
   }
@@ -130,6 +133,13 @@ function addGroup(action: ActionOf<'addGroup'>, isPreview: boolean, inputs: Acti
   if (plan.type === 'refused') return refuse('conflict', plan.reason)
   const added = planned({ ...action, gid: plan.gid }, plan.effects[0] ?? '')
   return previewed({ ...added, machines: plan.seats ?? [] }, plan)
+}
+
+function refoundGroup(action: ActionOf<'refoundGroup'>, inputs: ActionInputs) {
+  if (inputs.obstacle !== null) return refuse('conflict', inputs.obstacle)
+  const plan = planRefounding(inputs, action.gid)
+  if (plan.type === 'refused') return refuse('conflict', plan.reason)
+  return previewed({ ...planned(action, plan.effects[0] ?? ''), machines: plan.seats ?? [] }, plan)
 }
 
 /** Whether the group has joined, or has been founded and is about to. */

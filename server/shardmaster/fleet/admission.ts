@@ -147,7 +147,10 @@ export class Admission {
     const known = fleet.get(id)
     if (at.doubt !== null) return waiting(at.doubt)
     // A replica of a joined group implies configurations, whose loss takes a rebuild to repair.
-    const isSeated = record?.replicas.some(({ gid, founders }) => gid !== 0 && founders === null)
+    // So does a shardmaster that was founded again.
+    const isSeated = record?.replicas.some(
+      ({ gid, founders }) => (gid === 0) !== (founders === null),
+    )
     if (known === undefined && isSeated === true && !at.isRebuilt) {
       return waiting(
         `the shardmasters know nothing of machine ${name} and its replicas: run shardctl recover 0 if they have lost their data, or switch it off if it is from an earlier cluster`,

@@ -113,10 +113,12 @@ export function planMachine<D extends Directory>(
   if (state.refusal !== null) return IDLE
   const entries = entriesOf(state)
   const orderOf = (directory: D) => entries.find(one => belongsTo(directory, one, state))?.order
-  const mayCreate = state.assignment === null ? state.founding === 'due' : isConfirmed
   const replicas = entries.flatMap((entry): PlannedReplica[] => {
     const { gid, replica, since, order } = entry
     const isNew = !directories.some(directory => belongsTo(directory, entry, state))
+    // Shardmasters that are founded again can have no confirmation (agent-refound.ts).
+    const isOrdered = isConfirmed || (gid === 0 && entry.founders !== null)
+    const mayCreate = state.assignment === null ? state.founding === 'due' : isOrdered
     if (order !== 'run' || (isNew && !mayCreate)) return []
     const isLearner = since > 0 && entry.founders === null
     return [{ gid, replica, since, isNew, isLearner, peers: peersOf(state, entry, address) }]

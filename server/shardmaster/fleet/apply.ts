@@ -53,9 +53,12 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
         takeSteps(command, context)
       return null
     case 'act': {
-      const edit = effectOfAction(command, scene, applied.wallMs)
-      if (edit === null || typeof edit === 'string') return edit
       const { action, actor, reason, result } = command
+      const { wallMs, rules } = applied
+      const inputs = { wallMs, rules, actor, reason, isSettled: false }
+      const edit = effectOfAction(command, stepSceneOf(scene, inputs), wallMs)
+      if (edit === null || typeof edit === 'string') return edit
+      if (edit.config) context.append(edit.config)
       const note = { op: action.op, purpose: null, actor, reason }
       commit(edit, note, result.gid, context)
       return null
@@ -81,11 +84,15 @@ export function sceneOf({ fleet, history }: Replicated, store: StoreReader): Sce
 /** The scene for a step of the controller, which changes a configuration as a person does. */
 export function stepSceneOf(
   scene: Scene,
-  inputs: Pick<Applied, 'wallMs' | 'rules'> & { reason: string; isSettled: boolean },
+  inputs: Pick<Applied, 'wallMs' | 'rules'> & {
+    reason: string
+    isSettled: boolean
+    actor?: string
+  },
 ): StepScene {
   const { latest, formerServers } = scene
-  const { wallMs: at, ...rest } = inputs
-  const all = { ...rest, at, formerServers, actor: CONTROLLER, lastLeaveKeys: null }
+  const { wallMs: at, actor = CONTROLLER, ...rest } = inputs
+  const all = { ...rest, at, formerServers, actor, lastLeaveKeys: null }
   return { ...scene, change: (change: Change) => applyChange(latest, change, all) }
 }
 

@@ -9,6 +9,7 @@ import {
   groupName,
   isRunAs,
   leaderAmong,
+  observationOf,
   runs,
 } from './controller-survey.ts'
 
@@ -48,6 +49,8 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   if (servers === null || gid === 0) return
   const present = round.survey.groups.get(gid)
   if (present !== undefined && present.servers.join() !== servers.join()) return
+  if (present !== undefined && entries.some(({ founders, since }) => founders && since > 0))
+    return endRefounding(round, present, entries)
   const seats = servers.map(
     (_, id) => entries.find(one => isRunAs(one, id))?.machine.record.id ?? '',
   )
@@ -67,4 +70,12 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
     const reason = `group ${gid} is given up, as not all of its replicas have started: add another`
     round.take({ op: 'stop', machine: machine.record.id, gid, since }, 'group', reason)
   }
+}
+
+/** Clears `founders` once a group that was founded again has a log, so that it is founded once. */
+function endRefounding(round: Round, group: Group, entries: readonly Entry[]): void {
+  if (!entries.some(entry => entry.order === 'run' && observationOf(entry)?.formation)) return
+  const { gid, servers } = group
+  const step = { op: 'place', gid, servers, seats: machineIdsOf(group) } as const
+  round.take(step, 'group', `group ${gid} has started again`)
 }

@@ -158,7 +158,8 @@ function machineIdAt(url: string, gid: number, { machinesAt }: Omit<Survey, 'gro
   const found =
     records.find(({ record }) => runs(record, gid)) ??
     records.find(({ report }) => report !== null) ??
-    records[0]
+    // A record that was guessed after a rebuild (merge.ts) may be of a disk that has been replaced.
+    records.find(({ record }) => record.revision > 0)
   return found?.record.id ?? ''
 }
 

@@ -173,6 +173,11 @@ export class Fleet {
     }
     const needsReports = ['drain', 'decommission', 'addGroup', 'readmit'].includes(wanted.op)
     if (needsReports && this.isListening(now)) return context.reply(id, { type: 'overloaded' })
+    // A group whose agents are silent may still run, which only its polls show.
+    const alive =
+      wanted.op === 'refoundGroup' &&
+      this.guards.recovery.refusal({ op: 'abandon', gid: wanted.gid }, latest, context)
+    if (alive) return context.reply(id, alive)
     const applicants = this.admission.applicants(now.micros)
     const plan = planAction(wanted, isPreview, { ...this.inputsOf(latest, context), applicants })
     if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })

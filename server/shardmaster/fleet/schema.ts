@@ -224,6 +224,7 @@ export const fleetAction = union<FleetAction, 'op'>('op', {
   recommission: variant({ name: words }),
   readmit: variant({ name: words }),
   addGroup: variant({ gid: nullable(uint), size: nullable(uint) }),
+  refoundGroup: variant({ gid: uint }),
 })
 
 export const actionResult = object<ActionResult>({

@@ -175,7 +175,7 @@ function withEntry(
   return { ...record, replicas }
 }
 
-function withNewEntry(
+export function withNewEntry(
   record: MachineRecord,
   { gid, replica, founders }: Pick<AssignedReplica, 'gid' | 'replica' | 'founders'>,
   fleet: FleetState,

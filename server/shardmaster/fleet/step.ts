@@ -70,12 +70,14 @@ export type FleetAction =
   | { readonly op: 'readmit'; readonly name: string }
   /** A preview chooses `gid` if it is null. The change itself needs it, to be safe to repeat. */
   | { readonly op: 'addGroup'; readonly gid: number | null; readonly size: number | null }
+  /** Starts a group that has lost all its disks on empty directories. Refused once it has a log. */
+  | { readonly op: 'refoundGroup'; readonly gid: number }
 
 export type ActionResult = {
   /** What happens, or would happen, one sentence each. */
   readonly effects: readonly string[]
   readonly warnings: readonly string[]
-  /** The id of the group that `addGroup` adds. */
+  /** The id of the group that `addGroup` or `refoundGroup` starts. */
   readonly gid: number | null
 }
 

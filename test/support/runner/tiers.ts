@@ -44,6 +44,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/deploy/manual.test',
     // Drills of about a minute or more. CI has a shorter test of each subject.
     '/releases/upgrade.test',
+    '/recovery/refound.test',
     '/recovery/stuck-release.test',
     '/tls/migration.test',
     '/recovery/bad-disks.test',

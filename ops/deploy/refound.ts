@@ -1,0 +1,152 @@
+// `shardglass refound`: starts empty shardmasters after all of them have lost their data, so that
+// `shardctl recover` can rebuild them from the groups. It is safe to repeat until then.
+
+import { join } from 'node:path'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { parseFlags } from '../../server/process/flags.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { withReplica } from '../../server/shardmaster/member-changes.ts'
+import { REFOUNDING_PATH, REFOUNDING_STATE, type RefoundingState } from '../agent/refounding.ts'
+import { poll } from '../recovery/group-recovery.ts'
+import { type Access, callAgent } from './agents.ts'
+import { readBundle } from './authority.ts'
+import { withCluster } from './cluster.ts'
+import { REFOUND_FLAGS } from './deploy-flags.ts'
+import { DeploymentFolder } from './folder.ts'
+import { changeLines, type Lines, shardctl } from './instructions.ts'
+import { groupUrls, type Machine, type ManagedPlan, machineOf, REPLICAS_MAX } from './plan.ts'
+
+/** A machine whose agent responds. */
+export type Reached = RefoundingState & { readonly machine: Machine }
+
+const START_MS = 120_000
+const GROUPS_MS = 45_000
+
+export async function refound(argv: Lines): Promise<Lines> {
+  const { out, machines, yes } = parseFlags('shardglass refound', REFOUND_FLAGS, argv)
+  const folder = new DeploymentFolder(out)
+  const previous = folder.readPlan()
+  if (previous.format === 1) {
+    throw new Refusal('this cluster has no agents: start all shardmasters with empty directories')
+  }
+  const token = readSecret(join(folder.admin, 'admin.token'))
+  const access = { token, ca: readBundle(folder.admin) }
+  const reached: Reached[] = []
+  const silent: string[] = []
+  for (const found of await Promise.allSettled(previous.machines.map(one => call(one, access)))) {
+    if (found.status === 'fulfilled') reached.push(found.value)
+    else silent.push(`  ${describe(found.reason)}`)
+  }
+  if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent].join('\n'))
+  const named = machines?.map(({ host }) => machineOf(previous, host))
+  const urls = chooseShardmasters(previous, reached, named)
+  const founders = reached.map(one => one.machine).filter(one => urls.includes(urlAt(one, 0)))
+  const names = founders.map(({ name }) => name).join(', ')
+  if (!yes) {
+    return [
+      `Empty shardmasters start on ${names}. If their addresses are new, all replicas restart.`,
+      ...(silent.length === 0 ? [] : [SWITCH_OFF, ...silent]),
+      'Nothing has changed. To proceed, run the same command with --yes',
+    ]
+  }
+  const plan = withShardmasters(previous, founders)
+  for (const one of founders) await call(one, access, { shardmasters: urls, restart: false })
+  folder.update(previous, plan)
+  // A restarted node looks for the new shardmasters at once, and then only every 30 s.
+  const states = () => Promise.all(founders.map(one => call(one, access)))
+  if (!(await poll(async () => (await states()).every(one => one.isHeard), Boolean, START_MS)))
+    throw new Refusal(`the shardmasters have not started: see the logs of ${names}, then repeat`)
+  for (const { machine } of reached)
+    await call(machine, access, { shardmasters: urls, restart: true })
+  if (!(await hearAllGroups(folder, plan)))
+    folder.warnings.add('not all groups have reported yet: the preview of recover names them')
+  return [
+    `Empty shardmasters run on ${names}. Make no other change before you rebuild them:`,
+    `  ${shardctl(folder)} recover`,
+    ...changeLines(folder),
+  ]
+}
+
+const SWITCH_OFF =
+  "These machines do not respond. If one has a shardmaster's data, start it instead; otherwise switch off for good those that had one:"
+
+/**
+ * The new shardmasters' base URLs by replica id, or a Refusal. They take the former ids, since the
+ * groups look for no others, and the former machines where those respond.
+ */
+export function chooseShardmasters(
+  plan: ManagedPlan,
+  reached: readonly Reached[],
+  named: readonly Machine[] | undefined,
+): readonly string[] {
+  const objector = reached.find(({ objection }) => objection !== null)
+  if (objector) throw new Refusal(`${objector.machine.name} objects: ${objector.objection}`)
+  if (!reached.some(({ hasGroupData }) => hasGroupData)) {
+    throw new Refusal(
+      "no machine that responds has a group's data: start one that has, or run shardglass init --reuse and restore a backup",
+    )
+  }
+  const [newest] = reached
+    .filter(({ shardmasters }) => shardmasters.length > 0)
+    .toSorted((a, b) => Number(b.isFounder) - Number(a.isFounder) || b.revision - a.revision)
+  const former = newest?.shardmasters ?? groupUrls(plan, 0)
+  const usable = reached.flatMap(({ machine, canFound }) => (canFound ? [machine] : []))
+  const unusable = named?.find(one => !usable.includes(one))
+  if (unusable) throw new Refusal(`${unusable.name} does not respond, or is not admitted`)
+  if (named && named.length > REPLICAS_MAX)
+    throw new Refusal(`there are at most ${REPLICAS_MAX} shardmasters`)
+  const founders = (named ?? chooseMachines(usable, former)).map(one => urlAt(one, 0))
+  let urls: readonly string[] = former.map(url => (founders.includes(url) ? url : ''))
+  for (const url of founders.filter(one => !former.includes(one))) {
+    const vacated = former.findIndex((old, id) => old !== '' && urls[id] === '')
+    urls = withReplica(urls, vacated >= 0 ? vacated : [...urls, ''].indexOf(''), url)
+  }
+  return urls
+}
+
+/** As many as before: the former machines, then those in the zones with the fewest. */
+function chooseMachines(usable: readonly Machine[], former: readonly string[]): readonly Machine[] {
+  const count = former.filter(Boolean).length
+  if (usable.length < count) {
+    throw new Refusal(
+      `${count} shardmasters need ${count} running machines: start more from shardglass add --spare, or name fewer with --machines`,
+    )
+  }
+  const chosen = usable.filter(one => former.includes(urlAt(one, 0)))
+  const crowd = ({ zone }: Machine) => chosen.filter(one => zone !== '' && one.zone === zone).length
+  while (chosen.length < count) {
+    const others = usable.filter(one => !chosen.includes(one))
+    chosen.push(
+      others.reduce((a, b) => ((crowd(b) - crowd(a) || b.gids.length - a.gids.length) < 0 ? b : a)),
+    )
+  }
+  return chosen
+}
+
+function withShardmasters(plan: ManagedPlan, founders: readonly Machine[]): ManagedPlan {
+  const machines = plan.machines.map(one => {
+    const gids = one.gids.filter(gid => gid !== 0)
+    return { ...one, gids: founders.includes(one) ? [0, ...gids] : gids }
+  })
+  return { ...plan, machines }
+}
+
+function hearAllGroups(folder: DeploymentFolder, plan: ManagedPlan): Promise<boolean> {
+  return withCluster(folder, plan, 'ask the new shardmasters', client => {
+    const hasAll = async (): Promise<boolean> => {
+      const found = await client.recovery.planRebuild().catch(() => null)
+      return found !== null && found.need !== null && found.absent.length === 0
+    }
+    return poll(hasAll, Boolean, GROUPS_MS)
+  })
+}
+
+async function call(machine: Machine, access: Access, body?: object): Promise<Reached> {
+  try {
+    const request = { path: REFOUNDING_PATH, schema: REFOUNDING_STATE, ...(body && { body }) }
+    return { ...(await callAgent(machine, access, request)), machine }
+  } catch (error) {
+    throw new Refusal(`${machine.name}: ${describe(error)}`)
+  }
+}

@@ -1,0 +1,125 @@
+// Under agents, the shardmasters and then a group lose all their disks, and at last every machine.
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { until } from '../../support/cluster/cluster.ts'
+import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { prepare } from '../../support/prepare.ts'
+
+const test = suite('founding again under agents')
+const KEYS = Array.from({ length: 20 }, (_, at) => `key/${at}`)
+let cluster: ManagedCluster
+
+prepare(test, async () => {
+  cluster = await ManagedCluster.start()
+  const clerk = cluster.clerk()
+  for (const key of KEYS) await clerk.put(key, key)
+})
+test.after(() => cluster?.stop())
+
+async function shardctl(code: number, ...args: string[]): Promise<string> {
+  const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
+  const text = `${said.out}${said.err}`
+  console.error(new Date().toISOString(), args.join(' '), '\n', text) // DEBUG
+  assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
+  return text
+}
+
+const refound = (...flags: string[]) => cluster.shardglass('refound', ...flags).catch(String)
+const hosts = (...numbers: number[]) => numbers.map(number => cluster.host(number))
+
+/** Reboots the machines without this part of their `data/`. */
+async function lose(name: string, ...numbers: number[]): Promise<void> {
+  await Promise.all(numbers.map(number => cluster.shutDown(number)))
+  for (const number of numbers) {
+    rmSync(join(cluster.home(number), 'data', name), { recursive: true })
+    cluster.start(number)
+  }
+}
+
+function untilAdvised(advice: string, ...numbers: number[]): Promise<void> {
+  const isAdvised = async (number: number): Promise<boolean> => {
+    const answer = await cluster.request(cluster.url(number, 'agent'), '/readyz')
+    return String(answer.body).includes(advice) && cluster.agent(number).output.includes(advice)
+  }
+  const areAdvised = async () => (await Promise.all(numbers.map(isAdvised))).every(Boolean)
+  return until(`the agents advise ${advice}`, areAdvised, PATIENCE_MS)
+}
+
+async function fullStrength(): Promise<void> {
+  await cluster.fullStrength().catch(cause => {
+    throw new Error(cluster.report(), { cause })
+  })
+}
+
+async function rebuild(): Promise<void> {
+  assert.not.match(await shardctl(2, 'recover'), /LOST|marked as lost/)
+  assert.match(await shardctl(0, 'recover', '--yes'), /available again.*repair resume/s)
+  await cluster.repairAfter(15_000)
+  await shardctl(0, 'repair', 'resume')
+  await fullStrength()
+  const clerk = cluster.clerk()
+  for (const key of KEYS) assert.is(String((await clerk.get(key))?.value), key)
+}
+
+async function beginEmpty(...numbers: number[]): Promise<void> {
+  const preview = await shardctl(2, 'recover', '1')
+  assert.match(preview, 'LOST: all keys of shards 0-5')
+  for (const host of hosts(...numbers))
+    assert.match(preview, new RegExp(`directories on .*${host}`))
+  assert.match(await shardctl(0, 'recover', '1', '--yes'), 'began empty, and is available again')
+  await fullStrength()
+  const clerk = cluster.clerk()
+  assert.not.ok(await clerk.get(KEYS[0]))
+  await clerk.put(KEYS[0], 'new')
+}
+
+test('shardmasters that have their data are not founded again', async () => {
+  assert.match(await refound('--yes'), /exited with 78.*objects/s)
+})
+
+test('the shardmasters are founded again in place, one on an emptied machine', async () => {
+  await cluster.wipe(3)
+  await lose('shardmaster', 1, 2)
+  cluster.start(3)
+  await untilAdvised('shardglass refound', 1, 2, 3)
+  assert.match(await refound(), `start on ${hosts(1, 2, 3).join(', ')}.`)
+  for (const _ of ['once', 'again']) assert.match(await refound('--yes'), 'Empty shardmasters run')
+  await rebuild()
+  await cluster.untilFleet('the lost disk is retired', ({ machines }) =>
+    machines.some(({ state }) => state === 'retired'),
+  )
+})
+
+test('the shardmasters are founded again on new machines', async () => {
+  await lose('shardmaster', 1, 2, 3)
+  await cluster.shardglass('add', '--spare', '--machines', hosts(4, 5, 6).join())
+  for (const number of [4, 5, 6]) cluster.start(number)
+  await untilAdvised('shardglass refound', 1, 2, 3, 4, 5, 6)
+  const said = await refound('--yes', '--machines', hosts(4, 5, 6).join())
+  console.error(said) // DEBUG
+  assert.match(said, `run on ${hosts(4, 5, 6).join(', ')}.`)
+  await rebuild()
+})
+
+test('a group whose machines are lost begins empty on others, and they are retired', async () => {
+  for (const number of [1, 2, 3]) await cluster.kill(number)
+  await beginEmpty(4, 5, 6)
+  for (const host of hosts(1, 2, 3)) await shardctl(0, 'machine', 'decommission', host, '--wait')
+})
+
+test('a group whose directories are lost begins empty in place', async () => {
+  await lose('kv1', 4, 5, 6)
+  await beginEmpty(4, 5, 6)
+})
+
+test('machines that have all lost their data advise a restore', async () => {
+  await lose('', 4, 5, 6)
+  await untilAdvised('shardglass init --reuse', 4, 5, 6)
+  assert.match(await refound('--yes'), /exited with 78.*init --reuse/s)
+})
+
+test.run()
