@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const PLAN = 'server/shardmaster/fleet/agent-plan.ts'
 const PLAN_TEST = 'test/server/shardmaster/fleet/agent-plan.test.ts'
+const REFOUND_TEST = 'test/server/shardmaster/fleet/refound.test.ts'
 
 export const AGENT_MUTANTS: readonly Mutant[] = [
   {
@@ -61,5 +62,33 @@ export const AGENT_MUTANTS: readonly Mutant[] = [
     find: 'this.state.history.latestNum === 0',
     replace: 'false',
     by: { file: 'test/server/shardmaster/fleet/admission.test.ts', test: 'has had no group' },
+  },
+  {
+    name: 'refound-creates-any-replica',
+    file: 'server/shardmaster/fleet/agent-plan.ts',
+    find: 'isConfirmed || (gid === 0 && entry.founders !== null)',
+    replace: 'isConfirmed || entries.some(one => one.founders !== null)',
+    by: { file: REFOUND_TEST, test: 'and no other replica' },
+  },
+  {
+    name: 'refound-ignores-a-log',
+    file: 'server/shardmaster/fleet/refound-group.ts',
+    find: 'if (objection !== undefined) return refused(objection)',
+    replace: '',
+    by: { file: REFOUND_TEST, test: 'may have data' },
+  },
+  {
+    name: 'refound-ignores-polls',
+    file: 'server/shardmaster/fleet/fleet.ts',
+    find: 'if (alive) return context.reply(id, alive)',
+    replace: '',
+    by: { file: REFOUND_TEST, test: 'still polls' },
+  },
+  {
+    name: 'refound-seats-the-former-disk',
+    file: 'server/shardmaster/fleet/controller-survey.ts',
+    find: 'records.find(({ record }) => record.revision > 0)',
+    replace: 'records[0]',
+    by: { file: REFOUND_TEST, test: 'its former disk gets no seat' },
   },
 ]

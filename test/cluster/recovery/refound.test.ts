@@ -23,7 +23,6 @@ test.after(() => cluster?.stop())
 async function shardctl(code: number, ...args: string[]): Promise<string> {
   const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
   const text = `${said.out}${said.err}`
-  console.error(new Date().toISOString(), args.join(' '), '\n', text) // DEBUG
   assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
   return text
 }
@@ -100,7 +99,6 @@ test('the shardmasters are founded again on new machines', async () => {
   for (const number of [4, 5, 6]) cluster.start(number)
   await untilAdvised('shardglass refound', 1, 2, 3, 4, 5, 6)
   const said = await refound('--yes', '--machines', hosts(4, 5, 6).join())
-  console.error(said) // DEBUG
   assert.match(said, `run on ${hosts(4, 5, 6).join(', ')}.`)
   await rebuild()
 })
