@@ -20,10 +20,10 @@ test('the pages are what `npm run references` writes', () => {
 
 test("the reference of flags covers every command in shardglass's usage", () => {
   const [, usage] = /^usage='([^']*)'/m.exec(read('ops/shardglass.sh'))
-  const commands = [...usage.matchAll(/shardglass ([a-z|]+)/g)].flatMap(([, names]) =>
+  const commands = [...usage.matchAll(/shardglass ([a-z|-]+)/g)].flatMap(([, names]) =>
     names.split('|'),
   )
-  assert.deepEqual(Object.keys(PROGRAMS).sort(), commands.sort())
+  assert.deepEqual(Object.keys(PROGRAMS).sort(), [...new Set(commands)].sort())
 })
 
 test('generation fails on an error code without a meaning, and on a meaning without a code', () => {

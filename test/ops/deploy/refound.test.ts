@@ -34,7 +34,10 @@ test('the newest orders count, and an unfinished founding before them', () => {
   const shardmasters = urls('ade')
   assert.equal(choose('abcde', undefined, { shardmasters, revision: 4 }), urls('a-bc'))
   assert.equal(choose('abcde', undefined, { shardmasters, revision: 6 }), shardmasters)
-  assert.equal(choose('abcde', undefined, { shardmasters, revision: 1, isFounder: true }), shardmasters)
+  assert.equal(
+    choose('abcde', undefined, { shardmasters, revision: 1, isFounder: true }),
+    shardmasters,
+  )
 })
 
 test('each refusal names its cause', () => {

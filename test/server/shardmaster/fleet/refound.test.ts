@@ -27,7 +27,8 @@ function stateWith(...gids) {
   return { ...initialState(address.id, null), founding: 'done', assignment, served: gids }
 }
 
-const planOf = (state, directories) => planMachine(state, { address, directories, isConfirmed: false })
+const planOf = (state, directories) =>
+  planMachine(state, { address, directories, isConfirmed: false })
 
 test('a founder creates its shardmaster without orders, and no other replica', () => {
   for (const before of [stateWith(0, 1), stateWith(1), initialState(address.id, null)]) {
@@ -35,7 +36,10 @@ test('a founder creates its shardmaster without orders, and no other replica', (
     const state = withRefounding(before, address, URLS)
     const { replicas } = planOf(state, [])
     const { since, ...planned } = replicas[0]
-    assert.equal([replicas.length, planned], [1, { gid: 0, replica: 1, isNew: true, isLearner: false, peers: URLS }])
+    assert.equal(
+      [replicas.length, planned],
+      [1, { gid: 0, replica: 1, isNew: true, isLearner: false, peers: URLS }],
+    )
     assert.is(withRefounding(state, address, URLS), state)
     const directories = [directory(0, since)]
     assert.is(objectionToRefounding(state, { directories, isConfirmed: false }), null)
@@ -44,7 +48,10 @@ test('a founder creates its shardmaster without orders, and no other replica', (
 
 test('any other machine learns the addresses, and leaves its former port closed', () => {
   const state = withRefounding(stateWith(0, 1), address, ELSEWHERE)
-  assert.equal([state.assignment.groups[0], entriesOf(state.assignment.record)], [ELSEWHERE, ['1/0 run']])
+  assert.equal(
+    [state.assignment.groups[0], entriesOf(state.assignment.record)],
+    [ELSEWHERE, ['1/0 run']],
+  )
   assert.equal(planOf(state, [directory(1)]).forward, [])
   const spare = withRefounding(initialState(address.id, null), address, ELSEWHERE)
   assert.equal([spare.assignment, spare.firstStart.shardmasters], [null, ELSEWHERE])
@@ -74,7 +81,11 @@ test('an emptied founder waits for the rebuild, and its former disk gets no seat
   const masters = new Shardmasters()
   const machine = reportOf(1, { id: idOf(101) })
   const shardmasters = ['https://m1.test:4001']
-  const { record } = withRefounding(initialState(machine.id, null), machine, shardmasters).assignment
+  const { record } = withRefounding(
+    initialState(machine.id, null),
+    machine,
+    shardmasters,
+  ).assignment
   const founder = new Agent(1, { id: machine.id, record })
   assert.match(founder.report(masters).reason, 'shardctl recover 0')
   const cause = { op: 'rebuild', from: 1, actor: 'ada', reason: 'fire' }
@@ -97,7 +108,9 @@ function observing(masters, agents, observed) {
   for (const { sent, record } of agents) {
     sent.replicas = record.replicas.map(({ gid, replica, since, order }) => ({
       ...{ gid, replica, since, uncleanExits: 0 },
-      ...(order === 'run' ? { state: 'running', observed } : { state: 'set-aside', observed: null }),
+      ...(order === 'run'
+        ? { state: 'running', observed }
+        : { state: 'set-aside', observed: null }),
     }))
   }
   masters.run(6, agents)
@@ -160,7 +173,8 @@ test('a group that still polls is not founded again, though its agents are silen
 
 test('the dead machines of an abandoned group are retired, and its directories kept', () => {
   const fleet = new ModelFleet('a b c d e f', 'a b c', 'a b c', 'd e f').run(5)
-  for (const name of 'def') Object.assign(fleet.machine(name), { isUp: false, state: 'decommissioning' })
+  for (const name of 'def')
+    Object.assign(fleet.machine(name), { isUp: false, state: 'decommissioning' })
   const { 2: _, ...groups } = fleet.config.groups
   fleet.config = { ...fleet.config, groups, abandoned: { 2: fleet.config.num } }
   fleet.run(REPAIR_AFTER + 10)
