@@ -63,6 +63,8 @@ const REPORT_PAUSE_MS_MIN = 100
 
 export class Agent {
   readonly identity: AgentIdentity
+  /** The base URL of the last shardmaster that has called this agent; '' if none has. */
+  introduced = ''
   private readonly options: AgentOptions
   private readonly directories: Directories
   private readonly children: Children
@@ -98,6 +100,7 @@ export class Agent {
     this.reporter = new Reporter({
       peerToken,
       shardmasters: () => [
+        this.introduced,
         ...shardmastersOf(file.state),
         ...(options.groups()[0] ?? []),
         ...machine.seeds,

@@ -19,6 +19,7 @@ import {
   type Running,
   runProcess,
 } from '../../server/process/lifecycle.ts'
+import { introductionRoute } from '../../server/runtime/discovery/introductions.ts'
 import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts'
 import { processTls, startTls } from '../../server/tls/process-tls.ts'
 import { followCluster } from '../membership/follow-cluster.ts'
@@ -110,6 +111,9 @@ function routesOf(agent: Agent): readonly Route[] {
       doc: { operationId: 'agent', summary: "The machine's name and id, and this start's id" },
       handle: () => jsonResponse(agent.identity),
     },
+    introductionRoute(url => {
+      agent.introduced = url
+    }),
   ]
 }
 

@@ -6,6 +6,7 @@ import { createShardmasterApp } from '../http/app.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
 import { Roster } from '../http/tokens/roster.ts'
 import { tokenRoutes } from '../http/tokens/token-routes.ts'
+import { systemClock } from '../process/clock.ts'
 import { type Lifecycle, type Running, withTasks } from '../process/lifecycle.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
 import type { Config } from '../shardmaster/config.ts'
@@ -16,6 +17,7 @@ import { shardmasterSources } from '../telemetry/metrics/shardmaster-metrics.ts'
 import { startAddressPolling } from './discovery/address-poller.ts'
 import { Addresses } from './discovery/addresses.ts'
 import { probeAgent } from './discovery/agent-probe.ts'
+import { silentAgents, startIntroductions } from './discovery/introductions.ts'
 import { followHosts } from './discovery/join-hosts.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
@@ -115,7 +117,10 @@ export async function startShardmaster(
     lifecycle,
   )
   lifecycle.log('info', 'serving', { url: options.advertise, replica: options.replica })
-  const tasks = [startAddressPolling({ caller: options, addresses, status: node.status })]
+  const tasks = [
+    startAddressPolling({ caller: options, addresses, status: node.status }),
+    startIntroductions(options, () => silentAgents(machine.fleetView(systemClock.now()))),
+  ]
   if (found === null) return withTasks(node, tasks)
   const registration = {
     gid: 0,

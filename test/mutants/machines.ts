@@ -85,6 +85,13 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     by: model('is mounted again'),
   },
   {
+    name: 'machines-silent-agent-not-called',
+    file: 'server/runtime/discovery/introductions.ts',
+    find: 'silentMs >= MACHINE_SILENT_MS',
+    replace: 'silentMs < 0',
+    by: run('only dead shardmasters'),
+  },
+  {
     name: 'machines-former-shardmaster-deleted',
     file: `${FLEET}/controller-cleanup.ts`,
     find: 'entry.gid === 0 && isRebuilt',

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer as createPlainServer } from 'node:http'
 import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
@@ -11,8 +11,14 @@ import { Forwarder } from '../../../ops/agent/forwarder.ts'
 import { Reporter } from '../../../ops/agent/reporter.ts'
 import { createCa } from '../../../ops/deploy/openssl.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
+import { callNode } from '../../../server/client/call-node.ts'
 import { Connections } from '../../../server/client/connections.ts'
+import { createApp } from '../../../server/http/app.ts'
 import { createAuth } from '../../../server/http/gate/auth.ts'
+import {
+  introductionRoute,
+  startIntroductions,
+} from '../../../server/runtime/discovery/introductions.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
@@ -180,6 +186,26 @@ test('a report gets past dead, silent and failing shardmasters, and then goes st
   const { type, reason } = await reporter.send({}, 60_000)
   assert.is(type, 'failed')
   assert.match(reason, `http://${dead}: connect ECONNREFUSED`)
+})
+
+test("the shardmasters' leader gives a silent agent its address, with the peer token", async () => {
+  const named = []
+  const auth = createAuth({ tokens: [], peerTokens: () => [PEER_TOKEN] })
+  const onFault = error => assert.unreachable(String(error))
+  const app = createApp({ auth, onFault }, [introductionRoute(url => named.push(url))])
+  const agent = `http://${await listening(createPlainServer(app.listener))}`
+  const post = async (url: string, token: string) => {
+    const path = `/v1/agent/shardmaster?url=${url}`
+    return (await callNode(agent, { method: 'POST', path, token, ...LIMITS })).status
+  }
+  assert.is(await post('https://a:4101', 'x'.repeat(40)), 401)
+  assert.is(await post('http://a:4101', PEER_TOKEN), 400)
+  const peerTokenFile = join(folder, 'peer.token')
+  writeFileSync(peerTokenFile, PEER_TOKEN, { mode: 0o600 })
+  const leader = { cluster: 'test', peerTokenFile, advertise: 'https://[::1]:4101' }
+  const task = startIntroductions(leader, () => [`http://${dead}`, agent], 50)
+  await until('the agent is called', () => named.length > 0).finally(() => task.stop())
+  assert.is(named[0], leader.advertise)
 })
 
 test.run()

@@ -31,6 +31,8 @@ const HEDGE = 700_000
 export class Agent {
   readonly boot: string
   services: readonly Service[] = []
+  /** The base URL of the last shardmaster that has called it. */
+  introduced = ''
   private forwarded: readonly Listener[] = []
   private readonly machine: Machine
   private readonly volume: Volume
@@ -129,7 +131,7 @@ export class Agent {
     const { state } = this.volume
     const asked = this.isConfirmed ? [] : Object.values(state.assignment?.groups ?? {}).flat()
     const named = asked.flatMap(url => site.listening.get(url)?.addresses.all().groups[0] ?? [])
-    return [...shardmastersOf(state), ...named, ...folder.seeds].filter(Boolean)
+    return [this.introduced, ...shardmastersOf(state), ...named, ...folder.seeds].filter(Boolean)
   }
 
   /** What the route of the shardmaster at `url` does, which includes the probe of this agent. */

@@ -104,6 +104,19 @@ test('a machine that boots with a reused replica id does not get the vote', asyn
   assert.ok(counters.has('outcome: a learner without a seat is refused'))
 })
 
+test('a machine that knows only dead shardmasters is found by their successors', async () => {
+  const counters = await play({ machines: 10 }, async run => {
+    const { machines } = run.site
+    machines[9].switchOff()
+    for (const machine of machines.slice(0, 3)) {
+      machine.switchOff()
+      await run.settle(0)
+    }
+    machines[9].switchOn(machines[9].emptyVolume())
+  })
+  assert.is(counters.get('step: admit'), 11)
+})
+
 for (const kind of REBOOTS) {
   test(`a short reboot of ${kind} moves nothing`, async () => {
     const counters = await play({ machines: 6, repairAfterMs: 12_000 }, run =>

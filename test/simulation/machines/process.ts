@@ -7,6 +7,10 @@ import type { Address, Message, Sender } from '../../../server/base/contract.ts'
 import { PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS } from '../../../server/base/limits.ts'
 import { addressKey } from '../../../server/network/identity.ts'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
+import {
+  INTRODUCE_EVERY_MS,
+  silentAgents,
+} from '../../../server/runtime/discovery/introductions.ts'
 import { describe } from '../passing.ts'
 import { SECOND } from './options.ts'
 import type { Flags, Replica } from './replica.ts'
@@ -42,6 +46,7 @@ export class Process {
     })
     this.refreshAt = this.site.world.now + REFRESH_EVERY
     this.keepPolling()
+    if (gid === 0) this.keepIntroducing()
   }
 
   transmit(from: Sender, to: Address, message: Message): void {
@@ -108,6 +113,19 @@ export class Process {
 
   private reaches({ replica }: Process): boolean {
     return this.site.areConnected(this.replica, replica)
+  }
+
+  /** As discovery/introductions.ts does. */
+  private keepIntroducing(): void {
+    const { site, replica } = this
+    site.world.after(INTRODUCE_EVERY_MS * 1000, () => {
+      if (!this.isAlive) return
+      this.keepIntroducing()
+      for (const url of silentAgents(replica.stateMachine.fleetView(replica.node.clock.now()))) {
+        const { agent, cutOff } = site.machineAt(url)!
+        if (agent !== null && cutOff === null) agent.introduced = replica.url
+      }
+    })
   }
 
   /** As discovery/address-poller.ts does. */
