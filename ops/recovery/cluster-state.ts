@@ -7,7 +7,7 @@ import type { ShardmasterClient } from '../../server/client/shardmaster-client.t
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
-import { leaderOf, type NodeView, nodeViews } from '../views/cluster-view.ts'
+import { leaderOf, type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
 
 export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
 
@@ -25,6 +25,7 @@ export type ClusterState = {
 }
 
 const FLEET_VERSION = 4
+const SECOND_TRY_MS = 5_000
 
 /** Rejects with a ShardglassError if no shardmaster responds. */
 export async function readCluster(
@@ -33,7 +34,7 @@ export async function readCluster(
 ): Promise<ClusterState> {
   const members = await shardmasters.members()
   const listed = Object.values(members).flat().filter(Boolean)
-  const first = await nodeViews([...new Set(listed)], token)
+  const first = await withSecondTry(await nodeViews([...new Set(listed)], token), members, token)
   const masters = first.filter(({ status }) => status?.gid === 0)
   const configs = hasHistory ? await historyAt(shardmasters, masters) : []
   const machines = await machinesAt(shardmasters, masters)
@@ -47,6 +48,24 @@ export async function readCluster(
   const others = [...all].filter(url => url !== '' && !listed.includes(url))
   const views = [...first, ...(await nodeViews(others, token))]
   return { groups, present: Object.keys(members).map(Number), configs, machines, views }
+}
+
+/**
+ * Reads again the replicas that timed out though another one of their group is ready. They may only
+ * be slow, and the preview would offer to recover a group that has a majority.
+ */
+async function withSecondTry(
+  views: readonly NodeView[],
+  groups: ConfigView['groups'],
+  token: string,
+): Promise<readonly NodeView[]> {
+  const ready = views.flatMap(({ status }) => (status?.isReady ? (groups[status.gid] ?? []) : []))
+  const call = { token, timeoutMs: SECOND_TRY_MS }
+  return Promise.all(
+    views.map(view =>
+      view.error === 'timeout' && ready.includes(view.url) ? readStatus(view.url, call) : view,
+    ),
+  )
 }
 
 async function historyAt(

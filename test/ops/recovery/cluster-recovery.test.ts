@@ -122,6 +122,16 @@ test('the preview of the shardmasters calls no shard lost that a survivor holds'
   assert.match((await run('0')).out, /No reporting group holds shards 1\./)
 })
 
+test('a replica that is slow once does not cost its group the majority', async () => {
+  const body = statusJson(survivor(1, 1))
+  const slow = await scriptedNode((_, count) => (count === 1 ? 'silence' : { status: 200, body }))
+  nodes.push(slow)
+  statuses[1].isReady = true
+  const members = await session.shardmasters.members()
+  session.shardmasters.members = async () => ({ ...members, 1: members[1].with(1, slow.url) })
+  assert.match((await run('1')).error.message, '2 of 3 replicas are reachable')
+})
+
 test('a group is told at once that the shardmasters come first', async () => {
   assert.match(
     (await run('1', { yes: true })).error.message,
