@@ -18,10 +18,20 @@ export type ReporterOptions = {
 
 /** The next shardmaster is asked too after this long, so a dead one cannot silence the machine. */
 const HEDGE_MS = 700
+/** A shardmaster without a leader responds after this long. */
+const RESPONSE_MS = 4_000
+/**
+ * A request stays open this long even if nobody waits for it. Abandoning it closes the connection,
+ * and new TLS handshakes would keep an overloaded shardmaster from recovering.
+ */
+const REQUEST_MS = 10_000
+const SILENCE = { type: 'failed', reason: 'no response in time' } as const
 
 export class Reporter {
   private readonly options: ReporterOptions
-  private readonly connections = new Connections({ perNode: 2 })
+  private readonly connections = new Connections({ perNode: 1 })
+  /** The shardmasters that have not responded to an earlier report yet. */
+  private readonly busy = new Set<string>()
   private lastResponder = ''
 
   constructor(options: ReporterOptions) {
@@ -32,40 +42,35 @@ export class Reporter {
   send(report: MachineReport, timeoutMs: number): Promise<ReportOutcome> {
     const known = this.options.shardmasters().filter(Boolean)
     const urls = [...new Set([...known.filter(url => url === this.lastResponder), ...known])]
-    const authorization = `Bearer ${this.options.peerToken()}`
-    const headers = { authorization, 'content-type': 'application/json' }
+    const waiting = urls.values()
+    const failures = new Map<string, string>()
     const body = JSON.stringify(report)
-    const request = { method: 'POST', path: '/v1/machines/report', headers, body } as const
-    const deadline = performance.now() + timeoutMs
-    const settled = new AbortController()
     return new Promise(resolve => {
-      const failures: string[] = []
-      let asked = 0
+      let isSettled = false
       let hedge: NodeJS.Timeout | undefined
       const settle = (outcome: ReportOutcome): void => {
+        isSettled = true
         clearTimeout(hedge)
+        clearTimeout(deadline)
         resolve(outcome)
-        settled.abort()
       }
+      const fail = (): void => {
+        const reasons = urls.map(url => `${url}: ${failures.get(url) ?? SILENCE.reason}`)
+        settle({ type: 'failed', reason: reasons.sort().join('; ') })
+      }
+      const deadline = setTimeout(fail, timeoutMs)
       const askNext = async (): Promise<void> => {
         clearTimeout(hedge)
-        const url = urls[asked]
-        const leftMs = Math.floor(deadline - performance.now())
-        if (url === undefined || leftMs <= 0) {
-          if (failures.length === asked)
-            settle({ type: 'failed', reason: failures.sort().join('; ') })
-          return
-        }
-        asked += 1
+        const { value: url } = waiting.next()
+        if (url === undefined) return failures.size === urls.length ? fail() : undefined
         hedge = setTimeout(askNext, HEDGE_MS)
-        const limits = { timeoutMs: leftMs, signal: settled.signal }
-        const outcome = outcomeOf(await this.connections.exchange(url, request, limits))
-        if (settled.signal.aborted) return
+        const outcome = await this.post(url, body)
+        if (isSettled) return
         if (outcome.type !== 'failed') {
           this.lastResponder = url
           return settle(outcome)
         }
-        failures.push(`${url}: ${outcome.reason}`)
+        failures.set(url, outcome.reason)
         await askNext()
       }
       void askNext()
@@ -74,6 +79,20 @@ export class Reporter {
 
   close(): Promise<void> {
     return this.connections.close()
+  }
+
+  private async post(url: string, body: string): Promise<ReportOutcome> {
+    if (this.busy.has(url)) return SILENCE
+    const headers = {
+      authorization: `Bearer ${this.options.peerToken()}`,
+      'content-type': 'application/json',
+      'shardglass-timeout-ms': String(RESPONSE_MS),
+    }
+    const request = { method: 'POST', path: '/v1/machines/report', headers, body } as const
+    this.busy.add(url)
+    const answer = await this.connections.exchange(url, request, { timeoutMs: REQUEST_MS })
+    this.busy.delete(url)
+    return outcomeOf(answer)
   }
 }
 

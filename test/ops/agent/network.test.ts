@@ -182,6 +182,8 @@ test('a report gets past dead, silent and failing shardmasters, and then goes st
   asked.length = 0
   assert.equal(await reporter.send({}, 60_000), orders)
   assert.is(asked[0], 'good')
+  urls.splice(2)
+  assert.match((await reporter.send({}, 60_000)).reason, 'no response in time')
   urls.splice(1)
   const { type, reason } = await reporter.send({}, 60_000)
   assert.is(type, 'failed')
