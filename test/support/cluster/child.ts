@@ -34,10 +34,15 @@ export class Child {
     return this.process !== null
   }
 
-  run([program = '', ...args]: readonly string[], env: NodeJS.ProcessEnv = {}): this {
+  run(
+    [program = '', ...args]: readonly string[],
+    env: NodeJS.ProcessEnv = {},
+    { detached = false } = {},
+  ): this {
     if (this.isRunning) throw new Error(`${this.name} is already running`)
     const child = spawn(program, args, {
       env: { ...process.env, ...env, SHARDGLASS_SUPERVISOR: String(process.pid) },
+      detached,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     this.process = child

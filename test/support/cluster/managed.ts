@@ -116,9 +116,13 @@ export class ManagedCluster {
     return this.run(this.home(number))
   }
 
-  /** `shardglass run` on any folder. */
+  /**
+   * `shardglass run` on any folder, in a session of its own as under systemd. Linux shares the CPU
+   * among sessions, and one share cannot start a whole cluster beside other tests.
+   */
   run(folder: string): Child {
-    return this.agentIn(folder).run(['sh', SHARDGLASS, 'run', folder], { NODE: process.execPath })
+    const command = ['sh', SHARDGLASS, 'run', folder]
+    return this.agentIn(folder).run(command, { NODE: process.execPath }, { detached: true })
   }
 
   /** Its output covers all boots, and the machine's children. */

@@ -1,0 +1,67 @@
+// A suite whose tests share one managed cluster under client load, each building on those before it.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
+import { prepare } from '../prepare.ts'
+import { until } from './cluster.ts'
+import { ManagedCluster, type ManagedOptions, PATIENCE_MS } from './managed.ts'
+import { Writers } from './writers.ts'
+
+type Work = (cluster: ManagedCluster) => Promise<void>
+
+/** `run` adds a last test: no request of the Clerk has failed, and no write is lost. */
+export function managedSteps(title: string, options: ManagedOptions) {
+  const test = suite(title)
+  let cluster: ManagedCluster
+  let writers: Writers
+  let hasFailed = false
+  prepare(test, async () => {
+    cluster = await ManagedCluster.start(options)
+    writers = new Writers(cluster.clerk(), 1)
+  })
+  test.after(async () => {
+    const stopping = writers?.stop().catch(() => undefined)
+    await cluster?.stop()
+    await stopping
+  })
+  const moreWrites = async (): Promise<void> => {
+    const wanted = writers.acknowledged + 10
+    await until('more writes', () => writers.acknowledged >= wanted, PATIENCE_MS)
+  }
+  const step = (name: string, work: Work): void =>
+    test(name, async () => {
+      assert.not(hasFailed, 'an earlier step failed')
+      try {
+        await moreWrites()
+        await work(cluster)
+      } catch (error) {
+        hasFailed = true
+        console.log(cluster.report())
+        throw error
+      }
+    })
+  const run = (): void => {
+    step('no request has failed, and no write is lost', async () => {
+      await writers.stop()
+      assert.equal([writers.unknown, writers.refused], [0, 0])
+      assert.equal(await writers.check(), [])
+    })
+    test.run()
+  }
+  return { step, run }
+}
+
+/** `gid/replica machine incarnation` of each voter that a running leader lists, sorted. */
+export function votersIn({ machines }: FleetView): readonly string[] {
+  const running = machines
+    .filter(({ state }) => state !== 'retired')
+    .flatMap(({ name, last }) => (last?.replicas ?? []).map(one => ({ name, ...one })))
+  const lines = running.flatMap(({ gid, observed }) =>
+    (observed?.role === 'leader' ? observed.members : []).map(({ replica, incarnation }) => {
+      const holder = running.find(one => one.observed?.incarnation === incarnation)
+      return `${gid}/${replica} ${holder?.name} ${incarnation}`
+    }),
+  )
+  return [...new Set(lines)].sort()
+}
