@@ -184,6 +184,9 @@ export class Agent {
     this.outcome = outcome
     this.isConfirmed = outcome.type !== 'failed' && isCurrent(file.state, outcome)
     if (outcome.type !== 'failed') file.state = withOrders(file.state, outcome)
+    // Shardmasters without a leader send no orders, but still show that the cluster exists.
+    else if (Object.keys(this.options.groups()).some(gid => gid !== '0'))
+      file.state = withOrders(file.state, { type: 'waiting', reason: outcome.reason })
     const advice = outcome.type === 'failed' ? adviceOnLoss(file.state, this.listed) : null
     if (advice !== null && advice !== this.advice) log('warn', 'data is missing', { advice })
     this.advice = advice
