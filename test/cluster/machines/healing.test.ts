@@ -7,7 +7,7 @@ import { until } from '../../support/cluster/cluster.ts'
 import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { managedSteps, votersIn } from '../../support/cluster/managed-steps.ts'
 
-const { step, run } = managedSteps('a cluster that heals itself', { machines: 4, groups: 2 })
+const steps = managedSteps('a cluster that heals itself', { machines: 4, groups: 2 })
 const GIDS = [1, 2]
 const ALL = [1, 2, 3, 4]
 const LONG_MS = 3_600_000
@@ -38,7 +38,7 @@ async function untilServed(cluster: ManagedCluster, url: string, path: string): 
   return `${answer.body}`
 }
 
-step('a reboot of one machine, or of all, moves nothing', async cluster => {
+steps.add('a reboot of one machine, or of all, moves nothing', async cluster => {
   const before = await cluster.fullStrength(GIDS)
   const places = view => view.machines.map(({ id, replicas, services }) => [id, replicas, services])
   await cluster.kill(2)
@@ -54,34 +54,47 @@ step('a reboot of one machine, or of all, moves nothing', async cluster => {
   assert.equal(votersIn(after), votersIn(before))
 })
 
-step('when the machine with the dashboard dies, all it ran is restored elsewhere', async cluster => {
-  const before = await cluster.fullStrength(GIDS)
-  const number = hostOf(cluster, before, 'dashboard')
-  const { replicas } = before.machines.find(one => cluster.numberOf(one) === number).last
-  dead = { number, incarnations: replicas.map(({ observed }) => observed.incarnation) }
-  assert.is(hostOf(cluster, before, 'archive'), number)
-  assert.ok([0, 1].every(gid => replicas.some(one => one.gid === gid)))
-  const survivors = ALL.filter(other => other !== number)
-  const pids = survivors.flatMap(other => cluster.children(other))
-  await cluster.repairAfter(5_000)
-  await cluster.kill(number)
-  const after = await cluster.fullStrength(GIDS)
-  await cluster.repairAfter(LONG_MS)
-  assert.is(votersIn(after).length, 9)
-  assert.not.match(await cluster.shardctl('members'), cluster.host(number))
-  await untilServed(cluster, cluster.url(hostOf(cluster, after, 'dashboard'), 'dashboard'), '/login')
-  const archive = cluster.url(hostOf(cluster, after, 'archive'), 'archive')
-  await cluster.untilFleet('both groups are traced again', async () => {
-    const answers = await Promise.all(
-      GIDS.map(gid => cluster.request(archive, `/v1/instances?gid=${gid}&limit=1`)),
+steps.add(
+  'when the machine with the dashboard dies, all it ran is restored elsewhere',
+  async cluster => {
+    const before = await cluster.fullStrength(GIDS)
+    const number = hostOf(cluster, before, 'dashboard')
+    const { replicas } = before.machines.find(one => cluster.numberOf(one) === number).last
+    dead = { number, incarnations: replicas.map(({ observed }) => observed.incarnation) }
+    assert.is(hostOf(cluster, before, 'archive'), number)
+    assert.ok([0, 1].every(gid => replicas.some(one => one.gid === gid)))
+    const survivors = ALL.filter(other => other !== number)
+    const pids = survivors.flatMap(other => cluster.children(other))
+    await cluster.repairAfter(5_000)
+    await cluster.kill(number)
+    const after = await cluster.fullStrength(GIDS)
+    await cluster.repairAfter(LONG_MS)
+    assert.is(votersIn(after).length, 9)
+    assert.not.match(await cluster.shardctl('members'), cluster.host(number))
+    await untilServed(
+      cluster,
+      cluster.url(hostOf(cluster, after, 'dashboard'), 'dashboard'),
+      '/login',
     )
-    return answers.every(({ status, body }) => status === 200 && JSON.parse(body).instances.length)
-  })
-  const now = survivors.flatMap(other => cluster.children(other))
-  assert.equal(pids.filter(pid => !now.includes(pid)), [], 'no process was restarted')
-})
+    const archive = cluster.url(hostOf(cluster, after, 'archive'), 'archive')
+    await cluster.untilFleet('both groups are traced again', async () => {
+      const answers = await Promise.all(
+        GIDS.map(gid => cluster.request(archive, `/v1/instances?gid=${gid}&limit=1`)),
+      )
+      return answers.every(
+        ({ status, body }) => status === 200 && JSON.parse(body).instances.length,
+      )
+    })
+    const now = survivors.flatMap(other => cluster.children(other))
+    assert.equal(
+      pids.filter(pid => !now.includes(pid)),
+      [],
+      'no process was restarted',
+    )
+  },
+)
 
-step('the dead machine boots, takes no seat back, and deletes its old data', async cluster => {
+steps.add('the dead machine boots, takes no seat back, and deletes its old data', async cluster => {
   const { number, incarnations } = dead
   cluster.start(number)
   await cluster.untilFleet('its old replicas are forgotten', view => {
@@ -91,10 +104,14 @@ step('the dead machine boots, takes no seat back, and deletes its old data', asy
     return replicas.every(({ since }) => since > 0)
   })
   const isOld = (name: string): boolean => /^shardmaster|-0-/.test(name.split('/').at(-1))
-  await until('its old data is gone', () => !directoriesOn(cluster, number).some(isOld), PATIENCE_MS)
+  await until(
+    'its old data is gone',
+    () => !directoriesOn(cluster, number).some(isOld),
+    PATIENCE_MS,
+  )
 })
 
-step('programs and bookmarks that name its old ports keep working', async cluster => {
+steps.add('programs and bookmarks that name its old ports keep working', async cluster => {
   const { number } = dead
   await untilServed(cluster, cluster.url(number, 'dashboard'), '/login')
   await cluster.clerk({ shardmasters: [cluster.url(number, 0)] }).put('forwarded', 'yes')
@@ -102,7 +119,7 @@ step('programs and bookmarks that name its old ports keep working', async cluste
   assert.is((await cluster.request(cluster.url(number, 0), '/v1/status')).status, 503)
 })
 
-step('a group is added by one command, and cleaned up when it has left', async cluster => {
+steps.add('a group is added by one command, and cleaned up when it has left', async cluster => {
   const hasGroup = (number: number): boolean =>
     directoriesOn(cluster, number).some(name => name.includes('kv3'))
   await cluster.shardctl('group', 'add')
@@ -120,4 +137,4 @@ step('a group is added by one command, and cleaned up when it has left', async c
   await cluster.fullStrength(GIDS)
 })
 
-run()
+steps.run()

@@ -49,7 +49,7 @@ export function managedSteps(title: string, options: ManagedOptions) {
     })
     test.run()
   }
-  return { step, run }
+  return { add: step, run }
 }
 
 /** `gid/replica machine incarnation` of each voter that a running leader lists, sorted. */
