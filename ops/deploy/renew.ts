@@ -24,6 +24,7 @@ import { askClusterIfUp, type ClusterState, type LastKnownState } from './cluste
 import { RENEW_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines } from './instructions.ts'
+import { firstStartIn } from './machine-files.ts'
 import { type Machine, machinesOf } from './plan.ts'
 
 const AFTER_RENEWAL = {
@@ -83,11 +84,16 @@ export async function renew(argv: Lines): Promise<Lines> {
  */
 async function startedMachines(
   folder: DeploymentFolder,
-  { plan: { machines }, fleet }: ClusterState | LastKnownState,
+  { plan: { machines }, fleet, members }: ClusterState | LastKnownState,
   isGuarded: boolean,
 ): Promise<readonly Machine[] | null> {
-  if (fleet !== null)
-    return machines.filter(({ name }) => fleet.machines.some(one => one.name === name))
+  if (fleet !== null) {
+    // During a conversion some machines have replicas but no agent. No step may run ahead of them.
+    const hasStarted = (machine: Machine): boolean =>
+      fleet.machines.some(({ name }) => name === machine.name) ||
+      firstStartIn(members, machine).replicas.length > 0
+    return machines.filter(hasStarted)
+  }
   const ports = await Promise.all(machines.map(machine => servedAt(machine, 'agent')))
   if (ports.some(port => port !== 'closed' && (isGuarded || port !== 'unreachable')))
     return machines

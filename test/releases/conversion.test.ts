@@ -142,15 +142,21 @@ step('0.3.0 starts three machines, replaces one and adds one', async () => {
   await running.get(3).kill('SIGTERM')
   rmSync(homeOf(3), { recursive: true })
   await writeAndRun('replace --machine 10.0.0.3 --with 10.0.0.4', [4])
-  // It waits until machine 4 votes in both groups.
-  await sh(`${CTL} drain 10.0.0.2; ${CTL} drain 10.0.0.2 --undo`)
-  await writeAndRun('add --machines 10.0.0.5 --extend 1', [5])
-  await sh(`${CTL} members add 1 https://10.0.0.5:${base + 101} --wait`)
   const read = name => readFileSync(join(folder, 'prod/admin', name), 'utf8').trim()
   const shardmasters = JSON.parse(read('context.json')).shardmasters.split(',')
   const options = { shardmasters, token: read('admin.token'), ca: read('ca.crt') }
   clerk = new Clerk({ ...options, timeoutMs: PATIENCE_MS })
   masters = new ShardmasterClient({ ...options, timeoutMs: PATIENCE_MS })
+  await until(
+    'machine 4 has taken over',
+    async () => {
+      const { addresses = {} } = await masters.query()
+      return [0, 1].every(gid => addresses[gid]?.[2].includes(`${NET}4:`))
+    },
+    PATIENCE_MS,
+  )
+  await writeAndRun('add --machines 10.0.0.5 --extend 1', [5])
+  await sh(`${CTL} members add 1 https://10.0.0.5:${base + 101} --wait`)
   writers = new Writers(clerk, 1)
   voters = await directories()
 })

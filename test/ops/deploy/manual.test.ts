@@ -332,6 +332,23 @@ step("a new group, started with its unit's command, receives shards", async () =
   assert.is(await sh(`${CTL} get greeting`), 'hello')
 })
 
+step(
+  'a machine that has lost its disk replaces itself, without waiting for the mount',
+  async () => {
+    await running.get(2).kill('SIGTERM')
+    await sh('rm -r homes/10.0.0.2')
+    await sh(blocks('Replace a machine')[0].replaceAll(/10\.0\.0\.[36]/g, '10.0.0.2'))
+    startMachine(2)
+    await untilFleet('the old disk is retired', ({ machines }) => {
+      const disks = machines.filter(({ name }) => name === `${NET}2`)
+      return (
+        disks.map(({ state, replicas }) => `${state} ${replicas.length}`).includes('active 3') &&
+        disks.some(({ state }) => state === 'retired')
+      )
+    })
+  },
+)
+
 step('a spare machine is filled', async () => {
   await sh(blocks('Add machines')[0])
   startMachine(4)
