@@ -51,7 +51,7 @@ export async function addNodes(
 /** Adds the view of the fleet, unless the cluster has no agents. */
 export async function addMachines(bundle: Bundle, shardmasters: ShardmasterClient): Promise<void> {
   try {
-    const fleet = await shardmasters.machines(FLEET_HISTORY_MAX)
+    const fleet = await shardmasters.machines(FLEET_HISTORY_MAX, { isStale: true })
     if (fleet.machines.length + fleet.applicants.length > 0)
       await bundle.addJson('machines.json', fleet)
   } catch (error) {

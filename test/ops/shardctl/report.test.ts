@@ -173,7 +173,8 @@ test('without shardmasters and archive, a reader token and one live node make a 
     ...['--archive', archive.url.replace('//', `//user:${PASSWORD}@`)],
   )
   const dead = ['sm0', 'kv2-0'].map(name => `node ${cluster.node(name).url}`).sort()
-  assert.equal([code, missing, metrics.length], [0, ['archive', 'configurations', ...dead], 1])
+  const parts = ['archive', 'configurations', 'machines', ...dead]
+  assert.equal([code, missing, metrics.length], [0, parts, 1])
 })
 
 test('if nothing responds, the report says so and the exit code is 3', async () => {
