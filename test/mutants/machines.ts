@@ -92,6 +92,13 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     by: run('only dead shardmasters'),
   },
   {
+    name: 'machines-group-joins-at-version-0',
+    file: `${FLEET}/controller-groups.ts`,
+    find: 'leader !== null && !isBehind',
+    replace: 'leader !== null',
+    by: run('before it has the cluster version'),
+  },
+  {
     name: 'machines-former-shardmaster-deleted',
     file: `${FLEET}/controller-cleanup.ts`,
     find: 'entry.gid === 0 && isRebuilt',

@@ -11,6 +11,7 @@ export function observe(status: ReplicaStatus): ReplicaObservation {
   return {
     ...{ incarnation, role, formation, members },
     config: typeof machine.config === 'number' ? machine.config : null,
+    clusterVersion: status.rules.current,
     decided: slots.decided,
     durable: slots.durable,
     bytes: (shards ?? []).reduce((sum, { bytes }) => sum + Number(bytes), 0),

@@ -12,6 +12,7 @@ export type ReplicaObservation = Pick<
 > & {
   /** The number of its newest configuration; null before the first. */
   readonly config: number | null
+  readonly clusterVersion: number
   readonly decided: number
   /** The last slot that is flushed to its store. */
   readonly durable: number

@@ -114,6 +114,7 @@ const observation = object<ReplicaObservation>({
     2 * GROUP_SERVERS_MAX,
   ),
   config: nullable(measured),
+  clusterVersion: uint,
   decided: uint,
   durable: uint,
   bytes: measured,

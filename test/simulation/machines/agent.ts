@@ -140,7 +140,7 @@ export class Agent {
     const { site } = machine
     const entry = this.entryAt(url)
     const isCut =
-      machine.cutOff === 'agent' || (machine.cutOff && entry?.replica.machine !== machine)
+      machine.cutOff === 'agent' || (machine.cutOff === 'all' && entry?.replica.machine !== machine)
     if (isCut) return
     const request = { type: 'machineReport', report, verification: null } as const
     site.callShardmasters(machine.place, entry, request, reply => {

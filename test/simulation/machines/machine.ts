@@ -44,7 +44,7 @@ export class Machine {
   /** Since when its disk is down to the reserve, µs; null if it has room. */
   fullSince: number | null = null
   /** What on it cannot talk to the shardmasters. */
-  cutOff: 'agent' | 'all' | null = null
+  cutOff: 'agent' | 'replicas' | 'all' | null = null
 
   constructor(site: Site, folder: Folder) {
     this.site = site

@@ -117,6 +117,20 @@ test('a machine that knows only dead shardmasters is found by their successors',
   assert.is(counters.get('step: admit'), 11)
 })
 
+test('a new group that loses a machine before it has the cluster version gets no shards', async () => {
+  await play({ machines: 9 }, async run => {
+    const { site, terminal } = run
+    for (const machine of site.machines.slice(6)) machine.cutOff = 'replicas'
+    await terminal.act({ op: 'addGroup', gid: 2, size: null })
+    await until(run, 'group 2 has a leader', () => site.groups.leader(2) !== undefined)
+    await site.time.sleep(3_000)
+    site.machines[6].switchOff()
+    for (const machine of site.machines) machine.cutOff = null
+    await run.settle()
+    assert.not(site.groups.isPresent(2))
+  })
+})
+
 for (const kind of REBOOTS) {
   test(`a short reboot of ${kind} moves nothing`, async () => {
     const counters = await play({ machines: 6, repairAfterMs: 12_000 }, run =>

@@ -91,7 +91,8 @@ export class Site {
   }
 
   areConnected(one: Replica, other: Replica): boolean {
-    const isCut = (a: Replica, b: Replica) => a.machine.cutOff === 'all' && b.gid === 0
+    const isCut = (a: Replica, b: Replica) =>
+      b.gid === 0 && (a.machine.cutOff === 'all' || a.machine.cutOff === 'replicas')
     return one.machine === other.machine || !(isCut(one, other) || isCut(other, one))
   }
 

@@ -195,7 +195,7 @@ test('a status shows whether a replica is empty, needs recovery, and has followe
     [{}, [false, false, 0, 0]],
   ]
   for (const [machine, expected] of cases) {
-    const status = { slots: { decided: 1, durable: 1 }, machine }
+    const status = { slots: { decided: 1, durable: 1 }, rules: { current: 4 }, machine }
     const { isEmpty, needsRecovery, bytes } = observe(status)
     assert.equal(
       [isEmpty, needsRecovery, bytes, epochOf(status)],

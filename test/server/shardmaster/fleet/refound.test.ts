@@ -99,7 +99,15 @@ test('an emptied founder waits for the rebuild, and its former disk gets no seat
 
 const EMPTY = {
   ...{ incarnation: 'a', role: 'stranger', formation: null, members: [], config: null },
-  ...{ decided: 0, durable: 0, bytes: 0, receivedBytes: 0, isEmpty: true, needsRecovery: false },
+  ...{
+    decided: 0,
+    durable: 0,
+    bytes: 0,
+    receivedBytes: 0,
+    clusterVersion: 4,
+    isEmpty: true,
+    needsRecovery: false,
+  },
 }
 
 /** Lets the agents report this about each replica that they run. */
