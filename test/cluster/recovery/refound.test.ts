@@ -20,6 +20,18 @@ prepare(test, async () => {
 })
 test.after(() => cluster?.stop())
 
+let isIntact = true
+
+/** Each step continues from the one before, so none waits in vain after a failure. */
+function step(name: string, run: () => Promise<void>): void {
+  test(name, async () => {
+    assert.ok(isIntact, 'an earlier step has failed')
+    isIntact = false
+    await run()
+    isIntact = true
+  })
+}
+
 async function shardctl(code: number, ...args: string[]): Promise<string> {
   const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
   const text = `${said.out}${said.err}`
@@ -55,7 +67,9 @@ async function fullStrength(): Promise<void> {
 }
 
 async function rebuild(): Promise<void> {
-  assert.not.match(await shardctl(2, 'recover'), /LOST|marked as lost/)
+  const preview = await shardctl(2, 'recover')
+  assert.match(preview, 'No key is lost')
+  assert.not.match(preview, 'marked as lost')
   assert.match(await shardctl(0, 'recover', '--yes'), /available again.*repair resume/s)
   await cluster.repairAfter(15_000)
   await shardctl(0, 'repair', 'resume')
@@ -76,11 +90,11 @@ async function beginEmpty(...numbers: number[]): Promise<void> {
   await clerk.put(KEYS[0], 'new')
 }
 
-test('shardmasters that have their data are not founded again', async () => {
+step('shardmasters that have their data are not founded again', async () => {
   assert.match(await refound('--yes'), /exited with 78.*objects/s)
 })
 
-test('the shardmasters are founded again in place, one on an emptied machine', async () => {
+step('the shardmasters are founded again in place, one on an emptied machine', async () => {
   await cluster.wipe(3)
   await lose('shardmaster', 1, 2)
   cluster.start(3)
@@ -93,7 +107,7 @@ test('the shardmasters are founded again in place, one on an emptied machine', a
   )
 })
 
-test('the shardmasters are founded again on new machines', async () => {
+step('the shardmasters are founded again on new machines', async () => {
   await lose('shardmaster', 1, 2, 3)
   await cluster.shardglass('add', '--spare', '--machines', hosts(4, 5, 6).join())
   for (const number of [4, 5, 6]) cluster.start(number)
@@ -103,18 +117,18 @@ test('the shardmasters are founded again on new machines', async () => {
   await rebuild()
 })
 
-test('a group whose machines are lost begins empty on others, and they are retired', async () => {
+step('a group whose machines are lost begins empty on others, and they are retired', async () => {
   for (const number of [1, 2, 3]) await cluster.kill(number)
   await beginEmpty(4, 5, 6)
   for (const host of hosts(1, 2, 3)) await shardctl(0, 'machine', 'decommission', host, '--wait')
 })
 
-test('a group whose directories are lost begins empty in place', async () => {
+step('a group whose directories are lost begins empty in place', async () => {
   await lose('kv1', 4, 5, 6)
   await beginEmpty(4, 5, 6)
 })
 
-test('machines that have all lost their data advise a restore', async () => {
+step('machines that have all lost their data advise a restore', async () => {
   await lose('', 4, 5, 6)
   await untilAdvised('shardglass init --reuse', 4, 5, 6)
   assert.match(await refound('--yes'), /exited with 78.*init --reuse/s)
