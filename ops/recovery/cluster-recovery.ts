@@ -12,6 +12,7 @@ import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { lostLines, notLeadingText, strengthLines } from './recovery-text.ts'
 import {
+  isRepairPaused,
   previewShardmasters,
   runShardmasters,
   type ShardmasterRecovery,
@@ -71,7 +72,8 @@ async function run(
   const lost = lostLines(await lostShards(access))
   if (problems.length > 0) return { type: 'decided', lines: [...problems, ...lost, REPEAT] }
   const recovered = [masters?.survivor ?? [], preview.groups].flat()
-  const strength = strengthLines(recovered, { isPaused: masters?.isManaged === true })
+  const isPaused = masters !== null && (await isRepairPaused(access))
+  const strength = strengthLines(recovered, { isPaused })
   return { type: 'done', lines: ['the cluster is available again', ...lost, ...strength] }
 }
 

@@ -22,7 +22,6 @@ export type ShardmasterRecovery = {
   readonly canRebuild: boolean
   /** The shards of `plan.unlocated` that a replica of a group without a leader holds. */
   readonly held: readonly number[]
-  readonly isManaged: boolean
 }
 
 /** Returns the procedure, or null if a shardmaster runs a release that cannot rebuild. */
@@ -53,7 +52,7 @@ export async function previewShardmasters(
   from?: string,
 ): Promise<ShardmasterRecovery | RecoveryRefusal | null> {
   const cluster = await readCluster(access, { hasHistory: false })
-  const { groups, views, machines } = cluster
+  const { groups, views } = cluster
   const running = views.flatMap(({ status }) => (status?.gid === 0 ? [status] : []))
   if (running.some(({ rules }) => (rules?.newest ?? 0) < 3)) return null
   const forced = previewRecovery({ ...cluster, gid: 0, from, places: groups[0] ?? [] })
@@ -73,7 +72,6 @@ export async function previewShardmasters(
     plan,
     canRebuild: running.some(({ rules }) => (rules?.current ?? 0) >= 3),
     held: heldWithoutLeader(plan, views),
-    isManaged: machines.length > 0,
   }
 }
 
@@ -87,9 +85,14 @@ function heldWithoutLeader(plan: RebuildPlan, views: readonly NodeView[]): reado
   return plan.unlocated.filter(shard => held.has(shard))
 }
 
+/** Ask after the rebuild: empty shardmasters know no machines before it. */
+export async function isRepairPaused(access: ClusterAccess): Promise<boolean> {
+  return (await readCluster(access, { hasHistory: false })).machines.length > 0
+}
+
 export async function runShardmasters(
   access: ClusterAccess,
-  { survivor, plan, isManaged }: ShardmasterRecovery,
+  { survivor, plan }: ShardmasterRecovery,
   options: RunOptions,
 ): Promise<ProcedureResult> {
   const source = survivor === null ? 'the groups' : `0/${survivor.chosen.replica}`
@@ -102,7 +105,7 @@ export async function runShardmasters(
       type: 'done',
       lines: [
         `the shardmasters are available again, at configuration ${num}`,
-        ...strengthLines([], { isPaused: isManaged }),
+        ...strengthLines([], { isPaused: await isRepairPaused(access) }),
       ],
     }
   }
