@@ -36,8 +36,7 @@ async function freeBasePort() {
 
 const run = (child, ...args) =>
   child.run(['sh', SHARDGLASS, ...args, '--data', data], { NODE: process.execPath })
-const shardctl = (...args) =>
-  shardctlSays(['--context', join(data, 'machines/admin'), ...args], {})
+const shardctl = (...args) => shardctlSays(['--context', join(data, 'machines/admin'), ...args], {})
 
 function untilPrinted(pattern) {
   return until(

@@ -103,7 +103,7 @@ function isChanging(round: Round, group: Group, isAlive: (seat: Seat) => boolean
   if (isCurrent && learner === undefined && !isRemoving) return false
   const purpose = round.first<Purpose>(`purpose ${gid}`, 'follow')
   const reason = !isCurrent
-    ? `${groupName(gid)} has yet to adopt its configuration, which waits for shards that are moving to it`
+    ? `${groupName(gid)} has yet to adopt its newest configuration`
     : learner === undefined
       ? `${groupName(gid)} is removing a voter`
       : `replica ${gid}/${learner.replica} on ${machineName(learner)} is catching up`
