@@ -17,7 +17,8 @@ export type Owner = { readonly gid: number; readonly servers: readonly string[] 
 
 export function ownerIn(config: ConfigView, shard: number): Owner {
   const gid = config.shards[shard] ?? 0
-  return { gid, servers: placesOf(config, gid) ?? [] }
+  // As an owner, gid 0 means no group. Its addresses are the shardmasters'.
+  return { gid, servers: gid === 0 ? [] : (placesOf(config, gid) ?? []) }
 }
 
 export class FormerOwners {

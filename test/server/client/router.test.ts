@@ -91,4 +91,17 @@ test('a node that lags behind the configuration is left to find the owner, and n
   assert.equal(router.headersFor('http://a:1'), { 'shardglass-direct': '1' })
 })
 
+test('a key that no group owns is not sent to the shardmasters, whose addresses are under gid 0', async () => {
+  const config = configOf(1, [0, 0], {})
+  const moved = { ...JSON.parse(config.body), addresses: { 0: ['http://shardmaster:1'] } }
+  const master = await scriptedNode(() => ({ ...config, body: JSON.stringify(moved) }))
+  const shardmasters = new ShardmasterClient({ shardmasters: [master.url], token: 't' })
+  const router = new Router(shardmasters)
+  await router.refresh()
+  await shardmasters.close()
+  await master.close()
+  assert.is(router.target('k'), null)
+  assert.match(router.whyNoTarget().message, 'no group owns')
+})
+
 test.run()
