@@ -29,7 +29,7 @@ export function addMachineCommands(program: Command, run: Run): void {
 
   const repair = program.command('repair').description('watch and steer the controller')
   repair
-    .command('status', { isDefault: true })
+    .command('status')
     .description("show the controller's work and its recent steps")
     .option('--limit <n>', 'maximum number of steps', '20')
     .action(run(repairStatus))

@@ -28,7 +28,9 @@ export async function decommission(
   const isPreview = flags.plan === true
   if (flags.undo === true) {
     const undo = { op: 'recommission', name } as const
-    showResult(session, await shardmasters.changeMachines(undo, { isPreview }))
+    const result = await shardmasters.changeMachines(undo, { isPreview })
+    const effects = result.effects.map(text => (isPreview ? `after the undo: ${text}` : text))
+    showResult(session, { ...result, effects })
     return CODE.ok
   }
   if (state === 'retired') {

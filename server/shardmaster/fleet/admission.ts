@@ -121,7 +121,8 @@ export class Admission {
   /** What can be held against a report without connecting to its address. */
   private objectionTo(report: MachineReport, rules: Rules): Rejection | null {
     const { id, name, host, basePort } = report
-    if (rules.machinesMax === 0) return waiting(NO_FLEET_YET)
+    if (rules.machinesMax === 0)
+      return waiting(`${NO_FLEET_YET}; a new cluster gets there by itself`)
     if (wasRetired(report, this.fleet)) {
       return refused(
         `machine ${name} (${id}) is retired: switch it off, or move its data folder away to let it join as a new machine`,

@@ -12,7 +12,7 @@ import {
   type Survey,
   survey,
 } from './controller-survey.ts'
-import { fits, Placement, sharing, whyNoMachine } from './placement.ts'
+import { fits, type Need, Placement, sharing, whyNoMachine } from './placement.ts'
 import { MANAGED_GID_MAX } from './ports.ts'
 import type { ActionResult } from './step.ts'
 
@@ -35,7 +35,7 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
       const why = group.isManaged ? 'has only one replica' : 'has replicas without an agent'
       return { type: 'refused', reason: `${subject} ${why}: move it with shardctl members` }
     }
-    const need = needOf(group, seat)
+    const need = withReservations(placement, group, seat)
     const heir = heirsOf({ survey: surveyed }, seat).find(
       one => one.record.name !== name && fits(one, need),
     )
@@ -60,6 +60,18 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
   const { pausedBy } = inputs.registry
   if (pausedBy !== null) warnings.push('nothing moves until shardctl repair resume')
   return { type: 'allowed', effects, warnings, gid: null }
+}
+
+/** The seat's need, without the machines that the group needs for its other leaving replicas. */
+function withReservations(placement: Placement, group: Group, seat: Seat): Need {
+  const need = needOf(group, seat)
+  const staying = need.staying.filter(({ record }) => record.state === 'active')
+  const accepts = ({ address }: Machine): boolean => address !== seat.machine?.address
+  for (let leaving = need.staying.length - staying.length; leaving > 0; leaving--) {
+    const reserved = placement.choose({ ...need, staying, accepts })
+    if (reserved !== null) staying.push(reserved)
+  }
+  return { ...need, staying }
 }
 
 /** Warns of each group that would have no majority without the machine. */

@@ -292,4 +292,13 @@ test('the previews name targets, refuse without one, and warn of a lost majority
   ])
 })
 
+test('a spare that one decommission needs is not promised to a second', () => {
+  const fleet = new ModelFleet('a b c d', 'a b c').run(5)
+  fleet.machine('b').state = 'decommissioning'
+  assert.match(previewDecommission(fleet.inputs(), 'c').reason, 'add a machine')
+  fleet.add('e')
+  fleet.pausedBy = 'admin'
+  assert.is(previewDecommission(fleet.run(1).inputs(), 'c').effects[0], 'replica 0/2 moves to e')
+})
+
 test.run()
