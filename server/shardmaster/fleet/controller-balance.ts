@@ -89,8 +89,10 @@ function tryMove(
   const target = round.placement.choose({ ...needOf(group, seat), accepts })
   if (target === null) return false
   if (steady.has(target) && !target.isReceiving) move(round, { ...wanted, target })
-  else
-    round.report('waiting', purpose, group.gid, `${cause}; ${target.record.name} is not ready yet`)
+  else {
+    const why = target.isReceiving ? 'is receiving another replica' : 'must first stay up for a while'
+    round.report('waiting', purpose, group.gid, `${cause}; ${target.record.name} ${why}`)
+  }
   return true
 }
 
