@@ -6,7 +6,6 @@ import type * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections } from '../../server/client/connections.ts'
-import { describe } from '../../server/process/lifecycle.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { Machine } from './plan.ts'
 
@@ -32,7 +31,7 @@ export async function callAgent<T>(
   const url = urlAt(machine, 'agent')
   const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
   await connections.close()
-  if (answer.type === 'failed') throw new Error(describe(answer.cause))
+  if (answer.type === 'failed') throw new Error(answer.cause.message)
   const json = jsonOf(answer.body)
   const parsed = schema.safeParse(json)
   if (answer.status === 200 && parsed.success) return parsed.data

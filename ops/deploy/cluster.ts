@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { ShardmasterClient } from '../../server/client/clerk.ts'
+import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
@@ -47,7 +47,10 @@ export async function withCluster<Result>(
   try {
     return await work(client)
   } catch (error) {
-    throw error instanceof Refusal ? error : new Refusal(`cannot ${purpose}: ${describe(error)}`)
+    if (error instanceof Refusal) throw error
+    // The client's message already includes its causes.
+    const cause = error instanceof ShardglassError ? error.message : describe(error)
+    throw new Refusal(`cannot ${purpose}: ${cause}`)
   } finally {
     await client.close()
   }

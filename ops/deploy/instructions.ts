@@ -71,7 +71,7 @@ export function changeLines(folder: DeploymentFolder): Lines {
   const token = join(path, BACKUP_TOKEN_FILE)
   if (!existsSync(token)) {
     lines.push(
-      'The backup job needs a token. Once the cluster is upgraded, run:',
+      'The backup job needs a token. At cluster version 4, run:',
       `  (umask 077; ${shardctl(folder)} token create backup --role backup > ${quoted(token)})`,
     )
   }

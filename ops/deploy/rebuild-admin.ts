@@ -6,11 +6,10 @@ import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
-import { readCertificates, toPem } from '../../server/tls/certificates.ts'
+import { parseKey, readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
 import type { MachineFile } from '../agent/folder.ts'
 import { callAgent } from './agents.ts'
-import { readSigner } from './authority.ts'
 import { askCluster } from './cluster.ts'
 import { DAYS, REBUILD_ADMIN_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
@@ -22,9 +21,10 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
   const { out, from: host, basePort, caKey } = flags
   const access = { token: readSecret(flags.tokenFile), ca: toPem(readCertificates(flags.tlsCa)) }
+  if (caKey !== undefined) checkKey(caKey, flags.tlsCa)
   const call = { path: SETTINGS_PATH, schema: SETTINGS }
   const settings = await callAgent({ host, basePort }, access, call).catch(error => {
-    throw new Refusal(`cannot ask the agent of ${host}: ${describe(error)}`)
+    throw new Refusal(`cannot ask the agent of ${host} at --base-port ${basePort}: ${describe(error)}`)
   })
   const folder = new DeploymentFolder(out)
   folder.createAdmin({
@@ -35,7 +35,6 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
     ...(caKey !== undefined && { 'admin/ca.key': `${readSecret(caKey)}\n` }),
   })
   try {
-    if (caKey !== undefined) readSigner(folder.admin)
     const { plan } = await askCluster(folder, emptyPlan(settings.machine), settings.shardmasters)
     folder.update(plan, plan)
   } catch (error) {
@@ -55,6 +54,12 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
         ]
       : []),
   ]
+}
+
+function checkKey(keyFile: string, caFile: string): void {
+  const key = parseKey(readSecret(keyFile), keyFile)
+  if (readCertificates(caFile).some(one => one.checkPrivateKey(key))) return
+  throw new Refusal(`${keyFile} matches no certificate in ${caFile}`)
 }
 
 function emptyPlan({ cluster, basePort, shards, bind }: MachineFile): ManagedPlan {

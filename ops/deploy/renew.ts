@@ -11,6 +11,7 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { expiryMs, issuersOf } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
+import { plural } from '../views/format.ts'
 import { type Access, callAgent, servedAt } from './agents.ts'
 import {
   addNextCa,
@@ -35,6 +36,8 @@ const AFTER_RENEWAL = {
 }
 /** Processes reload at once when their agent asks them to, and else within 5 s. */
 const RELOAD_WAIT_MS = 20_000
+/** A monthly renewal is too rare for certificates that last less than this. */
+const SHORT_DAYS = 45
 const POLL_MS = 250
 const REMEDY = 'Start or decommission those machines, and run'
 
@@ -59,6 +62,11 @@ export async function renew(argv: Lines): Promise<Lines> {
   const isIssued = newKeys || ca === undefined || ca === 'switch'
   const renewal = newKeys ? 'keys' : isIssued ? 'certificates' : 'nothing'
   folder.update(previous, { ...plan, days: days ?? plan.days }, { renewal })
+  if (isIssued && (days ?? plan.days) < SHORT_DAYS) {
+    folder.warnings.add(
+      `the certificates last only ${plural(days ?? plan.days, 'day')}, as will later ones until you pass another --days`,
+    )
+  }
   const results = await Promise.all(
     (started ?? []).map(one => send(folder, one, access(), isIssued)),
   )
@@ -74,7 +82,7 @@ export async function renew(argv: Lines): Promise<Lines> {
   if (failed === 0) return [...lines, ...AFTER_RENEWAL[ca ?? 'none']]
   const again = ca === 'add' ? 'renew --ca add' : 'renew'
   const summary = `${failed} of ${results.length} machines did not take the new files`
-  const remedies = [`${REMEDY} ${again} again.`, `If a certificate has expired: ${copyLine(out)}`]
+  const remedies = [`If a certificate has expired: ${copyLine(out)}`, 'If the CA was replaced from another copy of this folder: use that one, or shardglass rebuild-admin.', `If they are down: ${REMEDY} ${again} again.`]
   throw new Refusal([summary, ...lines, ...remedies].join('\n'))
 }
 

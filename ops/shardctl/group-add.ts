@@ -19,8 +19,12 @@ export async function addGroup(
     gid: text === undefined ? null : wholeNumber(text, 'GID', 1),
     size: flags.replicas === undefined ? null : wholeNumber(flags.replicas, '--replicas', 1),
   } as const
-  await managedFleet(session)
-  const preview = await shardmasters.changeMachines(wanted, { isPreview: true })
+  const { machines } = await managedFleet(session)
+  const entries = machines.flatMap(({ replicas }) => replicas)
+  const isRepeated = entries.some(({ gid, order }) => gid === wanted.gid && order === 'run')
+  const preview = isRepeated
+    ? { effects: [`group ${wanted.gid} exists already`], warnings: [], gid: wanted.gid }
+    : await shardmasters.changeMachines(wanted, { isPreview: true })
   if (flags.plan === true) {
     showResult(session, preview)
     return CODE.ok

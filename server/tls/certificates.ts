@@ -78,7 +78,7 @@ function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): bool
   return certificate.issuer === issuer.subject && certificate.verify(issuer.publicKey)
 }
 
-function parseKey(pem: string, path: string): KeyObject {
+export function parseKey(pem: string, path: string): KeyObject {
   if (/BEGIN ENCRYPTED|4,ENCRYPTED/.test(pem)) {
     throw new Error(`the key ${path} has a passphrase: remove it with openssl pkey`)
   }

@@ -207,7 +207,7 @@ function mismatchOf(
     // A copy stays refused while its original is down.
     if (before?.state === 'refused') return refused(before.reason)
     return waiting(
-      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host in machine.json, and the firewall`,
+      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host in machine.json, the firewall and the certificates`,
     )
   }
   const { id, boot, name } = verification

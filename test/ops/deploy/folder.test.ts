@@ -230,6 +230,12 @@ test('renew replaces keys only on request', async () => {
   for (const host of HOSTS) await assertUsable(host)
 })
 
+test('renew warns of a short validity for as long as that is kept', () => {
+  for (const line of ['renew --out prod --days 2', 'renew --out prod'])
+    assert.match(shardglass(line), 'last only 2 days')
+  assert.not.match(shardglass('renew --out prod --days 365'), 'last only')
+})
+
 test('in each step to a new CA, updated machines and the others trust each other', () => {
   const read = () => ['node.crt', 'ca.crt'].map(name => readCertificates(at('::1/tls', name)))
   const [first] = read()

@@ -165,6 +165,16 @@ test('a new group gets the id that its preview chose', async () => {
   assert.equal(made, [{ op: 'addGroup', gid: 4, size: 5 }])
 })
 
+test('adding a group that runs already succeeds, so that a script can repeat it', async () => {
+  const changeMachines = async ({ gid }, { isPreview = false } = {}) => {
+    if (isPreview) throw failure('conflict', 409)
+    return { effects: [`group ${gid} exists already`], warnings: [], gid }
+  }
+  const { session } = cluster([fleetOf(THREE)], { changeMachines })
+  const { code, out } = await printed(() => addGroup(session, '1', {}))
+  assert.equal([code, out], [CODE.ok, 'group 1 exists already\n'])
+})
+
 test('repair is held off only for a machine that may stop', async () => {
   const [machine] = THREE
   const leaderless = async () => ({ 1: [urlAt(machine, 1)] })
