@@ -24,7 +24,9 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   if (caKey !== undefined) checkKey(caKey, flags.tlsCa)
   const call = { path: SETTINGS_PATH, schema: SETTINGS }
   const settings = await callAgent({ host, basePort }, access, call).catch(error => {
-    throw new Refusal(`cannot ask the agent of ${host} at --base-port ${basePort}: ${describe(error)}`)
+    throw new Refusal(
+      `cannot ask the agent of ${host} at --base-port ${basePort}: ${describe(error)}`,
+    )
   })
   const folder = new DeploymentFolder(out)
   folder.createAdmin({

@@ -82,7 +82,11 @@ export async function renew(argv: Lines): Promise<Lines> {
   if (failed === 0) return [...lines, ...AFTER_RENEWAL[ca ?? 'none']]
   const again = ca === 'add' ? 'renew --ca add' : 'renew'
   const summary = `${failed} of ${results.length} machines did not take the new files`
-  const remedies = [`If a certificate has expired: ${copyLine(out)}`, 'If the CA was replaced from another copy of this folder: use that one, or shardglass rebuild-admin.', `If they are down: ${REMEDY} ${again} again.`]
+  const remedies = [
+    `If a certificate has expired: ${copyLine(out)}`,
+    'If the CA was replaced from another copy of this folder: use that one, or shardglass rebuild-admin.',
+    `If they are down: ${REMEDY} ${again} again.`,
+  ]
   throw new Refusal([summary, ...lines, ...remedies].join('\n'))
 }
 

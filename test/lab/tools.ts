@@ -8,6 +8,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   'backup-pause': ['run-backup-pause.ts', "how long a backup's cut delays writes, simulated"],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   'wide-transactions': ['run-wide-transactions.ts', 'transactions over 64 shards, simulated'],
+  heal: ['run-heal.ts', 'time from the death of a machine to full strength', '[--megabytes 200]'],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

@@ -90,7 +90,9 @@ function tryMove(
   if (target === null) return false
   if (steady.has(target) && !target.isReceiving) move(round, { ...wanted, target })
   else {
-    const why = target.isReceiving ? 'is receiving another replica' : 'must first stay up for a while'
+    const why = target.isReceiving
+      ? 'is receiving another replica'
+      : 'must first stay up for a while'
     round.report('waiting', purpose, group.gid, `${cause}; ${target.record.name} ${why}`)
   }
   return true
