@@ -61,6 +61,8 @@ export class DeploymentFolder {
   /** Existing files whose content was changed, relative to `path`. */
   readonly changed: string[] = []
   readonly warnings = new Set<string>()
+  /** The plan's file as this command last read or wrote it. */
+  private knownPlan: string | undefined
 
   constructor(path: string) {
     this.path = path
@@ -71,6 +73,7 @@ export class DeploymentFolder {
     const file = join(this.path, PLAN_FILE)
     if (!existsSync(file))
       throw new Refusal(`${file} does not exist: --out must be the folder that init wrote`)
+    this.knownPlan = this.read(PLAN_FILE)
     return readJsonFile(file, PLAN)
   }
 
@@ -126,6 +129,7 @@ export class DeploymentFolder {
       ),
     )
     const [before, after] = [derivedFiles(previous), derivedFiles(plan)]
+    this.refuseIfOvertaken(planText, 'run this one again')
     for (const [path, text] of credentials) this.write(path, text)
     for (const job of ['prometheus', 'backup'])
       this.write(`admin/${job}/ca.crt`, readBundle(this.admin))
@@ -135,7 +139,17 @@ export class DeploymentFolder {
     if (previous.format !== plan.format) {
       for (const [path, text] of before) if (!after.has(path)) this.removeDerived(path, text)
     }
+    this.refuseIfOvertaken(planText, 'delete any machine folder of this one, and run it again')
     this.write(PLAN_FILE, planText)
+    this.knownPlan = planText
+  }
+
+  /** Writing the plan now would undo what another command has put into it. */
+  private refuseIfOvertaken(planText: string, remedy: string): void {
+    if ([this.knownPlan, planText].includes(this.read(PLAN_FILE))) return
+    throw new Refusal(
+      `another command has changed ${join(this.path, PLAN_FILE)} meanwhile: ${remedy}`,
+    )
   }
 
   private writeMachineFiles(plan: ManagedPlan, newMachines: NewMachines | undefined): void {

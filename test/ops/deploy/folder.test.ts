@@ -18,6 +18,7 @@ import { Command, Option } from 'commander'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { readFirstStart, readMachineFile } from '../../../ops/agent/folder.ts'
+import { DeploymentFolder } from '../../../ops/deploy/folder.ts'
 import { dealReplicas, foundingWarnings } from '../../../ops/deploy/founding.ts'
 import { parseHost, withFleet } from '../../../ops/deploy/plan.ts'
 import { optionsInContext } from '../../../ops/shardctl/context.ts'
@@ -234,6 +235,15 @@ test('renew warns of a short validity for as long as that is kept', () => {
   for (const line of ['renew --out prod --days 2', 'renew --out prod'])
     assert.match(shardglass(line), 'last only 2 days')
   assert.not.match(shardglass('renew --out prod --days 365'), 'last only')
+})
+
+test('a command does not write over the plan that another has changed meanwhile', () => {
+  const slower = new DeploymentFolder(at())
+  const plan = slower.readPlan()
+  shardglass('renew --out prod --days 364')
+  const before = contents()
+  assert.throws(() => slower.update(plan, plan, { renewal: 'keys' }), /another command has changed/)
+  assert.equal(contents(), before)
 })
 
 test('in each step to a new CA, updated machines and the others trust each other', () => {
