@@ -20,7 +20,7 @@ const host = z.string().refine(text => parseHost(text) === text)
 
 const settings = {
   cluster: z.string(),
-  /** Of new machines. */
+  /** The base port that new machines get. */
   basePort: z.int(),
   shards: z.int(),
   /** Validity of new certificates. */

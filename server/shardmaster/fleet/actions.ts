@@ -94,7 +94,7 @@ function drain(action: ActionOf<'drain'>, live: readonly MachineRecord[], inputs
   return previewed(planned(action, reason, live), previewDrain(inputs, name))
 }
 
-/** Of several retired disks under one name, takes the one whose agent is running, else the last. */
+/** Takes the retired disk of that name whose agent is running, or else the last one. */
 function readmit(
   action: ActionOf<'readmit'>,
   records: readonly MachineRecord[],
