@@ -17,8 +17,9 @@ export type Owner = { readonly gid: number; readonly servers: readonly string[] 
 
 export function ownerIn(config: ConfigView, shard: number): Owner {
   const gid = config.shards[shard] ?? 0
-  // As an owner, gid 0 means no group. Its addresses are the shardmasters'.
-  return { gid, servers: gid === 0 ? [] : (placesOf(config, gid) ?? []) }
+  // Under gid 0, `addresses` lists the shardmasters, which own no shard. `groups` has that gid only
+  // for a Clerk with endpoints (router.ts).
+  return { gid, servers: (gid === 0 ? config.groups[0] : placesOf(config, gid)) ?? [] }
 }
 
 export class FormerOwners {
