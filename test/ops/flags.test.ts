@@ -44,13 +44,14 @@ const FLAGS = Object.entries(TABLES).flatMap(([program, table]) =>
 )
 
 test('a repeated flag of a process adds up, is refused, or overrides with a warning', () => {
-  for (const { flag, read, label } of FLAGS) {
+  for (const { flag, placeholder, read, label } of FLAGS) {
     assert.deepEqual(read(flag, 'a', flag, 'a').warnings, [], label)
     const twice = () => read(flag, 'a', `${flag}=b`)
     if (['--machine', '--with', '--ca', '--local'].includes(flag)) {
       assert.throws(twice, /can be given only once/, label)
-    } else if (['--machines', '--extend'].includes(flag)) assert.equal(twice().text, 'a b', label)
-    else {
+    } else if (['--machines <list>', '--extend <gids>'].includes(`${flag} ${placeholder}`)) {
+      assert.equal(twice().text, 'a b', label)
+    } else {
       assert.equal(twice().text, 'b', label)
       assert.match(twice().warnings.join(), new RegExp(`^${flag} .*only the last applies`), label)
     }

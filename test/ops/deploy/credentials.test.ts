@@ -141,7 +141,7 @@ test('an agent finishes a change of its key that a crash has interrupted', async
 test('after the loss of all data, clients keep their CA and tokens in a cluster that is founded again', async () => {
   const access = {
     ca: cluster.ca,
-    token: (await cluster.shardctl('token', 'create', 'app', '--role', 'writer')).trim(),
+    token: (await cluster.shardmasters.tokens.create({ name: 'app', role: 'writer' })).token,
   }
   await cluster.shardctl('backup', outside('backup'))
   await Promise.all(MACHINES.map(number => cluster.kill(number)))
