@@ -45,6 +45,10 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     // Drills of about a minute or more. CI has a shorter test of each subject.
     '/releases/upgrade.test',
     '/recovery/refound.test',
+    '/releases/conversion.test',
+    '/machines/identity.test',
+    '/deploy/credentials.test',
+    '/local-machines.test',
     '/recovery/stuck-release.test',
     '/tls/migration.test',
     '/recovery/bad-disks.test',
