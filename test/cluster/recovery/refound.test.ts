@@ -71,6 +71,11 @@ async function rebuild(): Promise<void> {
   assert.match(preview, 'No key is lost')
   assert.not.match(preview, 'marked as lost')
   assert.match(await shardctl(0, 'recover', '--yes'), /available again.*repair resume/s)
+  // A record that is learnt back later would pause the controller again.
+  const running = [1, 2, 3, 4, 5, 6, 7, 8, 9].filter(number => cluster.agent(number).isRunning)
+  await cluster.untilFleet('every running machine is listed', ({ machines }) =>
+    running.every(number => machines.some(one => one.name === cluster.host(number) && one.last)),
+  )
   await cluster.repairAfter(15_000)
   await shardctl(0, 'repair', 'resume')
   await fullStrength()

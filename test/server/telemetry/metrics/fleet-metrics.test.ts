@@ -52,6 +52,7 @@ test('the gauges count machines, applicants and work', () => {
     'machine_free_bytes{machine="m7"}': 2 ** 30,
     'machine_process_is_up{machine="m3",process="shardkv-1-2"}': 1,
     'machine_process_is_up{machine="m2",process="shardkv-1-1"}': undefined,
+    'machine_unclean_exits_total{machine="m3",process="shardkv-1-2"}': 0,
     'service_is_running{service="archive"}': 1,
     'controller_work{purpose="repair",state="running"}': 1,
     'controller_work{purpose="repair",state="blocked"}': 0,

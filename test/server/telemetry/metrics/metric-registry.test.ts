@@ -185,7 +185,8 @@ test('counters that alerts use are exported before their first event', async () 
   const rules = [...ALERTS, ...RECORDINGS].flatMap(({ expr }) => familiesIn(expr))
   const counters = CATALOG.filter(({ name, type }) => type === 'counter' && rules.includes(name))
   assert.ok(counters.length >= 6)
-  for (const { name, on } of counters) {
+  // A series by machine begins at 0 with the machine's first report (fleet-metrics.test.ts).
+  for (const { name, on } of counters.filter(({ labels }) => !('machine' in labels))) {
     for (const kind of on)
       assert.ok(linesOf(found.get(kind) ?? '', name).length > 1, `${kind} ${name}`)
   }
