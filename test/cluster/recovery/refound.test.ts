@@ -85,7 +85,7 @@ async function rebuild(): Promise<void> {
 
 async function beginEmpty(...numbers: number[]): Promise<void> {
   const preview = await shardctl(2, 'recover', '1')
-  assert.match(preview, 'LOST: all keys of shards 0-5')
+  assert.match(preview, 'LOST: all keys of shards 0-5', preview)
   for (const host of hosts(...numbers))
     assert.match(preview, new RegExp(`directories on .*${host}`))
   assert.match(await shardctl(0, 'recover', '1', '--yes'), 'began empty, and is available again')
@@ -130,6 +130,10 @@ step('a group whose machines are lost begins empty on others, and they are retir
 
 step('a group whose directories are lost begins empty in place', async () => {
   await lose('kv1', 4, 5, 6)
+  await cluster.untilFleet('three empty replicas run', ({ machines }) => {
+    const replicas = machines.flatMap(({ last }) => last?.replicas ?? [])
+    return replicas.filter(one => one.gid === 1 && one.observed?.formation === null).length === 3
+  })
   await beginEmpty(4, 5, 6)
 })
 
