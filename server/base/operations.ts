@@ -117,7 +117,7 @@ export const OPERATIONS = {
     takesKeepTtl: false,
     returns: 'nothing',
     logCode: 3,
-    transactionCode: null,
+    transactionCode: 4,
     batchCode: 4,
     takesBatchVersion: true,
     hasEagerHistogram: false,

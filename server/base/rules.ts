@@ -97,6 +97,10 @@ export type Rules = {
    * log's format.
    */
   readonly marksReplays: boolean
+  /** A transaction may contain a touch. */
+  readonly touchesInTransactions: boolean
+  /** The result of an add in a transaction includes the counter's remaining TTL. */
+  readonly resultsHaveTtl: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
   /** Beyond this many retired machines, the registry forgets the oldest. */
@@ -143,6 +147,8 @@ const VERSION_0 = {
   backupJobsMax: 0,
   addsExactly: false,
   marksReplays: false,
+  touchesInTransactions: false,
+  resultsHaveTtl: false,
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
@@ -187,6 +193,8 @@ const VERSION_4 = {
   backupJobsMax: 32,
   addsExactly: true,
   marksReplays: true,
+  touchesInTransactions: true,
+  resultsHaveTtl: true,
   machinesMax: 1_000,
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,

@@ -12,7 +12,7 @@ import { operationOfBatch } from './build-operation.ts'
 import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 
-/** An operation that `Clerk.atomic` accepts: a put, a delete or an add. */
+/** An operation that `Clerk.atomic` accepts: a put, a delete, a touch or an add. */
 export type AtomicOperation = Extract<Operation, { readonly op: TransactionalName }>
 
 export type OperationResult = {
@@ -21,6 +21,8 @@ export type OperationResult = {
   readonly version: number
   /** For an add: the counter's new value. */
   readonly sum?: number
+  /** For an add on a key that expires: the remaining TTL. Needs cluster version 4. */
+  readonly ttlMs?: number
   /** For a delete: whether the key existed. */
   readonly existed?: boolean
 }
@@ -44,6 +46,7 @@ export function jsonOf(given: AtomicOperation): Json & { readonly key: string } 
   const common = { op, key, ...conditionJson(operation.condition) }
   if (op === 'delete') return common
   const ttl = operation.ttlMs === undefined ? undefined : operation.ttlMs / 1000
+  if (op === 'touch') return { ...common, ttl }
   if (op === 'add') return { ...common, amount: operation.amount, ttl }
   op satisfies 'put'
   return { ...common, value: valueJson(operation.value), ttl, keepTtl: operation.keepTtl }
@@ -63,7 +66,10 @@ function conditionJson(condition: WriteCondition | undefined): Json {
 export function resultsIn(body: Buffer): readonly OperationResult[] | null {
   try {
     const { results } = JSON.parse(body.toString())
-    return Array.isArray(results) ? results : null
+    if (!Array.isArray(results)) return null
+    return results.map(({ ttl, ...result }) =>
+      ttl === undefined ? result : { ...result, ttlMs: Math.round(ttl * 1000) },
+    )
   } catch {
     return null // not a JSON object: the caller reports it
   }

@@ -13,14 +13,16 @@ export type Check = { readonly key: string; readonly version: number }
 
 type Put = Extract<Operation, { readonly op: 'put' }>
 type Delete = Extract<Operation, { readonly op: 'delete' }>
-type OptionsOf<Write> = Omit<Write, 'op' | 'key' | 'value'>
+type Touch = Extract<Operation, { readonly op: 'touch' }>
+type Write = Put | Delete | Touch
+type OptionsOf<Kind> = Omit<Kind, 'op' | 'key' | 'value'>
 type Reader = { get(key: string): Promise<Entry | null> }
 
 /** The object through which the callback of `Clerk.transact` reads and writes keys. */
 export class Transaction {
   private readonly clerk: Reader
   private readonly read = new Map<string, Entry | null>()
-  private readonly written = new Map<string, Put | Delete>()
+  private readonly written = new Map<string, Write>()
   private readonly conditions: (readonly [key: string, WriteCondition])[] = []
   private isClosed = false
 
@@ -34,7 +36,8 @@ export class Transaction {
     if (isObject(options) && Object.keys(options).length > 0) {
       throw new ArgumentError('a read in a transaction takes no options')
     }
-    const found = this.written.get(key) ?? (await this.stored(key))
+    const write = this.written.get(key)
+    const found = write === undefined || write.op === 'touch' ? await this.stored(key) : write
     return found !== null && 'value' in found ? Buffer.from(found.value) : null
   }
 
@@ -50,13 +53,18 @@ export class Transaction {
     this.buffer(operationOf({ op: 'delete', key }, options), options)
   }
 
+  /** Buffers a new TTL. An absent key fails the transaction with `condition-failed`. */
+  touch(key: string, ttlMs: number, options: Pick<Touch, 'condition'> = NO_OPTIONS): void {
+    this.buffer(operationOf({ op: 'touch', key, ttlMs }, options), options)
+  }
+
   /** The versions read so far, which the commit validates. */
   get checks(): readonly Check[] {
     return [...this.read].map(([key, entry]) => ({ key, version: entry?.version ?? 0 }))
   }
 
   /** The buffered writes, one per key. */
-  get operations(): readonly (Put | Delete)[] {
+  get operations(): readonly Write[] {
     return [...this.written.values()]
   }
 
@@ -83,7 +91,7 @@ export class Transaction {
     return this.read.get(key) ?? null
   }
 
-  private buffer({ condition, ...write }: Put | Delete, options: object): void {
+  private buffer({ condition, ...write }: Write, options: object): void {
     if (this.isClosed) {
       throw new ArgumentError('the transaction has ended: write before its callback returns')
     }
@@ -91,6 +99,7 @@ export class Transaction {
     if (misplaced !== undefined) throw new ArgumentError(`${misplaced} is an option of transact`)
     keyBytes(write.key) // throws on an invalid key
     if (condition !== undefined) this.require(write.key, condition)
+    if (write.op === 'touch') this.require(write.key, { ifPresent: true })
     this.written.set(write.key, mergeWrites(this.written.get(write.key), write))
   }
 
@@ -111,9 +120,13 @@ export class Transaction {
 
 /**
  * Merges a write with the transaction's earlier write of the same key. The later write wins, except
- * that a put with `keepTtl` keeps the expiry that the earlier write has left.
+ * that a put with `keepTtl` keeps the expiry that the earlier write has left, and a touch
+ * keeps an earlier put's value.
  */
-function mergeWrites(earlier: Put | Delete | undefined, write: Put | Delete): Put | Delete {
+function mergeWrites(earlier: Write | undefined, write: Write): Write {
+  if (write.op === 'touch' && earlier?.op === 'put') {
+    return { ...write, op: 'put', value: earlier.value }
+  }
   if (earlier === undefined || write.op !== 'put' || write.keepTtl !== true) return write
   return { ...earlier, op: 'put', value: write.value }
 }

@@ -26,6 +26,7 @@ import {
   fingerprintOf,
   isRead,
   isSupported,
+  isTouch,
   type KeyRequest,
   type MultiKeyRequest,
   needsVersion3,
@@ -338,6 +339,7 @@ function isEachSupported(many: MultiKeyRequest, { rules }: Context): boolean {
 }
 
 function isTransactionSupported(request: AtomicRequest, { rules: { current } }: Context): boolean {
+  if (!current.touchesInTransactions && request.items.some(isTouch)) return false
   const hasTransactions = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
   return (
     hasTransactions &&

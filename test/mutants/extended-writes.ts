@@ -13,6 +13,20 @@ export const EXTENDED_WRITE_MUTANTS: readonly Mutant[] = [
     by: by('later adds do not extend'),
   },
   {
+    name: 'transaction-touches-absent-key',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'isTouch(item) && current === null',
+    replace: 'false',
+    by: by('touches an absent key'),
+  },
+  {
+    name: 'touch-at-lagging-participant',
+    file: 'server/shardkv/atomic/task-runner.ts',
+    find: '!rules.current.touchesInTransactions &&',
+    replace: 'false &&',
+    by: by('logs a touch'),
+  },
+  {
     name: 'keep-ttl-skips-lookup',
     file: 'server/shardkv/kv/write.ts',
     find: 'if (keepsTtl) return false',

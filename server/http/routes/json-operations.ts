@@ -47,6 +47,7 @@ const compatible = z.superRefine<Options>((options, context) => {
 
 const PUT = z.strictObject({ op: z.literal('put'), key, value, ttl, keepTtl, ...conditions })
 const DELETE = z.strictObject({ op: z.literal('delete'), key, ...conditions })
+const TOUCH = z.strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions })
 const ADD = z.strictObject({
   op: z.literal('add'),
   key,
@@ -60,6 +61,7 @@ export const VERSIONED_KEY = z.strictObject({ key, version })
 const { put: FIRST_ATOMIC, ...OTHER_ATOMIC } = {
   put: PUT,
   delete: DELETE,
+  touch: TOUCH,
   add: ADD,
 } satisfies Record<TransactionalName, z.ZodObject>
 
@@ -77,9 +79,7 @@ const { get: GET, ...BATCH_WRITES } = {
   cas: z
     .strictObject({ op: z.literal('cas'), key, value, version, ttl, keepTtl })
     .check(compatible),
-  touch: z
-    .strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions })
-    .check(compatible),
+  touch: TOUCH.check(compatible),
   add: ADD.check(compatible),
 } satisfies Record<OperationName | 'cas', z.ZodObject>
 

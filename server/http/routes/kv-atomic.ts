@@ -164,12 +164,12 @@ function resultsOf(items: readonly Item[], encoded: Uint8Array): readonly object
     .map((item, index) => {
       const result = results.get(index)
       assert(result !== undefined, 'a committed transaction has every result that it requested')
-      const { version, sum } = result
+      const { version, sum, ttlMs } = result
       const key = textOf(item.key)
       if (item.write?.op === 'delete') return { key, version: 0, existed: version > 0 }
-      if (item.write?.op === 'add')
-        return { key, version, sum: Number(Buffer.from(sum).toString()) }
-      return { key, version }
+      if (item.write?.op !== 'add') return { key, version }
+      const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
+      return { key, version, sum: Number(Buffer.from(sum).toString()), ...ttl }
     })
 }
 

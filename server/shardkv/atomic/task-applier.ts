@@ -19,8 +19,8 @@ import {
   type Versioned,
 } from '../keyspace.ts'
 import type { DueKeys } from '../kv/expiry.ts'
-import { bytesOf, type Item, keepsTtl, ttlOf } from '../kv/operation.ts'
-import { isMet, replace, roundsValue, valueAfter } from '../kv/value.ts'
+import { bytesOf, type Item, isTouch, keepsTtl, ttlOf } from '../kv/operation.ts'
+import { isMet, replace, roundsValue, setExpiry, valueAfter } from '../kv/value.ts'
 import type { Loads } from '../load/loads.ts'
 import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
@@ -320,7 +320,8 @@ export class TaskApplier {
     for (const item of items) {
       const { key, condition, write } = item
       const current = this.valueOf(this.shardOf(key), key, transaction)
-      if (!isMet(condition, current)) {
+      // A touch needs its key, so that keys which are renewed together never outlive one another.
+      if (!isMet(condition, current) || (isTouch(item) && current === null)) {
         return { type: 'checkFailed', version: current?.version ?? 0, key, slot }
       }
       // Reject an add that would round the stored integer. `write` does not repeat this check,
@@ -364,10 +365,17 @@ export class TaskApplier {
     if (next === 'notNumber') return UNWRITTEN
     const changed: ByteString[] = []
     const target = { shard, applied, transaction, recent, changed }
+    if (write.op === 'touch') {
+      if (current !== null) setExpiry(target, key, current, dueAt)
+      this.trackChange(shard, changed)
+      return { version: current?.version ?? 0, sum: EMPTY }
+    }
     replace(target, record, key, { current, next, version })
     state.countChanged(shard)
     this.trackChange(shard, changed)
-    return { version, sum: write.op === 'add' && next !== null ? next.value : EMPTY }
+    if (write.op !== 'add' || next === null) return { version, sum: EMPTY }
+    if (next.dueAt === 0 || !applied.rules.resultsHaveTtl) return { version, sum: next.value }
+    return { version, sum: next.value, ttlMs: Math.max(0, next.dueAt - state.timeOf(shard)) }
   }
 
   private lookUp(shard: number, txn: Txn, { transaction }: Applying) {

@@ -6,7 +6,7 @@
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { admitsTask, diskFullReply } from '../kv/admission.ts'
-import { isNewInVersion3 } from '../kv/operation.ts'
+import { isNewInVersion3, isTouch } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -73,6 +73,7 @@ export class TaskRunner {
     // to decode the task.
     if (!rules.current.extendsWrites && needsVersion3(task)) return true
     if (task.type !== 'hold' && task.type !== 'decide') return false
+    if (!rules.current.touchesInTransactions && task.items.some(isTouch)) return true
     if (task.type === 'decide' && task.failure !== null) {
       this.queue.withdraw(task) // an abort needs no keys
       return false

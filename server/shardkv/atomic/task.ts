@@ -236,6 +236,7 @@ function readWrite(reader: ByteReader, kind: number): Item['write'] {
   const ttlMs = reader.uint()
   if (op === undefined || kind >= 2 * HAS_RESULT) throw new DecodeError('operation')
   if (op === 'delete') return { op }
+  if (op === 'touch') return { op, ttlMs }
   if (op === 'put' && kind % HAS_RESULT >= KEEPS_TTL) return { op, value, keepTtl: true }
   return ttlMs > 0 ? { op, value, ttlMs } : { op, value }
 }

@@ -152,6 +152,10 @@ export function isNewInVersion3({ write, resultIndex }: Item): boolean {
   return resultIndex !== undefined || (write !== null && keepsTtl(write))
 }
 
+export function isTouch({ write }: Item): boolean {
+  return write?.op === 'touch'
+}
+
 export type ShardkvRequest =
   | KeyRequest
   | MultiKeyRequest
@@ -165,6 +169,10 @@ export function needsVersion3(request: ShardkvRequest): boolean {
   if (request.type === 'write') return keepsTtl(request.write)
   if (request.type === 'writes') return request.writes.some(({ write }) => keepsTtl(write))
   return request.type === 'atomic' && request.items.some(isNewInVersion3)
+}
+
+export function needsVersion4(request: ShardkvRequest): boolean {
+  return request.type === 'atomic' && request.items.some(isTouch)
 }
 
 /** One single-key request for each key. */

@@ -1,7 +1,7 @@
 // Computes a key's new value, and stores it together with everything that depends on it: the TTL
 // index, the shard's counts, the history for watches, and the changes for a running handoff.
 
-import { assert, unreachable } from '../../base/assert.ts'
+import { unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import {
@@ -81,11 +81,14 @@ export function setExpiry(
   current: Versioned,
   dueAt: number,
 ): void {
-  const { version, source, start, end } = current
-  const next = new Versioned(version, source, start, end, dueAt)
+  const next = withExpiry(current, dueAt)
   store(target, key, next)
   target.recent?.journal?.onTouch(target.shard, key, next)
   updateTtlIndex(target, key, current.dueAt, dueAt)
+}
+
+function withExpiry({ version, source, start, end }: Versioned, dueAt: number): Versioned {
+  return new Versioned(version, source, start, end, dueAt)
 }
 
 function store(
@@ -142,7 +145,7 @@ export function valueAfter(
   dueAt: number,
 ): Versioned | null | 'notNumber' {
   const { op, source, start, end } = write
-  assert(op !== 'touch', 'a touch does not replace the value')
+  if (op === 'touch') return current === null ? null : withExpiry(current, dueAt)
   if (op === 'delete') return null
   // An add keeps the counter's expiry: its TTL applies only if the key has none.
   const kept = op === 'add' || write.keepsTtl ? (current?.dueAt ?? 0) : 0

@@ -39,6 +39,7 @@ import {
   keepsTtl,
   type NumberedWrite,
   needsVersion3,
+  needsVersion4,
   type ShardkvRequest,
   type Write,
 } from '../kv/operation.ts'
@@ -56,13 +57,14 @@ export const labelledClient = text(
 )
 
 const put = variant({ value: bytes, ttlMs: optional(uint), keepTtl: optional(flag) })
+const touch = variant({ ttlMs: uint })
 const add = variant({ value: bytes, ttlMs: optional(uint) })
 
 const write = union<Write, 'op'>('op', {
   put,
   delete: variant({}),
   puthash: variant({ value: bytes }),
-  touch: variant({ ttlMs: uint }),
+  touch,
   add,
 })
 
@@ -118,6 +120,7 @@ export const keyReply = union<KeyReply, 'type'>('type', keyReplies)
 const atomicWrite = union<NonNullable<Item['write']>, 'op'>('op', {
   put,
   delete: variant({}),
+  touch,
   add,
 })
 export const items = list(
@@ -141,6 +144,7 @@ const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_RE
 
 /** The rejection of a request that a peer at cluster `version` would misread; otherwise null. */
 function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
+  if (version < 4 && needsVersion4(request)) return { type: 'olderRules' }
   if (version >= 3 || !needsVersion3(request)) return null
   if (request.type !== 'writes') return { type: 'olderRules' }
   // The other writes of a batch are retried on their own.

@@ -1,4 +1,5 @@
-// The writes of cluster version 3: a counter with a TTL, a put that keeps the TTL, and results of transactions.
+// The writes of cluster versions 3 and 4: a counter with a TTL, a put that keeps the TTL, and touches and results in
+// transactions.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +8,7 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { decodeResults } from '../../../../server/shardkv/atomic/results.ts'
 import { DirectedShards, type Passing } from '../../../support/core/directed-shards.ts'
 
-const test = suite('writes of cluster version 3')
+const test = suite('extended writes')
 
 /** Keys that begin with `d` and `e` are in group 1, with `f` and `g` in group 2. */
 function cluster(versionOf = (_gid: number) => 3): DirectedShards {
@@ -189,6 +190,74 @@ test('at cluster version 2 a new write does not follow its moving shard, whose n
   world.pass(500)
   assert.equal([world.said(plain), world.said(single)], ['wrongGroup', 'olderRules'])
   assert.equal(world.replies.get(batch), { type: 'each', replies: [{ type: 'olderRules' }] })
+})
+
+const TOUCH = { op: 'touch', ttlMs: 5_000 }
+
+/** A cluster in which `d` and `g` expire in a second. */
+function leased(versionOf = (_gid: number) => 4): DirectedShards {
+  const world = cluster(versionOf)
+  world.write(1, 'd', put({ ttlMs: 1_000 }))
+  world.write(2, 'g', put({ ttlMs: 1_000 }))
+  world.settle()
+  return world
+}
+
+test('a transaction renews keys in two groups, and keeps their values and versions', () => {
+  const world = leased()
+  const id = transact(world, { d: TOUCH, g: TOUCH })
+  world.pass(4_900)
+  assert.equal(resultsOf(world, id), ['v1', 'v1'])
+  assert.equal([world.read(1, 'd'), world.read(2, 'g')], ['ok(5)', 'ok(5)'])
+  world.pass(400)
+  assert.equal([world.read(1, 'd'), world.read(2, 'g')], ['noSuchKey', 'noSuchKey'])
+})
+
+test('a transaction that touches an absent key renews none', () => {
+  for (const absent of ['e', 'f']) {
+    const world = leased()
+    const id = transact(world, { d: TOUCH, g: TOUCH, [absent]: TOUCH })
+    world.pass(1_400)
+    const { type, key, version } = world.replies.get(id)
+    assert.equal([type, key, version], ['checkFailed', absent, 0])
+    assert.equal([world.read(1, 'd'), world.read(2, 'g')], ['noSuchKey', 'noSuchKey'])
+  }
+})
+
+test('a committed touch outlasts the old TTL, restarts and a move while its key is locked', () => {
+  const world = leased()
+  transact(world, { d: TOUCH, g: TOUCH })
+  passWithout(world, 1_500, 'finish', 'settle')
+  assert.is(world.read(2, 'g'), 'nothing', 'the read waits for the lock')
+  for (const gid of world.gids) world.restart(gid)
+  world.configure(1, 1, 2, 1)
+  world.pass(2_000)
+  assert.equal([world.read(1, 'd'), world.read(1, 'g')], ['ok(5)', 'ok(5)'])
+  world.pass(6_000)
+  assert.is(world.read(1, 'g'), 'noSuchKey')
+})
+
+test('no group at cluster version 3 logs a touch of a transaction', () => {
+  const world = leased(gid => (gid === 1 ? 4 : 3))
+  const own = transact(world, { g: TOUCH }, { gid: 2, client: 'own' })
+  const across = transact(world, { e: put(), g: TOUCH })
+  world.pass(ATOMIC_MS + 500)
+  assert.equal([world.said(own), world.said(across)], ['olderRules', 'givenUp'])
+})
+
+test('the result of an add has the remaining TTL from cluster version 4 on', () => {
+  const ttls = [3, 4].map(version => {
+    const world = leased(() => version)
+    world.pass(400)
+    const id = transact(world, { d: add(1), e: add(1), g: add(1, { ttlMs: 9_000 }) })
+    world.settle()
+    const results = decodeResults(world.replies.get(id).value)
+    return results.toSorted((one, other) => one.index - other.index).map(({ ttlMs }) => ttlMs)
+  })
+  assert.equal(ttls, [
+    [undefined, undefined, undefined],
+    [600, undefined, 600],
+  ])
 })
 
 test.run()
