@@ -3,13 +3,22 @@
 
 import type { Address, ReplicaStatus } from './contract.ts'
 
+/** Who waits for a request, and for how long. Admission (node/admission/) queues requests by these. */
+export type Requester = {
+  /** The name of the client's token. */
+  readonly tokenName: string
+  /** How long the caller waits for the reply, in whole ms from now. */
+  readonly timeoutMs: number
+}
+
 /** Accepts requests for the local replica. */
 export interface Backend<Request, Reply> {
   /**
    * Calls `done` exactly once, or never if the process stops. A caller with a deadline sets its own
-   * timer and ignores a later reply; the outcome is then unknown.
+   * timer and ignores a later reply; the outcome is then unknown. A request without a `requester`
+   * bypasses admission.
    */
-  submit(request: Request, done: (reply: Reply) => void): void
+  submit(request: Request, done: (reply: Reply) => void, requester?: Requester): void
   /**
    * Returns a redirect to another replica or group, found without running a step, or null if the
    * request should be submitted here. A redirect is only a hint: the replica that runs the request
@@ -65,6 +74,7 @@ export interface PeerCaller<Request, Reply> {
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,
+    requester?: Requester,
   ): Promise<Reply | Unreachable>
 }
 

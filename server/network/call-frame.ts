@@ -3,21 +3,30 @@
 //
 //   u32 length of the rest | u32 0 | u8 kind | call id | the request or reply (CallForm)
 //
+// From wire version 6 on, a call of its own kind has the requester before the request.
 // The kind numbers continue those of the Paxos messages in frame.ts.
 
+import type { Requester } from '../base/backend.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { CallForm, Form } from '../base/schema.ts'
 import type { OnSkipped } from './frame.ts'
+import { readRequester, writeRequester } from './requester.ts'
 
 export const CALL_FRAMES_WIRE = 5
 
 const CALL = 5
 const CALL_REPLY = 6
+const CALL_WITH_REQUESTER = 7
 const PREFIX = 4
 
 export type CallFrame<Request, Reply> =
   /** A forwarded request. `request` is null if only a later release knows its type. */
-  | { readonly type: 'call'; readonly id: number; readonly request: Request | null }
+  | {
+      readonly type: 'call'
+      readonly id: number
+      readonly request: Request | null
+      readonly requester?: Requester
+    }
   /** A null reply means that the peer does not know the request, which had no effect. */
   | { readonly type: 'callReply'; readonly id: number; readonly reply: Reply | null }
 
@@ -26,13 +35,21 @@ export function encodeCallFrame<Request, Reply>(
   form: CallForm<Request, Reply>,
   frame: CallFrame<Request, Reply>,
 ): Buffer | null {
-  if (frame.type === 'call') return encode(CALL, frame.id, form.request, frame.request)
-  return encode(CALL_REPLY, frame.id, form.reply, frame.reply)
+  if (frame.type === 'callReply') return encode(CALL_REPLY, frame.id, form.reply, frame.reply)
+  const { id, request, requester } = frame
+  return encode(requester ? CALL_WITH_REQUESTER : CALL, id, form.request, request, requester)
 }
 
-function encode<T>(kind: number, id: number, form: Form<T>, value: T | null): Buffer | null {
+function encode<T>(
+  kind: number,
+  id: number,
+  form: Form<T>,
+  value: T | null,
+  requester?: Requester,
+): Buffer | null {
   if (value === null || !form.has(value)) return null
   const writer = new ByteWriter().u32(0).u32(0).u8(kind).uint(id)
+  if (requester) writeRequester(writer, requester)
   form.write(writer, value)
   const frame = writer.done()
   frame.writeUInt32LE(frame.length - PREFIX, 0)
@@ -49,14 +66,15 @@ export function decodeCallFrame<Request, Reply>(
   onSkipped: OnSkipped | null,
 ): CallFrame<Request, Reply> | null {
   const kind = bytes[PREFIX]
-  if ((kind !== CALL && kind !== CALL_REPLY) || bytes.readUInt32LE(0) !== 0) return null
+  const isCall = kind === CALL || kind === CALL_WITH_REQUESTER
+  if ((!isCall && kind !== CALL_REPLY) || bytes.readUInt32LE(0) !== 0) return null
   const reader = new ByteReader(bytes)
   reader.skip(PREFIX + 1)
   const id = reader.uint()
-  const frame: CallFrame<Request, Reply> =
-    kind === CALL
-      ? { type: 'call', id, request: form.request.read(reader) }
-      : { type: 'callReply', id, reply: form.reply.read(reader) }
+  const requester = kind === CALL_WITH_REQUESTER ? readRequester(reader) : null
+  const frame: CallFrame<Request, Reply> = isCall
+    ? { type: 'call', id, request: form.request.read(reader), ...(requester && { requester }) }
+    : { type: 'callReply', id, reply: form.reply.read(reader) }
   if (onSkipped === null) reader.end()
   else if (reader.remaining > 0) onSkipped(frame.type)
   return frame

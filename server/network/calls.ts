@@ -2,7 +2,7 @@
 // reply, at its deadline, or when its connection closes. A call that fails before it is written to
 // a socket had no effect; after that its outcome is unknown.
 
-import type { Unreachable } from '../base/backend.ts'
+import type { Requester, Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { PEER_CALLS_MAX } from '../base/limits.ts'
@@ -64,11 +64,17 @@ export class PeerCalls<Reply> {
     timeoutMs: number,
     request: Request,
     from: Sender,
-    onCall: (request: Request, done: (reply: Reply) => void, from: Sender) => void,
+    onCall: (
+      request: Request,
+      done: (reply: Reply) => void,
+      from: Sender,
+      requester?: Requester,
+    ) => void,
+    requester?: Requester,
   ): Promise<Reply | Unreachable> {
     const start = (id: number) => {
       this.onWritten(id, 'self')
-      onCall(request, reply => this.settle(id, 'self', reply), from)
+      onCall(request, reply => this.settle(id, 'self', reply), from, requester)
     }
     return this.open(timeoutMs, start, () => {})
   }

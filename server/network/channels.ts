@@ -3,6 +3,7 @@
 // the peer opened.
 
 import type { Duplex } from 'node:stream'
+import type { Requester } from '../base/backend.ts'
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX, PEER_PING_MS } from '../base/limits.ts'
@@ -15,6 +16,7 @@ import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import { type PeerFrame, PONG, peerFrameSchema, wireOf } from './messages.ts'
+import { REQUESTER_WIRE } from './requester.ts'
 import type { Presence } from './starts.ts'
 import type { TransportContext } from './transport.ts'
 
@@ -87,14 +89,18 @@ export class PeerChannels<Request, Reply> {
    * Queues a forwarded request. Returns false if there is no route, the channel is backing off, or
    * the request is too large.
    */
-  call(destination: Destination, id: number, request: Request): boolean {
+  call(destination: Destination, id: number, request: Request, requester?: Requester): boolean {
     const route = this.routeTo(destination)
     if (route === null || (route instanceof PeerChannel && route.isBackingOff)) {
       this.context.counters.failures[route === null ? 'noRoute' : 'unreachable'] += 1
       return false
     }
     const link = route instanceof PeerChannel ? route.link : route
-    const item = this.encodeCall({ type: 'call', id, request }, link)
+    const hasRequester = requester && link !== null && link.presence.versions.wire >= REQUESTER_WIRE
+    const item = this.encodeCall(
+      hasRequester ? { type: 'call', id, request, requester } : { type: 'call', id, request },
+      link,
+    )
     if (item !== null) this.push(route, item)
     return item !== null
   }
@@ -150,6 +156,9 @@ export class PeerChannels<Request, Reply> {
     const call = frame.type === 'call' ? frame.id : null
     const isBinarySupported = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
     const binary = isBinarySupported && form !== undefined ? encodeCallFrame(form, frame) : null
+    // A queued frame may outlive its connection, and the next one may lead to an older release.
+    if ('requester' in frame)
+      return this.outgoing(binary ?? encodeFrame(this.schema, frame), 'call', REQUESTER_WIRE, call)
     if (binary === null) return this.encode(frame, call)
     return this.outgoing(binary, frame.type, CALL_FRAMES_WIRE, call)
   }
@@ -215,7 +224,13 @@ export class PeerChannels<Request, Reply> {
     switch (frame.type) {
       case 'call':
         if (frame.request === null) this.reply(link, frame.id, null)
-        else onCall(frame.request, reply => this.reply(link, frame.id, reply), link.peer)
+        else
+          onCall(
+            frame.request,
+            reply => this.reply(link, frame.id, reply),
+            link.peer,
+            frame.requester,
+          )
         return
       case 'callReply':
         return calls.settle(frame.id, link, frame.reply ?? WITHOUT_EFFECT)

@@ -98,7 +98,7 @@ export function speaksFrames(headers: PeerHeaders): boolean {
 }
 
 /** The wire versions that this build supports. */
-const WIRES: Range = { from: 3, to: 5 }
+const WIRES: Range = { from: 3, to: 6 }
 const NUMBERS = RULES.map(({ number }) => number)
 const OWN_RULES: Range = { from: Math.min(...NUMBERS), to: Math.max(...NUMBERS) }
 /** The versions assumed for the first release, which sends no version headers. */

@@ -8,6 +8,7 @@ import {
   message,
   messagesOf,
   nullable,
+  optional,
   type Schema,
   uint,
 } from '../base/schema.ts'
@@ -22,6 +23,7 @@ import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
 import type { CallFrame } from './call-frame.ts'
 import { encodeFrameOf } from './frame.ts'
 import type { Outgoing } from './link.ts'
+import { requesterSchema } from './requester.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
 
 /** Messages from wire version 4 on, which the first release does not know. */
@@ -71,7 +73,11 @@ export function peerFrameSchema<Request, Reply>(
   const schema: Schema<unknown> = messagesOf({
     ...MESSAGES,
     ...PING_MESSAGES,
-    call: message({ id: uint, request: ifKnown(calls.request as Schema<unknown>) }),
+    call: message({
+      id: uint,
+      request: ifKnown(calls.request as Schema<unknown>),
+      requester: optional(requesterSchema),
+    }),
     callReply: message({ id: uint, reply: nullable(calls.reply as Schema<unknown>) }),
   })
   return schema as Schema<PeerFrame<Request, Reply>>

@@ -4,7 +4,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { PeerCaller, Unreachable } from '../base/backend.ts'
+import type { PeerCaller, Requester, Unreachable } from '../base/backend.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { CallSchema } from '../base/schema.ts'
 import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
@@ -60,7 +60,7 @@ export type TransportOptions<Request, Reply> = {
   resolve(address: Address): string | null
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
-  onCall(request: Request, done: (reply: Reply) => void, from: Sender): void
+  onCall(request: Request, done: (reply: Reply) => void, from: Sender, requester?: Requester): void
   /** Reports the round-trip time of an answered ping or POST, for histograms. */
   onRoundTrip?(peer: Address, micros: number): void
   /** Reports the cluster versions that a peer supports, at first contact and when they change. */
@@ -205,6 +205,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,
+    requester?: Requester,
   ): Promise<Reply | Unreachable> {
     const { leastRules, calls, mode } = this.context
     // Reject a request that the cluster version does not allow yet. A stopping node forwards
@@ -214,12 +215,12 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     // At cluster version 0 a peer may run the first release, so prepare an equivalent request that
     // it understands.
     const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
-    if (plain === null) return this.callOnce(target, request, timeoutMs)
-    if (mode === 'post') return this.callOnce(target, plain, timeoutMs)
+    if (plain === null) return this.callOnce(target, request, timeoutMs, requester)
+    if (mode === 'post') return this.callOnce(target, plain, timeoutMs, requester)
     // Try the original first: a channel knows its peer's version, and fails a call that is too new
     // without sending it.
     const endsAt = performance.now() + timeoutMs
-    return this.callOnce(target, request, timeoutMs).then(reply => {
+    return this.callOnce(target, request, timeoutMs, requester).then(reply => {
       const leftMs = endsAt - performance.now()
       return wasNotSent(reply) && leftMs >= 1 ? this.callOnce(target, plain, leftMs) : reply
     })
@@ -229,16 +230,19 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     target: Address | { readonly url: string },
     request: Request,
     timeoutMs: number,
+    requester?: Requester,
   ): Promise<Reply | Unreachable> {
     if (this.isClosed) return Promise.resolve(WITHOUT_EFFECT)
     const { calls, channels, counters, posts } = this
     const { self, mode, onCall, resolve } = this.context
     const address = 'url' in target ? null : target
-    if (address !== null && this.isSelf(address)) return calls.run(timeoutMs, request, self, onCall)
+    if (address !== null && this.isSelf(address))
+      return calls.run(timeoutMs, request, self, onCall, requester)
     const url = 'url' in target ? target.url : resolve(target)
-    if (mode === 'post' && url !== null) return posts.call({ address, url }, request, timeoutMs)
+    if (mode === 'post' && url !== null)
+      return posts.call({ address, url }, request, timeoutMs, requester)
     const start = (id: number) => {
-      if (!channels.call({ address, url }, id, request)) calls.fail(id)
+      if (!channels.call({ address, url }, id, request, requester)) calls.fail(id)
     }
     return calls.open(timeoutMs, start, () => {
       counters.failures.timeout += 1

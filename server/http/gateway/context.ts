@@ -51,6 +51,8 @@ export type ExecuteOptions = {
   readonly isDirect: boolean
   /** The caller made an earlier attempt that may have taken effect. */
   readonly mayHaveRun?: boolean
+  /** The name of the client's token. A request without one bypasses admission. */
+  readonly tokenName?: string | undefined
 }
 
 /**

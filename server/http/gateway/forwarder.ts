@@ -31,7 +31,11 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   }
 
   private submitLocally(pending: PendingRequest<Request, Reply>): void {
-    this.context.backend.submit(pending.request, reply => this.onLocalReply(pending, reply))
+    this.context.backend.submit(
+      pending.request,
+      reply => this.onLocalReply(pending, reply),
+      pending.requester(),
+    )
   }
 
   private onLocalReply(pending: PendingRequest<Request, Reply>, reply: Reply): void {
@@ -61,6 +65,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     // still being copied here: the client rightly chose the new owner, so forward the request.
     const mayForward = !pending.isDirect || (decision.type === 'group' && decision.isComing)
     if (!mayForward) return pending.finish(rejection)
+    // The local replica knew the whole deadline, so its refusal stands.
+    if (decision.type === 'shed' && pending.isWithoutEffect) return pending.finish(rejection)
     pending.round = new Round(this.context, pending.round)
     this.follow(pending, pending.round, rejection, decision)
   }
@@ -72,10 +78,23 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     rejection: Reply,
     decision: RetryDecision,
   ): void {
+    if (decision.type === 'shed') return this.onShed(pending, rejection, decision.retryAfterMs)
     const next = round.nextVisit(decision)
     if (next === 'giveUp') pending.finish(rejection)
     else if (next === 'backOff') this.backOff(pending)
     else this.callNext(pending, round, next)
+  }
+
+  /**
+   * Another replica judges by the timeout of one attempt, so a request that has time for a further
+   * attempt waits here. Any other is refused: now if that is definite, otherwise at its deadline.
+   */
+  private onShed(pending: PendingRequest<Request, Reply>, rejection: Reply, afterMs: number): void {
+    const { nowMs, random } = this.context
+    const waitMs = Math.ceil(afterMs * (1 + random() / 2))
+    const hasTime = nowMs() + waitMs + ATTEMPT_TIMEOUT_MS <= pending.deadlineAt
+    if (hasTime) setTimeout(() => this.retry(pending), waitMs)
+    else if (pending.isWithoutEffect) pending.finish(rejection)
   }
 
   private callNext(pending: PendingRequest<Request, Reply>, round: Round, visit: Visit): void {
@@ -88,7 +107,7 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     const now = nowMs()
     pending.beginAttempt(now)
     const timeoutMs = Math.max(1, Math.min(pending.deadlineAt - now, ATTEMPT_TIMEOUT_MS))
-    const call = peers.call(target, pending.request, timeoutMs)
+    const call = peers.call(target, pending.request, timeoutMs, pending.requester(timeoutMs))
     // The peer's reply and `checkLocally` race to end the call.
     let isEnded = false
     const end = (reply: Reply | Unreachable): void => {

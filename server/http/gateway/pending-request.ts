@@ -2,7 +2,7 @@
 // taken effect. Once an attempt may have had an effect, no later rejection can rule that out. Only
 // a final reply makes the outcome definite again.
 
-import type { Unreachable } from '../../base/backend.ts'
+import type { Requester, Unreachable } from '../../base/backend.ts'
 import type { Timed } from '../../client/deadline-list.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
@@ -35,6 +35,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
 
   private readonly context: Context<Request, Reply>
   private readonly onOutcome: OnOutcome<Reply>
+  private readonly tokenName: string | undefined
   private isInFlight = true
   /** An attempt has ended without showing whether it had an effect. */
   private mayHaveRun: boolean
@@ -60,6 +61,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.context = context
     this.request = request
     this.isDirect = options.isDirect
+    this.tokenName = options.tokenName
     this.mayHaveRun = options.mayHaveRun === true
     this.startedAt = context.nowMs()
     this.attemptStartedAt = this.startedAt
@@ -72,6 +74,18 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.attemptStartedAt = nowMs
     this.isInFlight = true
     this.tries += 1
+  }
+
+  /** Whether no attempt so far can have had an effect. */
+  get isWithoutEffect(): boolean {
+    return !this.mayHaveRun && this.localCopies === 0
+  }
+
+  /** The requester of the attempt in flight, which by default lasts until the deadline. */
+  requester(timeoutMs = this.deadlineAt - this.attemptStartedAt): Requester | undefined {
+    const { tokenName } = this
+    if (tokenName === undefined) return undefined
+    return { tokenName, timeoutMs: Math.max(1, Math.round(timeoutMs)) }
   }
 
   /** Ends the attempt in flight, and records it for the trace. */

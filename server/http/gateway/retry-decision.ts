@@ -28,6 +28,8 @@ export type RetryDecision =
   | { readonly type: 'nowhere'; readonly config: number }
   /** Retry after a backoff. If `isDefinite` is false, the attempt may have taken effect. */
   | { readonly type: 'again'; readonly isDefinite: boolean }
+  /** No effect: the leader could not have served the attempt in time. */
+  | { readonly type: 'shed'; readonly retryAfterMs: number }
 
 export const FINAL: RetryDecision = { type: 'final' }
 export const AGAIN: RetryDecision = { type: 'again', isDefinite: true }

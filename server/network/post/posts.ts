@@ -2,7 +2,7 @@
 // replies from the responses. This is slower than a channel, but each request and reply can be
 // observed, dropped, or sent by hand.
 
-import type { Unreachable } from '../../base/backend.ts'
+import type { Requester, Unreachable } from '../../base/backend.ts'
 import { DecodeError } from '../../base/bytes.ts'
 import type { Address, Message, Sender } from '../../base/contract.ts'
 import {
@@ -20,6 +20,7 @@ import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.t
 import { PeerQueue } from '../link.ts'
 import { messageSchema } from '../messages.ts'
 import { detailOf, tlsRefusal } from '../reachability.ts'
+import { requesterHeader } from '../requester.ts'
 import { ROLLED_BACK_STATUS } from '../rollback-detection.ts'
 import type { TransportContext } from '../transport.ts'
 
@@ -77,11 +78,16 @@ export class PeerPosts<Request, Reply> {
     this.runNext(pending, address)
   }
 
-  async call(to: Receiver, request: Request, timeoutMs: number): Promise<Reply | Unreachable> {
+  async call(
+    to: Receiver,
+    request: Request,
+    timeoutMs: number,
+    requester?: Requester,
+  ): Promise<Reply | Unreachable> {
     const { counters, calls: schema } = this.context
     const body = encodeJson(schema.request, request)
     countSent(counters, 'call', body.length)
-    const answer = await this.post(to, 'request', body, timeoutMs)
+    const answer = await this.post(to, 'request', body, timeoutMs, requester)
     if (answer.type === 'failed') return { type: 'unreachable', isDefinite: answer.isDefinite }
     const reply = answer.status === 200 ? this.decode(schema.reply, answer, 'callReply') : null
     if (reply === null) return { type: 'unreachable', isDefinite: isRefusal(answer.status) }
@@ -124,12 +130,14 @@ export class PeerPosts<Request, Reply> {
     type: string,
     body: string,
     timeoutMs: number,
+    requester?: Requester,
   ): Promise<Answer> {
     const { identity, counters, reachability, onNote } = this.context
     const headers = {
       ...peerHeaders(identity, address),
       'content-type': 'application/json',
       'shardglass-timeout': String(Math.ceil(timeoutMs)),
+      ...(requester && requesterHeader(requester)),
     }
     const exchange = { method: 'POST', path: `/peer/${type}`, headers, body } as const
     const limits = { timeoutMs, answerBytesMax: POST_BODY_BYTES_MAX }

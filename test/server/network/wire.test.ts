@@ -313,7 +313,7 @@ test('a dial or a POST exchanges the supported cluster versions in both directio
     await until(() => one.transport.rulesOf(other.self) !== null, 'the answer')
     assert.equal([one.transport.rulesOf(other.self), other.transport.rulesOf(one.self)], [own, own])
     const [state] = one.transport.peers()
-    const versions = { wire: 5, wires: { from: 3, to: 5 }, rules: own }
+    const versions = { wire: 6, wires: { from: 3, to: 6 }, rules: own }
     assert.equal(state?.versions, mode === 'channel' ? versions : undefined)
     await one.close()
     await other.close()
@@ -417,12 +417,12 @@ test('a peer without a common wire version is rejected, with both ranges', () =>
       'shardglass-wire': wire,
     })
   for (const wire of ['3-3', '4-9', '2-3']) assert.is(answerTo(wire).type, 'sender', wire)
-  for (const wire of ['6-7', '1-2', 'x', '4']) {
+  for (const wire of ['7-8', '1-2', 'x', '4']) {
     const answer = answerTo(wire)
     assert.is(answer.type === 'refused' && answer.status, 426, wire)
   }
-  const refused = answerTo('6-7')
-  assert.match(refused.type === 'refused' ? refused.detail : '', /6-7, the receiver 3 to 5/)
+  const refused = answerTo('7-8')
+  assert.match(refused.type === 'refused' ? refused.detail : '', /7-8, the receiver 3 to 6/)
 })
 
 test.run()
