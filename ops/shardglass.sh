@@ -4,6 +4,7 @@
 
 usage='usage: shardglass start [--data DIR]   run a local cluster with its data in DIR (default: data)
        shardglass start --machines 4   run one that heals itself, as on four machines
+       shardglass dev [--json]         run a disposable cluster in one process, for development and tests
        shardglass reset [--data DIR]   delete the data of that cluster
        shardglass observe              run Prometheus for it, if installed
        shardglass init --machines A,B,C --out DIR
@@ -48,6 +49,7 @@ case $command in
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
+  dev) exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@" ;;
   init | run | add | replace | remove | refresh | convert | renew | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;

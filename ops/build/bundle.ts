@@ -3,7 +3,7 @@
 // Dependencies are bundled too, unless they are native or need files of their own.
 // Run by ops/build.sh: node DIST/ops/build/bundle.js DIST
 
-import { readFile } from 'node:fs/promises'
+import { copyFile, readFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
@@ -15,6 +15,7 @@ const PROGRAMS = [
   'ops/start-shardkv',
   'ops/start-archive',
   'ops/start',
+  'ops/start-dev',
   'ops/start-welcome',
   'ops/reset',
   'ops/deploy',
@@ -91,4 +92,15 @@ await build({
 })
 // The library also runs on other runtimes, so it shares no chunk with the programs.
 await build({ ...common, entryPoints: [resolve(dist, 'server/client/clerk.js')] })
-keepReachableDeclarations(dist, resolve(dist, 'server/client/clerk.d.ts'))
+// `shardglass/testing` is also CommonJS, which Jest needs by default.
+const testing = resolve(dist, 'ops/dev/testing')
+await build({
+  entryPoints: [`${testing}.js`],
+  outfile: `${testing}.cjs`,
+  format: 'cjs',
+  platform: 'node',
+  define: { 'import.meta.url': '$url' },
+  banner: { js: `'use strict'; const $url = require('node:url').pathToFileURL(__filename).href;` },
+})
+await copyFile(`${testing}.d.ts`, `${testing}.d.cts`)
+keepReachableDeclarations(dist, [resolve(dist, 'server/client/clerk.d.ts'), `${testing}.d.ts`])

@@ -34,6 +34,7 @@ export function createLogs(
   name: string,
   env: NodeJS.ProcessEnv = process.env,
   argv: readonly string[] = process.argv.slice(2),
+  output: NodeJS.WritableStream = process.stdout,
 ): Logs {
   const level = logSetting('level', LEVELS, env, argv) ?? 'info'
   const isJson = env.SHARDGLASS_LOG === 'json' // the variable of earlier releases
@@ -42,7 +43,7 @@ export function createLogs(
   const isShown = (wanted: Level) => LEVELS.indexOf(wanted) <= LEVELS.indexOf(level)
   const always: Log = (of, text, fields = {}) => {
     const time = new Date().toISOString()
-    if (isShown(of)) process.stdout.write(`${toText({ time, name, level: of, text, fields })}\n`)
+    if (isShown(of)) output.write(`${toText({ time, name, level: of, text, fields })}\n`)
   }
   const rateLimit = new LogRateLimit<Level>((of, lines, seconds) => {
     always('warn', 'dropped log lines', { event: 'linesLeftOut', lines, of, seconds })

@@ -30,11 +30,16 @@ import { type StartedNode, startNode } from './node.ts'
 import type { ShardkvOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
 
+export type ShardkvNode = Running & {
+  /** Whether the replica is ready, has adopted configuration `num`, and has no shard in transit. */
+  isSettledAt(num: number): boolean
+}
+
 /** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
 export async function startShardkv(
   { options, found }: NodeSetup<ShardkvOptions>,
   lifecycle: Lifecycle,
-): Promise<Running> {
+): Promise<ShardkvNode> {
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
     gid,
@@ -101,7 +106,12 @@ export async function startShardkv(
   lifecycle.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
   const known = { node, options, addresses, found, hasJoined, log: lifecycle.log }
-  return withTasks(node, startTasks({ ...known, hasMoves: () => machine.hasMoves() }))
+  const isSettledAt = (num: number): boolean =>
+    node.status().isReady && config()?.num === num && !machine.hasMoves()
+  return withTasks(
+    { ...node, isSettledAt },
+    startTasks({ ...known, hasMoves: () => machine.hasMoves() }),
+  )
 }
 
 /** Starts polling for addresses and, as the flags require, auto-join and address registration. */

@@ -4,6 +4,7 @@ import type { Command, Option } from 'commander'
 import { DASHBOARD_FLAGS } from '../../../dashboard/options.ts'
 import { ARCHIVE_FLAGS } from '../../../ops/archive/archive-options.ts'
 import * as deploy from '../../../ops/deploy/deploy-flags.ts'
+import { DEV_FLAGS } from '../../../ops/dev/flags.ts'
 import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../../ops/local/flags.ts'
 import { declareCommands } from '../../../ops/shardctl/commands.ts'
 import {
@@ -19,6 +20,7 @@ import { code, page, plain, table } from './markdown.ts'
 /** Subcommand of `shardglass` → its flags, or a sentence if it has none. */
 export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   start: START_FLAGS,
+  dev: DEV_FLAGS,
   reset: LOCAL_CLUSTER_FLAGS,
   observe: 'Takes no flags. `SHARDGLASS_DATA` names the folder of the local cluster.',
   init: deploy.INIT_FLAGS,

@@ -1,0 +1,43 @@
+// `shardglass dev`: a disposable cluster in one process. Standard output carries only the URLs and
+// the token, once the cluster is ready, so that a test in any language can wait for them.
+
+import { checkFlags, readFlags } from '../server/process/flags.ts'
+import { describe, EXIT } from '../server/process/lifecycle.ts'
+import { createLogs } from '../server/process/log.ts'
+import { DevCluster } from './dev/cluster.ts'
+import { DEV_FLAGS } from './dev/flags.ts'
+import type { ClusterAccess } from './dev/testing.ts'
+
+const COMMAND = 'shardglass dev'
+
+async function main(argv: readonly string[]): Promise<void> {
+  const given = readFlags(COMMAND, DEV_FLAGS, argv)
+  const { json, untilStdinCloses, ...options } = checkFlags(DEV_FLAGS, given)
+  // The data is discarded, so an orderly stop of the nodes would only take time.
+  const stop = (): never => process.exit(EXIT.stopped)
+  const onFatal = (error: unknown): never => fail(EXIT.failed, error)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']) process.on(signal, stop)
+  if (untilStdinCloses) process.stdin.on('end', stop).on('error', stop).resume()
+  process.on('uncaughtException', onFatal)
+  process.stderr.on('error', () => undefined) // the reader of the log may be gone
+  const env = { ...process.env, SHARDGLASS_LOG_LEVEL: given.get('logLevel')?.text ?? 'error' }
+  const { log } = createLogs('dev', env, argv, process.stderr)
+  const { access } = await DevCluster.start(options, { log, onFatal })
+  const text = json ? JSON.stringify({ ...access, pid: process.pid }) : shellText(access)
+  process.stdout.write(`${text}\n`)
+}
+
+/** Text to paste into a shell, or to `source`. */
+function shellText({ url, token, shardmasters }: ClusterAccess): string {
+  return `# Shardglass is ready. Ctrl-C stops it and discards its data.
+export SHARDGLASS_URL=${url}
+export SHARDGLASS_SHARDMASTERS=${shardmasters.join()}
+export SHARDGLASS_TOKEN=${token}`
+}
+
+function fail(code: number, error: unknown): never {
+  console.error(`${COMMAND}: ${describe(error)}`)
+  process.exit(code)
+}
+
+await main(process.argv.slice(2)).catch(error => fail(EXIT.refused, error))
