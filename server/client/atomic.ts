@@ -100,6 +100,7 @@ class Change {
   private readonly signal: AbortSignal | undefined
   private readonly wantsResults: boolean
   private numbers: Numbers
+  private timeouts = 0
 
   constructor(sources: AtomicSources, payload: AtomicRequest, signal: AbortSignal | undefined) {
     this.sources = sources
@@ -134,10 +135,12 @@ class Change {
       'shardglass-timeout-ms': String(Math.ceil(timeoutMs)),
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const
-    const answer = await connections.exchange(target.base, request, { timeoutMs, signal })
+    const probeMs = router.silenceMsFirst * 2 ** this.timeouts
+    const answer = await connections.exchange(target.base, request, { timeoutMs, probeMs, signal })
     if (answer.type === 'answer') return this.interpret(target, answer.status, answer.body, time)
     const error = failure(answer, true, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
+    if (answer.reason === 'timeout') this.timeouts += 1
     router.suspect(target)
     void router.refresh()
     return { type: 'again', error }

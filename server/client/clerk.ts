@@ -144,7 +144,9 @@ export class Clerk {
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }
-    this.router = new Router(this.shardmasters, [...endpoints])
+    this.router = new Router(this.shardmasters, [...endpoints], base =>
+      this.connections.probe(base),
+    )
     const { router, connections, numbering } = this
     this.attempts = new Attempts(this.options, { router, connections, numbering })
     this.endRefresh = this.router.startRefreshing(refreshMs)

@@ -6,10 +6,14 @@ import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node
 import { type ClientTls, createAgent, type PlainRule, requestFor } from './connect.ts'
 import { RunningExchange } from './exchange.ts'
 import { needsLookup } from './host-lookup.ts'
+import { watchLiveness } from './liveness.ts'
 import { ShardglassError } from './problem.ts'
 import { explainTls, TlsError } from './tls-error.ts'
 
 const KEEP_ALIVE_MS = 30_000
+const PROBE: Exchange = { method: 'GET', path: '/healthz', headers: {} }
+/** The timeout of a probe, unless the caller has its own. */
+const PROBE_TIMEOUT_MS = 1_000
 /**
  * The slowest link that timeouts allow for, in bytes per ms. Buffers in the kernel or a tunnel
  * accept a whole body at once, so the progress of an upload cannot be observed.
@@ -55,6 +59,11 @@ export type ExchangeLimits = {
   readonly timeoutMs: number
   /** Fail after this long without progress. If omitted, only `timeoutMs` applies. */
   readonly silenceMs?: number
+  /**
+   * For a request that may rightly take long: probe the node after this much silence, and fail if
+   * the probe gets no response in the same time (liveness.ts).
+   */
+  readonly probeMs?: number
   /** Send a large body only after the node's `100 Continue`. */
   readonly usesContinue?: boolean
   /** A longer response body fails the exchange. */
@@ -94,6 +103,7 @@ export class Connections {
    * and with them all their calls.
    */
   private readonly running: RunningExchange[] = []
+  private readonly probes = new Map<string, Promise<boolean>>()
   private readonly options: ConnectionsOptions
 
   constructor(options: ConnectionsOptions) {
@@ -103,7 +113,9 @@ export class Connections {
   /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     return new Promise(resolve => {
+      let stopProbing: (() => void) | undefined
       const running = new RunningExchange(limits, answer => {
+        stopProbing?.()
         const index = this.running.indexOf(running)
         if (index >= 0) this.running.splice(index, 1)
         resolve(answer)
@@ -111,11 +123,34 @@ export class Connections {
       if (this.isClosed) return running.fail('aborted', closed())
       this.running.push(running)
       try {
-        running.start(this.pool(base), request)
+        // A probe must not wait for a free connection.
+        const pool = request === PROBE ? this.streamPool(base) : this.pool(base)
+        const { probeMs, timeoutMs } = limits
+        if (probeMs !== undefined && 2 * probeMs < timeoutMs) {
+          stopProbing = watchLiveness(pool, probeMs, {
+            probe: () => void this.probe(base, probeMs),
+            onSilent: () => running.fail('timeout', new Error('no response in time')),
+          })
+        }
+        running.start(pool, request)
       } catch (cause) {
         running.failUnsendable(cause)
       }
     })
+  }
+
+  /** Resolves to whether the node responds at all. Concurrent callers share one request. */
+  probe(base: string, timeoutMs = PROBE_TIMEOUT_MS): Promise<boolean> {
+    const key = `${timeoutMs} ${base}`
+    const probe =
+      this.probes.get(key) ??
+      this.exchange(base, PROBE, { timeoutMs }).then(({ type }) => {
+        this.probes.delete(key)
+        if (type === 'answer') this.pool(base).respondedAt = performance.now()
+        return type === 'answer'
+      })
+    this.probes.set(key, probe)
+    return probe
   }
 
   /**
@@ -204,6 +239,8 @@ export class ConnectionPool {
   readonly needsLookup: boolean
   /** When a response last made progress without ending, ms of `performance.now()`. */
   progressAt = Number.NEGATIVE_INFINITY
+  /** When a response last began, ms of `performance.now()`. */
+  respondedAt = Number.NEGATIVE_INFINITY
   /** Bytes of request bodies that were sent and whose responses have not begun. */
   sendingBytes = 0
   private readonly agent: Agent

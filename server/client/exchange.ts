@@ -120,6 +120,7 @@ export class RunningExchange {
 
   private onResponse(response: IncomingMessage, pool: ConnectionPool): void {
     this.markDelivered()
+    pool.respondedAt = this.progressAt
     const chunks: Buffer[] = []
     const { answerBytesMax = Number.POSITIVE_INFINITY } = this.limits
     let length = 0

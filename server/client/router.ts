@@ -8,6 +8,7 @@ import type { ByteString } from '../base/bytes.ts'
 import { nodesOf, shardOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
+import { Detours, type Probe } from './detours.ts'
 import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
 import { MoveSources } from './move-sources.ts'
 import { noGroup, type Problem, ShardglassError } from './problem.ts'
@@ -87,10 +88,16 @@ export class Router {
   private readonly lagging = new Map<string, number>()
   private readonly formerOwners = new FormerOwners()
   private readonly sources: MoveSources
+  private readonly detours: Detours
   private refreshing: Promise<ShardglassError | null> | null = null
   private refreshedAt = Number.NEGATIVE_INFINITY
 
-  constructor(shardmasters: ShardmasterClient | null, endpoints: readonly string[] = []) {
+  constructor(
+    shardmasters: ShardmasterClient | null,
+    endpoints: readonly string[] = [],
+    probe: Probe = async () => true,
+  ) {
+    this.detours = new Detours(probe)
     this.shardmasters = shardmasters
     this.sources = new MoveSources(shardmasters, this.formerOwners)
     this.config = shardmasters === null ? anyOf(endpoints) : null
@@ -100,9 +107,10 @@ export class Router {
 
   /**
    * The header that tells a node to redirect instead of forwarding. It is omitted for endpoints,
-   * and for nodes whose configuration is outdated.
+   * for nodes whose configuration is outdated, and for those whose leader this client cannot reach.
    */
   headersFor(base: string): Readonly<Record<string, string>> {
+    if (this.detours.isForwarding(base)) return {}
     const lagsUntil = this.lagging.get(base)
     if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
     return this.shardmasters === null || this.lagging.has(base) ? {} : DIRECT
@@ -157,7 +165,8 @@ export class Router {
   }
 
   /** Records that the target served a request at `atMs`, in ms of `performance.now()`. */
-  onServed({ gid }: Target, atMs: number): void {
+  onServed({ gid, base }: Target, atMs: number): void {
+    this.detours.onResponse(base)
     this.formerOwners.onServed(gid, atMs)
     this.sources.onServed(gid)
   }
@@ -188,10 +197,14 @@ export class Router {
     return this.refreshing
   }
 
-  /**
-   * Records that the target has failed, and moves on to the next replica unless another call has.
-   */
+  /** Records that the target did not respond. Redirects to it are not followed until it does. */
   suspect(target: Target): void {
+    this.detours.onSilent(target.base)
+    this.moveOn(target)
+  }
+
+  /** Moves on from a failed target to the next replica, unless another call has. */
+  private moveOn(target: Target): void {
     this.formerOwners.onFailed(target.gid)
     this.sources.onFailed(target)
     const { servers } = target
@@ -209,8 +222,9 @@ export class Router {
 
   /** Updates the routing state from a node's rejection. */
   learn(target: Target, problem: Problem): RetryHint {
+    this.detours.onResponse(target.base)
     if (this.shardmasters === null) {
-      this.suspect(target)
+      this.moveOn(target)
       return 'wait'
     }
     const known = this.config?.num ?? -1
@@ -223,14 +237,19 @@ export class Router {
     if (isOtherGroup) return 'config'
     // Record the leader even if the configuration is newer: the redirecting node may be stopping,
     // and cannot be asked again.
-    if (problem.leader !== null) this.leaders.set(target.gid, problem.leader)
+    if (problem.leader !== null) this.follow(target, problem.leader)
     if ((problem.config ?? -1) > known) return 'config'
     if (problem.leader !== null) return 'elsewhere'
     // `no-group`: the node runs, but has not formed its group or cannot reach the shardmasters. The
     // shard may then still be served by its former owner.
     if (problem.code === 'no-group') this.sources.onFailed(target)
-    if (!GROUP_WIDE_CODES.has(problem.code)) this.suspect(target)
+    if (!GROUP_WIDE_CODES.has(problem.code)) this.moveOn(target)
     return 'wait'
+  }
+
+  private follow({ gid, base, servers }: Target, leader: number): void {
+    const stays = this.detours.onRedirect({ from: base, leader: servers[leader] ?? '' })
+    this.leaders.set(gid, stays ? servers.indexOf(base) : leader)
   }
 
   /** Records that the target's group no longer has the shard, and returns the gid to try next. */

@@ -38,6 +38,7 @@ import {
   withPins,
 } from './config-decode.ts'
 import { type Answer, Connections, type Exchange, failure } from './connections.ts'
+import { PROBE_AFTER_MS } from './liveness.ts'
 import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem, type ShardglassError } from './problem.ts'
 import { RecoveryCalls } from './recovery-calls.ts'
@@ -352,17 +353,23 @@ export class ShardmasterClient {
     const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
     const tlsFailures = new Set<string>()
+    let probeMs = PROBE_AFTER_MS
     return untilDone(time, async () => {
       const { places } = this
       const base = places.current
-      const limits = { timeoutMs: Math.min(time.leftMs(), attemptMs), signal: options.signal }
+      const limits = {
+        timeoutMs: Math.min(time.leftMs(), attemptMs),
+        signal: options.signal,
+        ...(places.shardmasters.length > 1 && { probeMs }),
+      }
       const answer = await this.connections.exchange(base, { ...request, headers }, limits)
+      if (answer.type === 'failed' && answer.reason === 'timeout') probeMs *= 2
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const step = interpret(answer, { isWrite, isNew, base, decode })
       if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)
       else if (answer.type === 'answer') this.outage = null
       if (step.type !== 'again') places.onAnswered()
-      else if (places.onMissed(performance.now())) void this.findBy(places.nodes)
+      else if (places.onMissed(base, performance.now())) void this.findBy(places.nodes)
       if (step.type !== 'again' || step.error.code !== 'tls') return step
       // Fail at once if TLS fails at every shardmaster and no other node can name newer addresses.
       tlsFailures.add(base)

@@ -38,10 +38,11 @@ export class ShardmasterDiscovery {
   }
 
   /**
-   * Moves on to the next shardmaster. Returns whether it is time to ask the `nodes` for addresses.
+   * Moves on from `base` to the next shardmaster, unless a concurrent call has. Returns
+   * whether it is time to ask the `nodes` for addresses.
    */
-  onMissed(nowMs: number): boolean {
-    this.preferred = (this.preferred + 1) % this.shardmasters.length
+  onMissed(base: string, nowMs: number): boolean {
+    if (base === this.current) this.preferred = (this.preferred + 1) % this.shardmasters.length
     this.askNodesAt ??= nowMs + ASK_NODES_AFTER_MS
     if (nowMs < this.askNodesAt) return false
     this.askNodesAt = nowMs + ASK_NODES_AFTER_MS
