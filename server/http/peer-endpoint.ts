@@ -4,6 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { MESSAGE_BYTES_MAX } from '../base/limits.ts'
+import { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from '../network/dial.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
 import { type Problem, problem, problemResponse } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
@@ -12,8 +13,6 @@ import { peerCertificateProblem } from './tls-listener.ts'
 /** The largest message, plus a margin for the escapes of its JSON encoding. */
 const PEER_BODY_BYTES_MAX = MESSAGE_BYTES_MAX + 64 * 1024
 export const PEER_PREFIX = '/peer/'
-const CHANNEL_PATH = '/peer/channel'
-const CHANNEL_PROTOCOL = 'shardglass-peer'
 const TYPE = /^[A-Za-z]{1,40}$/
 
 export type PeerResponse = {
@@ -39,7 +38,9 @@ export type PeerEndpoint = { readonly handlers: PeerHandlers; readonly shared: E
 
 export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
-  return request.url === CHANNEL_PATH && protocol === CHANNEL_PROTOCOL
+  return (
+    (request.url === CHANNEL_PATH || request.url === RELAY_PATH) && protocol === CHANNEL_PROTOCOL
+  )
 }
 
 /** Checks the peer's certificate and token. Returns null if both are valid. */

@@ -2,7 +2,7 @@
 // with exponential backoff. Frames queued during a failed dial are dropped; Paxos resends what
 // matters. A connection that seems to deliver nothing is *suspect*: it is pinged and, without a
 // pong, replaced. Waiting would be slower, since TCP's own backoff keeps growing during a
-// partition.
+// partition. Silence is also reported to paths.ts, which may move the channel to a relay.
 
 import type { Address } from '../base/contract.ts'
 import {
@@ -18,6 +18,7 @@ import {
 import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
+import type { Paths } from './paths.ts'
 import { admits, ROLLED_BACK_STATUS } from './rollback-detection.ts'
 import type { LinkContext } from './transport.ts'
 
@@ -34,6 +35,8 @@ export type PeerState = Address & {
 
 /** A connection that breaks within this time of opening counts as one more failed dial. */
 const SETTLED_MS = 1_000
+/** How long a relayed connection stays open for replies after the direct one has replaced it. */
+const DRAIN_MS = 2_000
 const IDLE_SWEEPS = Math.ceil(PEER_IDLE_MS / PEER_PING_MS)
 
 export class PeerChannel {
@@ -43,6 +46,13 @@ export class PeerChannel {
   link: PeerLink | null = null
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
+  private readonly paths: Paths
+  /** The relay of the open connection; null if it is direct. */
+  private relay: string | null = null
+  /** The relayed connection that the open one has replaced. */
+  private drained: PeerLink | null = null
+  /** When silence was last reported to `paths`. */
+  private reportedAt = Number.NEGATIVE_INFINITY
   private isClosed = false
   /** Consecutive failed dials, which determine the backoff. */
   private failures = 0
@@ -62,7 +72,8 @@ export class PeerChannel {
   /** Cancels the dial in progress. */
   private cancelDial: (() => void) | null = null
 
-  constructor(to: DialTarget, context: LinkContext, handlers: LinkHandlers) {
+  constructor(to: DialTarget, context: LinkContext, handlers: LinkHandlers, paths: Paths) {
+    this.paths = paths
     this.to = to
     this.context = context
     this.handlers = handlers
@@ -121,6 +132,23 @@ export class PeerChannel {
     this.resetUnanswered()
   }
 
+  /** Checks the connection at once, because the peer has found the link between them broken. */
+  suspect(): void {
+    if (this.relay !== null) return
+    this.beginSuspicion(performance.now())
+    this.paths.onSilent(this.to.url)
+  }
+
+  /** Redials after `paths` has chosen another path. */
+  onPathChanged(): void {
+    if (this.backoff !== null) clearTimeout(this.backoff)
+    this.backoff = null
+    this.failures = 0
+    this.endSuspicion()
+    this.suspectedAt = performance.now()
+    this.dial()
+  }
+
   /**
    * Called every PEER_PING_MS. Pings, and closes an idle connection. Returns false once the channel
    * can be discarded.
@@ -128,6 +156,9 @@ export class PeerChannel {
   sweep(): boolean {
     this.idleSweeps += 1
     this.link?.probe(!this.isSuspect)
+    // A pong on the old connection cancels a dial, even one that was to change the path.
+    const isAstray = this.link !== null && this.relay !== this.paths.relayOf(this.to.url)
+    if (isAstray && !this.isSuspect) this.onPathChanged()
     if (this.idleSweeps <= IDLE_SWEEPS) return true
     this.link?.destroy(null)
     return !this.isIdle
@@ -138,6 +169,7 @@ export class PeerChannel {
     if (this.backoff !== null) clearTimeout(this.backoff)
     this.endSuspicion()
     this.link?.end(graceMs)
+    this.drained?.end(graceMs)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
   }
 
@@ -162,7 +194,9 @@ export class PeerChannel {
    */
   private beginSuspicion(now: number): void {
     const { link } = this
-    if (link === null || this.isSuspect || this.unansweredBytes > PEER_SUSPECT_BYTES) return
+    if (link === null || this.isSuspect) return
+    // A ping would wait behind so much data, but a probe has a connection of its own.
+    if (this.unansweredBytes > PEER_SUSPECT_BYTES) return this.reportSilence()
     this.suspectedAt = now
     link.ping(() => {
       if (link !== this.link) return
@@ -172,6 +206,13 @@ export class PeerChannel {
     // The last round trip may itself have spanned a partition, so wait for twice the shortest.
     const { roundTripMicrosMin: shortest } = link
     this.replaceAfter(Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000))
+  }
+
+  private reportSilence(): void {
+    const now = performance.now()
+    if (now - this.reportedAt < PEER_SILENT_MS) return
+    this.reportedAt = now
+    this.paths.onSilent(this.to.url)
   }
 
   private replaceAfter(ms: number): void {
@@ -191,19 +232,30 @@ export class PeerChannel {
   private dial(): void {
     this.dialledAt = performance.now()
     this.context.counters.dials += 1
-    this.cancelDial = dial(this.to, this.context, dialled => this.onDialled(dialled))
+    const relay = this.paths.relayOf(this.to.url)
+    const slow = setTimeout(() => this.reportSilence(), PEER_SUSPECT_MS)
+    const cancel = dial({ ...this.to, relay }, this.context, dialled => {
+      clearTimeout(slow)
+      this.onDialled(dialled, relay)
+    })
+    this.cancelDial = () => {
+      clearTimeout(slow)
+      cancel()
+    }
   }
 
-  private onDialled(dialled: Dialled): void {
+  private onDialled(dialled: Dialled, relay: string | null): void {
     const { context } = this
     this.cancelDial = null
     if (dialled.type === 'open') {
-      if (this.onOpen(dialled)) return
+      if (this.onOpen(dialled, relay)) return
       context.starts.checkEarlier(dialled.peer.from, () => {})
     } else {
       context.counters.failures[dialled.failure] += 1
       if (dialled.failure === 'twin') context.onDuplicate(null)
       if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()
+      // A rejection on the direct link shows that the link works, unless a proxy sent it.
+      if (relay !== null || (dialled.refused?.status ?? 500) >= 500) this.reportSilence()
     }
     if (this.link !== null) return this.replaceAfter(PEER_SUSPECT_MS)
     if (dialled.type === 'failed') this.reportFailure(dialled)
@@ -227,7 +279,10 @@ export class PeerChannel {
    * Adopts a newly dialled connection. Returns false, and closes it, if the peer is a duplicate
    * process or has a rolled-back directory.
    */
-  private onOpen({ peer, socket, head }: Extract<Dialled, { type: 'open' }>): boolean {
+  private onOpen(
+    { peer, socket, head }: Extract<Dialled, { type: 'open' }>,
+    relay: string | null,
+  ): boolean {
     const { context, handlers, link: old } = this
     if (peer.from.gid === context.identity.self.gid && !admits(context.startCounts, peer)) {
       socket.destroy()
@@ -254,7 +309,12 @@ export class PeerChannel {
       },
     })
     this.link = link
-    old?.retire(PEER_CONNECT_MS)
+    if (this.relay !== null && relay === null) {
+      this.drained = old
+      old?.drain(DRAIN_MS)
+    } else old?.retire(PEER_CONNECT_MS)
+    this.relay = relay
+    this.paths.forget(this.to.url)
     if (head.length > 0) link.read(head)
     this.flush()
     return true

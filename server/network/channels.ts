@@ -16,6 +16,8 @@ import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import { type PeerFrame, PONG, peerFrameSchema, wireOf } from './messages.ts'
+import { Paths, relaysBetween } from './paths.ts'
+import { Relay } from './relay.ts'
 import { REQUESTER_WIRE } from './requester.ts'
 import type { Presence } from './starts.ts'
 import type { TransportContext } from './transport.ts'
@@ -29,6 +31,8 @@ type Route = PeerChannel | PeerLink
 const END_GRACE_MS = 250
 
 export class PeerChannels<Request, Reply> {
+  readonly relay: Relay
+  private readonly paths: Paths
   private readonly context: TransportContext<Request, Reply>
   private readonly calls: PeerCalls<Reply>
   private readonly schema: Schema<PeerFrame<Request, Reply>>
@@ -46,6 +50,8 @@ export class PeerChannels<Request, Reply> {
     const { counters, starts } = context
     this.context = context
     this.calls = calls
+    this.relay = new Relay(context, url => this.groups().some(group => group.includes(url)))
+    this.paths = this.createPaths()
     this.schema = peerFrameSchema(context.calls)
     this.handlers = {
       isWanted({ wire, call }, { presence }) {
@@ -138,6 +144,11 @@ export class PeerChannels<Request, Reply> {
     if (head.length > 0) link.read(head)
   }
 
+  /** Checks the channels to a peer that has connected through a relay. */
+  suspect(peer: Address): void {
+    for (const channel of this.channelsAt(this.context.resolve(peer))) channel.suspect()
+  }
+
   states(): readonly PeerState[] {
     return [...this.dialled.values()].flatMap(channel => channel.state ?? [])
   }
@@ -148,6 +159,39 @@ export class PeerChannels<Request, Reply> {
     clearInterval(this.sweeper)
     for (const channel of this.dialled.values()) channel.close(END_GRACE_MS)
     for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
+    this.relay.close()
+  }
+
+  private createPaths(): Paths {
+    const { self, resolve, counters, onNote } = this.context
+    return new Paths({
+      relaysFor: peer => relaysBetween({ self: resolve(self), peer }, this.groups()),
+      probe: (peer, relay, done) =>
+        void this.relay.probe(peer, relay).then(isReached => this.isClosed || done(isReached)),
+      isUsed: peer => this.channelsAt(peer).length > 0,
+      onChange: (url, relay) => {
+        counters.relayedPeers = this.paths.relayedCount
+        onNote({ type: 'peerPath', url, relay })
+        for (const channel of this.channelsAt(url)) channel.onPathChanged()
+      },
+      // Read the sockets first, so that a stall of this process is not blamed on a link.
+      after: (ms, run) => setTimeout(() => setImmediate(() => this.isClosed || run()), ms).unref(),
+      nowMs: () => performance.now(),
+    })
+  }
+
+  /** The known nodes by group. Those of groups that have left, but are still dialled, come last. */
+  private groups(): readonly (readonly string[])[] {
+    const groups = this.context.groups()
+    if (groups.length === 0) return groups
+    const listed = new Set(groups.flat())
+    const dialled = [...this.dialled.values()].map(({ to }) => to.url)
+    return [...groups, dialled.filter(url => !listed.has(url))]
+  }
+
+  /** A peer can have two channels: one by its address, and one by its URL. */
+  private channelsAt(url: string | null): readonly PeerChannel[] {
+    return [...this.dialled.values()].filter(({ to }) => to.url === url)
   }
 
   /** Encodes a call or a reply, in binary if the peer on this connection supports that. */
@@ -207,7 +251,8 @@ export class PeerChannels<Request, Reply> {
     const known = this.dialled.get(key)
     if (known !== undefined && known.to.url === url) return known
     known?.close(END_GRACE_MS)
-    const channel = new PeerChannel({ address, url }, this.context, this.handlers)
+    if (known !== undefined) this.paths.forget(known.to.url)
+    const channel = new PeerChannel({ address, url }, this.context, this.handlers, this.paths)
     this.dialled.set(key, channel)
     return channel
   }
@@ -276,7 +321,11 @@ export class PeerChannels<Request, Reply> {
   }
 
   private sweep(): void {
-    for (const [key, channel] of this.dialled) if (!channel.sweep()) this.dialled.delete(key)
+    for (const [key, channel] of this.dialled) {
+      if (channel.sweep()) continue
+      this.dialled.delete(key)
+      this.paths.forget(channel.to.url)
+    }
     for (const link of [...this.accepted.values()].flat()) link.probe(true)
   }
 }

@@ -53,6 +53,10 @@ export type PeerCounters = {
   receivedBytes: number
   /** Connections opened by this side. */
   dials: number
+  /** Bytes carried between two other nodes (relay.ts). */
+  relayedBytes: number
+  /** The peers that are now reached through a relay. */
+  relayedPeers: number
 }
 
 /** The failure to count for a peer that was rejected with this HTTP status. */
@@ -69,6 +73,8 @@ export function createPeerCounters(): PeerCounters {
     sentBytes: 0,
     receivedBytes: 0,
     dials: 0,
+    relayedBytes: 0,
+    relayedPeers: 0,
   }
 }
 

@@ -28,6 +28,10 @@ import { detailOf, type Refused, tlsRefusal } from './reachability.ts'
 const REFUSAL_LENGTH_MAX = 16 * 1024
 export const CHANNEL_PROTOCOL = 'shardglass-peer'
 export const CHANNEL_PATH = '/peer/channel'
+export const UPGRADE_HEADERS = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCOL }
+/** Where a relay takes a handshake, and the header with the base URL that it is for (relay.ts). */
+export const RELAY_PATH = '/peer/relay'
+export const RELAY_TO = 'shardglass-relay-to'
 
 /** The TLS settings for `https:` URLs: the trusted CAs, and this replica's certificate and key. */
 export type PeerTls = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>
@@ -48,6 +52,8 @@ export type DialTarget = {
   readonly address: Address | null
   /** The peer's base URL. */
   readonly url: string
+  /** The base URL of the node to connect through, if any. */
+  readonly relay?: string | null
 }
 
 /** The identity and TLS settings of the dialling process. */
@@ -58,21 +64,22 @@ type Dialler = { readonly identity: PeerIdentity; readonly tls: PeerTls | null }
  * after which `done` is not called.
  */
 export function dial(
-  { address, url }: DialTarget,
+  target: DialTarget,
   dialler: Dialler,
   done: (dialled: Dialled) => void,
 ): () => void {
-  const endpoint = URL.canParse(url + CHANNEL_PATH) ? new URL(url + CHANNEL_PATH) : null
+  const firstHop = target.relay ? target.relay + RELAY_PATH : target.url + CHANNEL_PATH
+  const endpoint = URL.canParse(firstHop) ? new URL(firstHop) : null
   if (endpoint === null || !/^https?:$/.test(endpoint.protocol)) {
     const timer = setImmediate(() => done({ type: 'failed', failure: 'refused', refused: null }))
     return () => clearImmediate(timer)
   }
-  const dialling = new Dialling(address, endpoint, dialler, done)
+  const dialling = new Dialling(target, endpoint, dialler, done)
   return () => dialling.end()
 }
 
 class Dialling {
-  private readonly target: Address | null
+  private readonly target: DialTarget
   private readonly endpoint: URL
   private readonly dialler: Dialler
   private readonly done: (dialled: Dialled) => void
@@ -82,7 +89,7 @@ class Dialling {
   private isOver = false
 
   constructor(
-    target: Address | null,
+    target: DialTarget,
     endpoint: URL,
     dialler: Dialler,
     done: (dialled: Dialled) => void,
@@ -122,12 +129,13 @@ class Dialling {
   }
 
   private attempt(): void {
-    const { target, endpoint, attempts } = this
+    const { endpoint, attempts } = this
+    const { address: target, url, relay } = this.target
     const { identity, tls } = this.dialler
     const headers = {
       ...peerHeaders(identity, target),
-      connection: 'Upgrade',
-      upgrade: CHANNEL_PROTOCOL,
+      ...UPGRADE_HEADERS,
+      ...(relay && { [RELAY_TO]: encodeURI(url) }),
     }
     const request = requestFor(endpoint)(endpoint, {
       agent: createAgent(endpoint, {}, tls),

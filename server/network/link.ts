@@ -47,7 +47,7 @@ export type LinkHandlers = {
   onClosed(link: PeerLink, failure: PeerFailure | null): void
 }
 
-const TCP_PROBE_MS = 10_000
+export const TCP_PROBE_MS = 10_000
 /** Up to this total size, joining frames in one buffer costs less than writing each separately. */
 const JOINED_BYTES_MAX = 32 * 1024
 
@@ -56,7 +56,7 @@ export class PeerLink {
   readonly peer: Sender
   /** The peer's process, which all connections to it share (starts.ts). */
   readonly presence: Presence
-  readonly queue: PeerQueue<Outgoing>
+  queue: PeerQueue<Outgoing>
   isOpen = true
   /** The round trip of the last ping in µs, or null before the first pong. */
   roundTripMicros: number | null = null
@@ -194,6 +194,15 @@ export class PeerLink {
   retire(graceMs: number): void {
     this.finish('silent')
     this.finishSending(graceMs)
+  }
+
+  /**
+   * Leaves the queue to a replacement, but stays open for `graceMs`: the calls in flight can get
+   * their replies only on this connection.
+   */
+  drain(graceMs: number): void {
+    this.queue = new PeerQueue()
+    setTimeout(() => this.end(graceMs), graceMs).unref()
   }
 
   destroy(failure: PeerFailure | null): void {

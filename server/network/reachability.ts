@@ -32,6 +32,8 @@ export type PeerNote =
     }
   | { readonly type: 'peerLost'; readonly peer: Address; readonly failure: PeerFailure }
   | { readonly type: 'peerBack'; readonly peer: Address; readonly afterMs: number }
+  /** The peer at `url` is now reached through the node at `relay`; null: no longer. */
+  | { readonly type: 'peerPath'; readonly url: string; readonly relay: string | null }
 
 /** The HTTP status and reason with which a peer was rejected. */
 export type Refused = { readonly status: number; readonly detail: string }

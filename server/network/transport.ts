@@ -11,7 +11,7 @@ import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
 import { type Destination, PeerChannels } from './channels.ts'
 import { createPeerCounters, failureOfStatus, type PeerCounters } from './counters.ts'
-import { CHANNEL_PATH, CHANNEL_PROTOCOL, type PeerTls } from './dial.ts'
+import { CHANNEL_PATH, CHANNEL_PROTOCOL, type PeerTls, RELAY_PATH } from './dial.ts'
 import {
   checkPeer,
   DUPLICATE_STATUS,
@@ -29,6 +29,7 @@ import { wireOf } from './messages.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
+import { VIA } from './relay.ts'
 import { admits, NO_START_COUNTS, ROLLED_BACK, type StartCounts } from './rollback-detection.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
@@ -58,6 +59,8 @@ export type TransportOptions<Request, Reply> = {
   readonly tls?: PeerTls | null
   /** A replica's base URL, or null if unknown. Called on every send, so it must be cheap. */
   resolve(address: Address): string | null
+  /** The base URLs of the cluster's nodes, by group. Without them nothing is relayed (paths.ts). */
+  groups?(): readonly (readonly string[])[]
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender, requester?: Requester): void
@@ -132,7 +135,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       onDuplicate = ignored,
       onRoundTrip = ignored,
     } = options
-    const { onRolledBack = ignored, isListed = false } = options
+    const { onRolledBack = ignored, isListed = false, groups = () => [] } = options
     const { self, cluster, peerTokens } = options
     const votes = () => startCounts.witness?.histories()
     const starts = new PeerStarts(peer => {
@@ -142,7 +145,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
-      ...{ startCounts, onRolledBack, isListed },
+      ...{ startCounts, onRolledBack, isListed, groups },
       identity: {
         self,
         start,
@@ -250,15 +253,16 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   /**
-   * Handles `Upgrade: shardglass-peer` on `/peer/channel`. Takes over the socket, or sends a
-   * rejection and closes it.
+   * Handles `Upgrade: shardglass-peer` on `/peer/channel` or `/peer/relay`. Takes over the socket,
+   * or sends a rejection and closes it.
    */
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { headers, url } = request
     const { identity, starts, onNote, resolve } = this.context
+    if (url === RELAY_PATH && !this.isClosed) return this.channels.relay.accept(request, socket)
     const isChannel = url === CHANNEL_PATH && headers.upgrade?.toLowerCase() === CHANNEL_PROTOCOL
-    if (!isChannel) return this.refuse(socket, 404, 'no such channel')
     if (this.isClosed) return this.refuse(socket, 503, 'stopping')
+    if (!isChannel) return this.refuse(socket, 404, 'no such channel')
     const checked = checkPeer(identity, headers)
     const refuse = (refused: Refused): void => {
       onNote(refusedNote(refused, headers, request.socket.remoteAddress ?? null))
@@ -289,6 +293,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       entered.from = request.socket.remoteAddress ?? null
       socket.write(switchingProtocols(ownHeaders(identity, checked.from)))
       this.channels.accept(entered, socket, head)
+      if (headers[VIA] !== undefined) this.channels.suspect(checked.from)
       socket.off('error', onError)
     })
   }

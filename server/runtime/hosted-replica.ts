@@ -192,6 +192,7 @@ export class HostedReplica<Request, Reply> {
       startCounts:
         this.disk === null ? startCounts : { ...startCounts, witness: this.disk.witness },
       resolve: address => this.resolve(address),
+      groups: () => Object.values(this.parts.addresses.all().groups),
       onMessage: (from, message) => {
         if (strays.intercepts(from, message)) return
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)

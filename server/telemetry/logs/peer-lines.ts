@@ -39,6 +39,7 @@ function keyOf(note: PeerNote): string | null {
   switch (note.type) {
     case 'peerLost':
     case 'peerBack':
+    case 'peerPath':
       return null
     case 'peerRefused':
       // Without a valid token the claimed name may be invented, so log once per address.
@@ -58,6 +59,12 @@ function lineOf(note: PeerNote): Line | null {
       return warn('cannot reach a peer', { peer: nameOf(note.peer), reason: note.failure })
     case 'peerBack':
       return info('peer is reachable again', { peer: nameOf(note.peer), afterMs: note.afterMs })
+    case 'peerPath':
+      if (note.relay === null) return info('stopped relaying to a peer', { url: note.url })
+      return warn('the direct link to a peer is broken: relaying through another node', {
+        url: note.url,
+        relay: note.relay,
+      })
     case 'peerRefused':
       return note.says === '?/?' ? null : refusedLine(note)
     case 'refusedByPeer':

@@ -1,0 +1,165 @@
+// Carries a channel between two other nodes whose direct link is broken (paths.ts).
+//
+// The dialler sends its usual handshake to the relay's `/peer/relay`, with the peer's URL in a
+// header. The relay repeats the handshake at that URL and then copies bytes in both directions,
+// without reading them. The two ends therefore check each other's identity, version and start count
+// as on a direct channel, and the peer may run a release without relays. A relay connects only to
+// nodes of its cluster, and never through another relay.
+
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
+import { unescape as percentDecoded } from 'node:querystring'
+import type { Duplex } from 'node:stream'
+import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect.ts'
+import { type Answer, Connections, type Exchange } from '../client/connections.ts'
+import { TlsError } from '../client/tls-error.ts'
+import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
+import { checkPeer, peerHeaders } from './identity.ts'
+import { TCP_PROBE_MS } from './link.ts'
+import { PROBE_MS } from './paths.ts'
+import type { LinkContext } from './transport.ts'
+
+/** Names the node that opened the connection of a probe or a relayed channel, as `gid/replica`. */
+export const VIA = 'shardglass-via'
+/** Asks the relay only whether it reaches the peer. */
+const PROBE = 'shardglass-probe'
+/** The most channels and probes that one node relays at a time. Each takes two sockets. */
+export const RELAYED_MAX = 256
+/** How long one side may take to read the last bytes after the other side has closed. */
+const LINGER_MS = 10_000
+
+type Context = Pick<LinkContext, 'identity' | 'tls' | 'counters'>
+
+export class Relay {
+  private readonly context: Context
+  private readonly isMember: (url: string) => boolean
+  private readonly diallers = new Set<Duplex>()
+  private readonly peers = new Set<Duplex>()
+  private readonly probes = new Set<Connections>()
+
+  constructor(context: Context, isMember: (url: string) => boolean) {
+    this.context = context
+    this.isMember = isMember
+  }
+
+  /** Whether the peer responds on a new connection: directly or, with `relay`, to that node. */
+  async probe(peer: string, relay: string | null): Promise<boolean> {
+    if (relay === null) {
+      const answer = await this.getHealth(peer)
+      // A rejected certificate is no broken link, and a relay must not get around it.
+      return answer.type === 'answer' ? answer.status < 500 : answer.cause instanceof TlsError
+    }
+    const own = peerHeaders(this.context.identity, null)
+    const headers = { ...own, ...UPGRADE_HEADERS, [RELAY_TO]: encodeURI(peer), [PROBE]: '1' }
+    return isOk(await this.exchange(relay, { method: 'GET', path: RELAY_PATH, headers }))
+  }
+
+  /**
+   * Takes over a connection to `/peer/relay`. A relay declines by closing the connection, because
+   * the dialler would take any status for the peer's verdict on it.
+   */
+  accept({ headers }: IncomingMessage, socket: Duplex): void {
+    socket.on('error', () => socket.destroy())
+    const url = this.targetOf(headers)
+    if (url === null || this.diallers.size >= RELAYED_MAX) return void socket.destroy()
+    track(this.diallers, socket)
+    if (headers[PROBE] === undefined) return this.connect(url, headers, socket)
+    void this.getHealth(url).then(answer => {
+      if (!isOk(answer)) socket.destroy()
+      else socket.end('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n', () => socket.destroy())
+    })
+  }
+
+  close(): void {
+    for (const socket of [...this.diallers, ...this.peers]) socket.destroy()
+    for (const connections of this.probes) void connections.close()
+  }
+
+  /** The URL to relay to; null unless both ends belong to this cluster. */
+  private targetOf(headers: IncomingHttpHeaders): string | null {
+    const sender = checkPeer(this.context.identity, { ...headers, 'shardglass-to': undefined })
+    const url = percentDecoded(String(headers[RELAY_TO]))
+    return sender.type === 'sender' && URL.canParse(url) && this.isMember(url) ? url : null
+  }
+
+  private connect(url: string, handshake: IncomingHttpHeaders, dialler: Duplex): void {
+    const { host: _host, [RELAY_TO]: _url, ...headers } = handshake
+    const endpoint = new URL(url + CHANNEL_PATH)
+    const request = requestFor(endpoint)(endpoint, {
+      agent: createAgent(endpoint, {}, this.context.tls),
+      headers: { ...headers, ...this.via },
+    })
+    const deadline = setTimeout(() => abandon(), HANDSHAKE_TIMEOUT_MS)
+    const abandon = (): void => {
+      clearTimeout(deadline)
+      request.destroy()
+      dialler.destroy()
+    }
+    // A dialler sends nothing before the response, so reading only detects that it has given up.
+    dialler.on('end', abandon).on('close', abandon).resume()
+    request.on('error', abandon)
+    request.on('response', rejection => {
+      dialler.write(headOf(rejection), 'latin1')
+      rejection.on('error', abandon).pipe(dialler)
+    })
+    request.on('upgrade', (response, peer, head) => {
+      clearTimeout(deadline)
+      dialler.off('end', abandon).off('close', abandon)
+      track(this.peers, peer)
+      dialler.write(Buffer.concat([Buffer.from(headOf(response), 'latin1'), head]))
+      this.copy(dialler, peer)
+      this.copy(peer, dialler)
+    })
+    request.end()
+  }
+
+  /** Copies with backpressure, so that a slow reader holds up the sender and costs no memory here. */
+  private copy(from: Duplex, to: Duplex): void {
+    if (from instanceof Socket) from.setNoDelay(true).setKeepAlive(true, TCP_PROBE_MS).setTimeout(0)
+    from.pipe(to)
+    from.on('data', (chunk: Buffer) => {
+      this.context.counters.relayedBytes += chunk.length
+    })
+    from.on('error', () => to.destroy())
+    const linger = () => setTimeout(() => to.destroy(), LINGER_MS).unref()
+    from.on('end', linger).on('close', () => {
+      to.end()
+      linger()
+    })
+  }
+
+  private get via(): Record<string, string> {
+    const { gid, replica } = this.context.identity.self
+    return { [VIA]: `${gid}/${replica}` }
+  }
+
+  private getHealth(url: string): Promise<Answer> {
+    return this.exchange(url, { method: 'GET', path: '/healthz', headers: this.via })
+  }
+
+  /** Uses a new connection: an open one does not show that a channel could be dialled. */
+  private async exchange(url: string, request: Exchange): Promise<Answer> {
+    const connections = new Connections({ perNode: 1, tls: this.context.tls })
+    this.probes.add(connections)
+    const answer = await connections.exchange(url, request, { timeoutMs: PROBE_MS })
+    this.probes.delete(connections)
+    await connections.close()
+    return answer
+  }
+}
+
+function isOk(answer: Answer): boolean {
+  return answer.type === 'answer' && answer.status === 200
+}
+
+function track(sockets: Set<Duplex>, socket: Duplex): void {
+  sockets.add(socket)
+  socket.on('close', () => sockets.delete(socket))
+}
+
+/** A response's status line and headers. Its body is passed on decoded, and so is not chunked. */
+function headOf({ statusCode, statusMessage, headers }: IncomingMessage): string {
+  const kept = Object.entries(headers).filter(([name]) => name !== 'transfer-encoding')
+  const lines = kept.map(([name, value]) => `${name}: ${value}\r\n`)
+  return `HTTP/1.1 ${statusCode} ${statusMessage}\r\n${lines.join('')}\r\n`
+}
