@@ -124,7 +124,9 @@ test('a silent node costs one attempt, then another replica is asked', async () 
 })
 
 test('a silent leader is given half a second, then the others, then itself twice that', async () => {
-  const leader = await node((_, count) => (count < 3 ? 'silence' : OK))
+  let puts = 0
+  // The leader answers probes, so it is slow and not out of reach.
+  const leader = await node(({ method }) => (method === 'PUT' && ++puts < 3 ? 'silence' : OK))
   const follower = await node(() =>
     refusal(421, 'wrong-group', { config: 1, gid: 1, leader: 0, outcome: 'not_applied' }),
   )
@@ -132,7 +134,7 @@ test('a silent leader is given half a second, then the others, then itself twice
   const startedAt = performance.now()
   await clerk.put('a', 'x')
   const tookMs = performance.now() - startedAt
-  assert.is(leader.got.length, 3)
+  assert.is(puts, 3)
   assert.ok(tookMs >= 1_490, `${tookMs} ms`)
 })
 

@@ -26,6 +26,7 @@ test('a silent leader is never tried twice in a row, whichever replica failed be
     const leader = servers.indexOf(SERVERS[1])
     const asked = new Set()
     for (const _ of servers) {
+      router.onServed({ gid: 1, base: SERVERS[1] }, 0)
       router.learn(router.target('k'), problemOf(421, { config: 1, gid: 1, leader }))
       router.suspect(router.target('k'))
       asked.add(router.target('k').base)
