@@ -35,11 +35,13 @@ export type StoreRange = {
   readonly to: ByteString
   /** Only keys are needed, so the store may return empty values. */
   readonly isForKeys?: boolean
+  /** Scan from the highest key down. */
+  readonly isReverse?: boolean
 }
 
 export interface StoreReader {
   get(key: ByteString): Uint8Array | undefined
-  /** Entries in byte order. The iteration may be abandoned at any point. */
+  /** Entries in byte order, or in reverse. The iteration may be abandoned at any point. */
   range(range: StoreRange): Iterable<StoreEntry>
 }
 
@@ -78,6 +80,20 @@ export interface StoreReplacement {
   put(entries: readonly StoreEntry[]): void
   commit(): void
   abort(): void
+}
+
+/** Whether a scan in the range's direction reaches `key` before `other`. */
+export function precedes(
+  { isReverse }: Pick<StoreRange, 'isReverse'>,
+  key: ByteString,
+  other: ByteString,
+): boolean {
+  return isReverse === true ? key > other : key < other
+}
+
+/** The part of the range that a scan reaches after `key`. */
+export function rangeAfter<Range extends StoreRange>(range: Range, key: ByteString): Range {
+  return range.isReverse === true ? { ...range, to: key } : { ...range, from: `${key}\0` }
 }
 
 /** The range of all keys that start with `prefix` (1 byte or more, not all 0xff). */

@@ -27,9 +27,10 @@ export function* treeRange<Value>(
   tree: Tree<Value>,
   range: StoreRange,
 ): Generator<[ByteString, Value]> {
-  for (const entry of tree.entries(range.from)) {
-    if (entry[0] >= range.to) return
-    yield entry
+  const { from, to, isReverse = false } = range
+  for (const entry of isReverse ? tree.entriesReversed(to) : tree.entries(from)) {
+    if (isReverse ? entry[0] < from : entry[0] >= to) return
+    if (entry[0] < to) yield entry
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import type { StoreEntry, StoreRange } from '../../base/store.ts'
+import { precedes, rangeAfter, type StoreEntry, type StoreRange } from '../../base/store.ts'
 import { findInBlock, hashOf } from './block.ts'
 import {
   blockKey,
@@ -25,8 +25,8 @@ const NO_VALUE = new Uint8Array()
  */
 const MARKED_RANGES = 256
 
-/** The first entries of a range. `rest` is the key to continue from, or null at the end. */
-export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: ByteString | null }
+/** The first entries of a range. `rest` is the range to continue with, or null at the end. */
+export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: StoreRange | null }
 
 export class LmdbBase {
   private readonly file: LmdbFile
@@ -92,13 +92,14 @@ export class LmdbBase {
     for (const entry of this.scan(range)) {
       entries.push(entry)
       bytes += entry[1].length
-      if (entries.length === limit || bytes >= PAGE_BYTES) return { entries, rest: `${entry[0]}\0` }
+      if (entries.length === limit || bytes >= PAGE_BYTES)
+        return { entries, rest: rangeAfter(range, entry[0]) }
     }
     return { entries, rest: null }
   }
 
   /**
-   * Yields a range in key order. Unless this is a snapshot, the scan must finish within one
+   * Yields a range in its direction. Unless this is a snapshot, the scan must finish within one
    * event-loop turn.
    */
   *scan(range: StoreRange): Generator<StoreEntry> {
@@ -114,7 +115,11 @@ export class LmdbBase {
       const page = tree.nextPage(!isForKeys && (change.done === true || change.value[1] !== null))
       if (page.length === 0) break
       for (const [key, found] of page) {
-        for (; change.done !== true && change.value[0] < key; change = changes.next()) {
+        for (
+          ;
+          change.done !== true && precedes(range, change.value[0], key);
+          change = changes.next()
+        ) {
           const [changed, value] = change.value
           if (value !== null) yield [changed, value]
         }
@@ -129,7 +134,9 @@ export class LmdbBase {
     }
   }
 
-  private marksOf({ to }: StoreRange): Marks {
+  private marksOf({ to, isReverse }: StoreRange): Marks | undefined {
+    // Marks are positions of forward scans.
+    if (isReverse) return undefined
     const known = this.marks.get(to)
     if (known !== undefined) return known
     if (this.marks.size >= MARKED_RANGES) this.marks.clear()

@@ -3,7 +3,13 @@
 // that order.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { asBytes, type StoreEntry, type StoreRange, type StoreValue } from '../../base/store.ts'
+import {
+  asBytes,
+  precedes,
+  type StoreEntry,
+  type StoreRange,
+  type StoreValue,
+} from '../../base/store.ts'
 import type { StoreState } from '../durable-store.ts'
 import type { LmdbBase } from './base.ts'
 import type { StateNumber } from './file.ts'
@@ -50,7 +56,8 @@ export class Layers implements StoreState {
         for (const layer of layers) {
           // Snapshots exist for range scans, so sorting their layers once pays off.
           const changes = (this.isHeld ? layer.sort() : layer).within(range)
-          if (changes.length > 0) entries = mergeSorted(changes, entries)
+          if (changes.length === 0) continue
+          entries = mergeSorted(range.isReverse ? changes.toReversed() : changes, entries, range)
         }
         return withoutDeletions(entries)
       },
@@ -99,15 +106,17 @@ export class Layers implements StoreState {
   }
 }
 
-/** Merges two sorted sequences. For a key in both, the newer entry wins. */
+/** Merges two sequences in the range's direction. For a key in both, the newer entry wins. */
 function* mergeSorted(
   newer: readonly LayerEntry[],
   older: Iterable<LayerEntry>,
+  range: StoreRange,
 ): Generator<LayerEntry> {
   let next = 0
   let head = newer[0]
   for (const entry of older) {
-    for (; head !== undefined && head[0] < entry[0]; head = newer[++next]) yield head
+    for (; head !== undefined && precedes(range, head[0], entry[0]); head = newer[++next])
+      yield head
     if (head === undefined || head[0] !== entry[0]) yield entry
   }
   for (; head !== undefined; head = newer[++next]) yield head
@@ -127,7 +136,7 @@ function* pages(base: LmdbBase, range: StoreRange): Generator<LayerEntry> {
   const held = base.hold()
   try {
     yield* entries
-    yield* held.base.scan({ ...range, from: rest })
+    yield* held.base.scan(rest)
   } finally {
     held.release()
   }

@@ -95,7 +95,7 @@ export class Rewrite {
         chunk.set(key, value)
         this.copiedBytes += key.length + value.length
       }
-      this.cursor = rest
+      this.cursor = rest?.from ?? null
       await nextTurn()
     }
     return chunk

@@ -4,7 +4,7 @@
 // timeout.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { StoreRange } from '../../base/store.ts'
+import { precedes, type StoreRange } from '../../base/store.ts'
 import { compareIn, copyOf, countOf, keyIn, valueIn } from './block.ts'
 import type { Change } from './change.ts'
 import type { ReadBlock, Run } from './runs.ts'
@@ -17,7 +17,7 @@ export type Blocks = {
    */
   readonly near?: (run: Run, key: ByteString) => Run
   /** The cached positions of this range. The scan reads and updates them. */
-  readonly marks?: Marks
+  readonly marks?: Marks | undefined
 }
 
 /**
@@ -42,21 +42,26 @@ type PageMarks = { readonly begun: Mark; reached: Mark }
 export type Marks = Map<number, PageMarks>
 
 /**
- * Yields the newest change of each key, in key order. `runs` is oldest first. The blocks must not
- * change during the scan.
+ * Yields the newest change of each key, in the range's direction. `runs` is oldest first. The
+ * blocks must not change during the scan.
  */
 export function* changesOfRuns(
   runs: readonly Run[],
   blocks: Blocks,
-  { from, to }: StoreRange,
+  range: StoreRange,
 ): Generator<Change> {
+  const { from, to, isReverse = false } = range
   // The cursors, sorted by next key; for equal keys, the newest run comes first.
   const cursors: RunCursor[] = []
   const add = (cursor: RunCursor): void => {
     const { key } = cursor
-    if (key !== null && key < to) cursors.splice(indexFor(cursors, cursor, key), 0, cursor)
+    if (key === null || (isReverse ? key < from : key >= to)) return
+    cursors.splice(indexFor(cursors, cursor, key, range), 0, cursor)
   }
-  for (const [age, run] of runs.entries()) add(new RunCursor(run, age, blocks).seek(from))
+  for (const [age, run] of runs.entries()) {
+    const cursor = new RunCursor(run, age, blocks)
+    add(isReverse ? cursor.seekBefore(to) : cursor.seek(from))
+  }
   let last: ByteString | null = null
   for (let cursor = cursors.shift(); cursor !== undefined; cursor = cursors.shift()) {
     const { key } = cursor
@@ -64,7 +69,8 @@ export function* changesOfRuns(
       last = key
       yield [key, cursor.value]
     }
-    cursor.advance()
+    if (isReverse) cursor.retreat()
+    else cursor.advance()
     add(cursor)
   }
 }
@@ -110,6 +116,26 @@ class RunCursor {
     this.pageMarks = { begun, reached: begun }
     marks.set(this.run.first, this.pageMarks)
     return this
+  }
+
+  /** Moves to the last change before `to`. */
+  seekBefore(to: ByteString): this {
+    this.search(to)
+    this.retreat()
+    return this
+  }
+
+  /** Moves to the previous change. */
+  retreat(): void {
+    const { read } = this.blocks
+    if (this.index === 0) {
+      this.key = null
+      if (this.number === this.run.first) return
+      this.open(this.number - 1)
+      this.index = countOf(read(this.number))
+    }
+    this.index -= 1
+    this.key = keyIn(this.opened ?? read(this.number), this.index)
   }
 
   /** Moves to a cached position. Returns false if the mark does not cover `from`. */
@@ -193,14 +219,19 @@ function indexIn(block: Buffer, key: ByteString): number {
   return low
 }
 
-function indexFor(cursors: readonly RunCursor[], { age }: RunCursor, key: ByteString): number {
+function indexFor(
+  cursors: readonly RunCursor[],
+  { age }: RunCursor,
+  key: ByteString,
+  range: StoreRange,
+): number {
   let low = 0
   let high = cursors.length
   while (low < high) {
     const middle = (low + high) >>> 1
     const other = cursors[middle]
     const otherKey = other?.key ?? ''
-    const isBefore = otherKey < key || (otherKey === key && (other?.age ?? 0) > age)
+    const isBefore = precedes(range, otherKey, key) || (otherKey === key && (other?.age ?? 0) > age)
     if (isBefore) low = middle + 1
     else high = middle
   }

@@ -1,8 +1,9 @@
 // Scans a range of a state's tree page by page. No LMDB cursor stays open between pages, because an
 // abandoned iterator would then keep LMDB from reusing free pages.
 
+import type { RangeOptions } from 'lmdb'
 import type { ByteString } from '../../base/bytes.ts'
-import type { StoreRange } from '../../base/store.ts'
+import { rangeAfter, type StoreRange } from '../../base/store.ts'
 import type { LmdbFile, Tree } from './file.ts'
 
 /** The read transaction of a snapshot. */
@@ -20,16 +21,14 @@ const ENTRIES_MAX = 1024
 export class TreeScan {
   private readonly tree: Tree
   private readonly held: Held | null
-  private readonly end: ByteString
-  /** The next key to read, or null at the end. */
-  private start: ByteString | null
+  /** The range that is still to be read, or null at the end. */
+  private rest: StoreRange | null
   private limit = ENTRIES_MIN
 
-  constructor(tree: Tree, held: Held | null, { from, to }: StoreRange) {
+  constructor(tree: Tree, held: Held | null, range: StoreRange) {
     this.tree = tree
     this.held = held
-    this.start = from
-    this.end = to
+    this.rest = range
   }
 
   /**
@@ -37,10 +36,10 @@ export class TreeScan {
    * values, which costs half as much as looking them up later.
    */
   nextPage(hasValues: boolean): readonly TreeEntry[] {
-    const { tree, start, end, limit } = this
+    const { tree, rest, limit } = this
     const entries: TreeEntry[] = []
-    if (start === null) return entries
-    const options = { ...this.held, start, end, limit }
+    if (rest === null) return entries
+    const options = { ...this.held, ...boundsOf(rest), limit }
     let bytes = 0
     if (hasValues) {
       for (const { key, value } of tree.getRange(options)) {
@@ -50,8 +49,14 @@ export class TreeScan {
       }
     } else for (const key of tree.getKeys(options)) entries.push([key, null])
     const isLast = entries.length < limit && bytes < PAGE_BYTES
-    this.start = isLast ? null : `${entries.at(-1)?.[0]}\0`
+    this.rest = isLast ? null : rangeAfter(rest, entries.at(-1)?.[0] ?? '')
     this.limit = Math.min(2 * limit, ENTRIES_MAX)
     return entries
   }
+}
+
+/** The range as LMDB takes it: `start` is where the cursor begins, in either direction. */
+function boundsOf({ from, to, isReverse }: StoreRange): RangeOptions {
+  if (isReverse !== true) return { start: from, end: to }
+  return { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true }
 }

@@ -26,8 +26,8 @@ export class TinyStore implements Store {
     return this.get(key)
   }
 
-  *range({ from, to }: StoreRange): Iterable<StoreEntry> {
-    for (const key of this.keys()) {
+  *range({ from, to, isReverse }: StoreRange): Iterable<StoreEntry> {
+    for (const key of isReverse ? this.keys().toReversed() : this.keys()) {
       const value = this.entries.get(key)
       if (key >= from && key < to && value !== undefined) yield [key, value]
     }
