@@ -15,8 +15,15 @@ export type ListOptions = CallOptions & {
   readonly from?: string
   /** Exclusive upper bound. */
   readonly to?: string
-  /** Exclusive lower bound. Pass the last key received to resume a listing. */
+  /** Only what is listed after this key or folder. Pass the last one received to resume. */
   readonly after?: string
+  /** List from the highest key down. Needs cluster version 4. */
+  readonly reverse?: boolean
+  /**
+   * List keys that contain this text after the prefix as folders: one entry for all keys that are
+   * equal up to the delimiter. Needs cluster version 4.
+   */
+  readonly delimiter?: string
   /** Only keys of this shard. */
   readonly shard?: number
   /** The maximum number of keys. */
@@ -36,6 +43,8 @@ export type ListedKey = {
   readonly value: Buffer | null
   /** Remaining TTL; null if the key does not expire. */
   readonly ttlMs: number | null
+  /** Set on a folder. Its `key` ends with the delimiter, its version is 0, and it has no value. */
+  readonly isFolder?: true
 }
 
 type Page = { readonly keys: readonly ListedKey[]; readonly next: string | null }
@@ -74,6 +83,8 @@ const COUNT_OPTIONS = new Map([
   ['from', isText],
   ['to', isText],
   ['after', isText],
+  ['reverse', isFlag],
+  ['delimiter', isText],
   ['shard', isCount],
   ['values', isFlag],
   ['skipLost', isFlag],
@@ -86,12 +97,11 @@ export async function* listKeys(
   sources: ListSources,
 ): AsyncGenerator<ListedKey> {
   checkOptions(options, LIST_OPTIONS)
-  const { prefix = '', from = '', to = '', shard = '', values = false, skipLost = false } = options
-  const { timeoutMs = sources.timeoutMs, signal } = options
+  const { values = false, timeoutMs = sources.timeoutMs, signal } = options
   let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
   while (left > 0) {
     const limit = Math.min(left, PAGE_KEYS)
-    const path = pagePath({ prefix, from, to, after, shard, limit, values, skipLost })
+    const path = pagePath({ ...selectionOf(options, after), limit, values })
     const page = await fetchPage(
       { path, shard: options.shard },
       sources,
@@ -113,12 +123,11 @@ type Counted = { readonly count: number; readonly next: string | null }
 /** Counts without transferring the keys. `options.timeoutMs` applies to each request. */
 export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
   checkOptions(options, COUNT_OPTIONS)
-  const { prefix = '', from = '', to = '', shard = '', skipLost = false } = options
   const { timeoutMs = sources.timeoutMs, signal } = options
   let count = 0
   let { after = '' } = options
   for (;;) {
-    const path = pagePath({ prefix, from, to, after, shard, count: true, skipLost })
+    const path = pagePath({ ...selectionOf(options, after), count: true })
     const part = await fetchPage(
       { path, shard: options.shard },
       sources,
@@ -131,9 +140,17 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
   }
 }
 
+/** The parameters that a list and a count share. */
+function selectionOf(options: CountOptions, after: string): Parameters<typeof pagePath>[0] {
+  const { prefix = '', from = '', to = '', shard = '', delimiter = '' } = options
+  const { skipLost = false, reverse = false } = options
+  return { prefix, from, to, after, shard, delimiter, skipLost, reverse }
+}
+
 /** The path and query of a page. Parameters that are '' are omitted. */
 export function pagePath({
   skipLost = false,
+  reverse = false,
   ...parameters
 }: {
   readonly prefix: string
@@ -144,10 +161,13 @@ export function pagePath({
   readonly limit?: number
   readonly values?: boolean
   readonly count?: true
+  readonly reverse?: boolean
+  readonly delimiter?: string
   readonly skipLost?: boolean
 }): string {
-  // Send `skipLost` only if it is true: nodes of earlier releases reject the parameter.
-  return `/v1/keys?${queryOf({ ...parameters, ...(skipLost && { skipLost }) })}`
+  // Send these flags only if they are true: nodes of earlier releases reject the parameters.
+  const flags = { ...(skipLost && { skipLost }), ...(reverse && { reverse }) }
+  return `/v1/keys?${queryOf({ ...parameters, ...flags })}`
 }
 
 /** Builds a query string. URLSearchParams would encode a space as +, which nodes reject. */
@@ -251,7 +271,8 @@ export function decodePage(body: Buffer): Page | null {
 export function decodeKey(one: unknown): ListedKey | null {
   if (!isRecord(one) || typeof one.key !== 'string' || isCount(one.version) !== null) return null
   const ttlMs = typeof one.ttl === 'number' ? one.ttl * 1000 : null
-  return { key: one.key, version: Number(one.version), value: decodeValue(one.value), ttlMs }
+  const key = { key: one.key, version: Number(one.version), value: decodeValue(one.value), ttlMs }
+  return one.isFolder === true ? { ...key, isFolder: true } : key
 }
 
 function decodeValue(value: unknown): Buffer | null {

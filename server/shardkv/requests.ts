@@ -20,6 +20,7 @@ import {
   UnadmittedWrite,
   type WritingRequest,
 } from './kv/admission.ts'
+import { withCounterTtl } from './kv/counter-ttl.ts'
 import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
@@ -28,8 +29,10 @@ import {
   isSupported,
   isTouch,
   type KeyRequest,
+  type ListRequest,
   type MultiKeyRequest,
   needsVersion3,
+  needsVersion4,
   type ShardkvRequest,
   splitByKey,
   ttlOf,
@@ -44,7 +47,7 @@ import { isFrozenForHandoff, isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 import type { Feeds } from './watch/feeds.ts'
 import { type Command, encodeCommand } from './wire/command.ts'
-import { type KeyReply, type RefusedReply, replayed, type ShardkvReply } from './wire/reply.ts'
+import type { KeyReply, RefusedReply, ShardkvReply } from './wire/reply.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -90,7 +93,7 @@ export class Requests {
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     source.throttle.onRequest(context.now.micros)
-    if (request.type === 'list') return onList(id, request, state, context)
+    if (request.type === 'list') return this.onList(id, request, context)
     if (request.type === 'gets' || request.type === 'writes') {
       return this.onMany(id, request, context)
     }
@@ -134,6 +137,13 @@ export class Requests {
     if (client === null) return request
     const isKept = rules.current.labelsSessions
     return isKept ? unlabelled(request, client) : unlabelled(request)
+  }
+
+  /** Below cluster version 4, another group's leader might ignore the order of a list. */
+  private onList(id: number, request: ListRequest, context: Context): void {
+    const isTooNew = context.rules.current.number < 4 && needsVersion4(request)
+    if (isTooNew) context.reply(id, this.versionLag.refusal(context))
+    else onList(id, request, this.dependencies.state, context)
   }
 
   /** Starts a transaction, if this replica leads the group of its coordinator, the lowest shard. */
@@ -284,7 +294,9 @@ export class Requests {
     const { state, sessions } = this.dependencies
     const shard = state.shardOfKey(request.key)
     if (request.type !== 'write' || shard === null) return null
-    return storedReply(request, shard, { sessions, store: context.store }, context.rules.current)
+    const sources = { sessions, store: context.store }
+    const reply = storedReply(request, shard, sources, context.rules.current)
+    return reply && withCounterTtl(reply, { ...request.write, key: request.key }, state, context)
   }
 
   /**
@@ -309,7 +321,7 @@ export class Requests {
     const shard = state.shardOfKey(request.key) ?? 0
     const session = sessions.peek(shard, request.session.client, context.store)
     const known = session.lookUp(request.session, fingerprintOf(request))
-    if (known.type === 'repeated') return replayed(known.reply, context.rules.current)
+    if (known.type === 'repeated') return this.storedReply(request, context) ?? known.reply
     if (known.type === 'new') return diskFullReply(context)
     return { type: known.type === 'mismatch' ? 'requestMismatch' : 'sessionExpired' }
   }

@@ -50,13 +50,13 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'list-behind-what-was-told',
     file: 'server/http/routes/key-pages.ts',
-    find: 'entries.filter(({ key }) => horizon === null || key <= horizon)',
+    find: 'entries.filter(isKnown)',
     replace: '[...entries]',
     by: { file: LISTS, test: 'a page ends where one' },
   },
   {
     name: 'list-for-any-token',
-    file: 'server/http/routes/kv-list.ts',
+    file: 'server/http/routes/list-query.ts',
     find: 'if (denied !== null) return denied',
     replace: '',
     by: { file: LISTS, test: 'a token of a prefix' },

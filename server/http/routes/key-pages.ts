@@ -1,11 +1,12 @@
-// Assembles one page of keys, in byte order, from all groups. Each group lists its own shards, and
+// Assembles one page of keys and folders from all groups. Each group lists its own shards, and
 // the page is complete once every shard is covered.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX, LIST_KEYS_MAX, LIST_SHARDS } from '../../base/limits.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
-import { prefixRange } from '../../base/store.ts'
+import { precedes, prefixRange } from '../../base/store.ts'
+import { arrange, isFolder, type ListOrder, listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedEntry, ListedReply } from '../../shardkv/wire/reply.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
@@ -13,7 +14,7 @@ import type { KvRoutesOptions } from './kv-replies.ts'
 import { ShardLists } from './shard-lists.ts'
 
 /** Keys from `from` up to but excluding `to` ('': no end), in one shard or in all. */
-type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues'> & {
+type Range = Pick<ListRequest, 'from' | 'to' | 'limit' | 'hasValues' | keyof ListOrder> & {
   readonly shard?: number
   /** Leave out shards whose data was lost. Otherwise such a shard fails the page. */
   readonly skipsLost?: boolean
@@ -55,27 +56,35 @@ export function rangeOf({ prefix, after, from, to }: Bounds): Pick<PageRequest, 
   return { from: starts.sort().at(-1) ?? '', to: ends.sort().at(0) ?? '' }
 }
 
-/** Reads one page across all groups. Hidden lock-queue entries are replaced by later keys. */
+/**
+ * Reads one page across all groups. Hidden lock-queue entries are replaced by later keys. Groups
+ * return few folders at a time, so a page of folders is filled for up to half of the time left.
+ */
 export async function readPage(
   options: KvRoutesOptions,
   { prefix, ...request }: PageRequest,
   deadlineAt: number,
 ): Promise<Page | Problem> {
+  const hasFolders = request.folders !== undefined
+  const fillsUntil = (performance.now() + deadlineAt) / 2
   const found: ListedEntry[] = []
   let bytes = 0
   for (let range = request; ; ) {
     const page = await readRange(options, range, deadlineAt)
     if (isProblem(page)) return page
-    const visible = page.entries.filter(({ key }) => !isHiddenEntry(key, prefix))
-    if (range === request && visible.length === page.entries.length) return page
+    const visible = page.entries.filter(one => isFolder(one) || !isHiddenEntry(one.key, prefix))
+    const hasHidden = visible.length < page.entries.length
+    if (range === request && !hasHidden && !hasFolders) return page
     found.push(...visible)
     for (const { key, value } of visible) bytes += key.length + value.length
     if (page.next === null && found.length <= request.limit) return { entries: found, next: null }
-    if (found.length >= request.limit || bytes >= LIST_BYTES_MAX) {
+    const isLate = hasFolders && found.length > 0 && performance.now() > fillsUntil
+    if (page.next === null || found.length >= request.limit || bytes >= LIST_BYTES_MAX || isLate) {
       const entries = found.slice(0, request.limit)
       return { entries, next: entries.at(-1)?.key ?? null }
     }
-    range = { ...request, from: `${page.next}\0`, limit: LIST_KEYS_MAX }
+    const limit = hasHidden ? LIST_KEYS_MAX : request.limit - found.length
+    range = { ...listedAfter(request, page.next), limit }
   }
 }
 
@@ -136,31 +145,34 @@ async function listShards(
 /** Merges the replies into a page. If a moving shard is in two replies, the first one counts. */
 function mergeReplies(
   { describe }: KvRoutesOptions,
-  { limit }: Range,
+  { limit, ...order }: Range,
   replies: readonly ListedReply[],
 ): Page {
   const covered = new Set<number>()
   const entries: ListedEntry[] = []
-  /** The lowest last key of any truncated reply. Beyond it, keys may be missing. */
+  /** The earliest last key of any truncated reply. Beyond it, keys may be missing. */
   let horizon: ByteString | null = null
   for (const reply of replies) {
     const fresh = new Set(reply.shards.filter(shard => !covered.has(shard)))
     const isAll = fresh.size === reply.shards.length
-    entries.push(...reply.entries.filter(({ key }) => isAll || fresh.has(describe(key).shard)))
+    // A folder belongs to no one shard; `arrange` drops its duplicates.
+    const isFresh = (one: ListedEntry) => isFolder(one) || fresh.has(describe(one.key).shard)
+    entries.push(...(isAll ? reply.entries : reply.entries.filter(isFresh)))
     for (const shard of fresh) covered.add(shard)
-    horizon = nearer(horizon, reply)
+    horizon = nearer(horizon, reply, order)
   }
-  const known = entries.filter(({ key }) => horizon === null || key <= horizon).sort(byKey)
+  const isKnown = ({ key }: ListedEntry) => horizon === null || !precedes(order, horizon, key)
+  const known = arrange(entries.filter(isKnown), order)
   const page = known.slice(0, limit)
   if (known.length > limit) return { entries: page, next: page.at(-1)?.key ?? null }
   return { entries: page, next: horizon }
 }
 
-function nearer(horizon: ByteString | null, { isWhole, entries }: ListedReply): ByteString | null {
+function nearer(
+  horizon: ByteString | null,
+  { isWhole, entries }: ListedReply,
+  order: ListOrder,
+): ByteString | null {
   const last = isWhole ? undefined : entries.at(-1)?.key
-  return last === undefined || (horizon !== null && horizon < last) ? horizon : last
-}
-
-function byKey(one: ListedEntry, other: ListedEntry): number {
-  return one.key < other.key ? -1 : 1
+  return last === undefined || (horizon !== null && precedes(order, horizon, last)) ? horizon : last
 }

@@ -13,6 +13,7 @@ import { KEY_LOCKED, type KvRoutesOptions, RESTORING } from './kv-replies.ts'
 type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
 
+const NEEDS_UPGRADE = 'reverse and delimiter need cluster version 4: see shardctl upgrade'
 const RETRY_MS = 20
 /** How long a round waits for an unresponsive group, whose shards may have moved to the others. */
 const ROUND_MS = 500
@@ -33,6 +34,7 @@ export class ShardLists {
    */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
+  private needsUpgrade = false
   /** The error text for a group whose data is missing. */
   private missing: string | null = null
   private endRound: () => void = () => undefined
@@ -56,6 +58,7 @@ export class ShardLists {
     while (!this.isCovered) {
       // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
+      if (this.needsUpgrade) return problem('conflict', NEEDS_UPGRADE)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
       await this.round([
@@ -101,6 +104,7 @@ export class ShardLists {
     const { reply } = await this.sources.gateway.call(request, { deadlineMs, isDirect: false })
     this.pending.delete(gid)
     this.isRestoring ||= reply?.type === 'restoring'
+    this.needsUpgrade ||= reply?.type === 'olderRules' && reply.isPending !== true
     if (reply?.type === 'noGroup' && reply.missing !== undefined) {
       this.missing = missingDataText(reply.missing, reply.config === 0)
     }

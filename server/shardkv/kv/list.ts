@@ -1,19 +1,25 @@
-// Lists a group's keys in byte order, by merging the ranges of its shards. A page is read at one
+// Lists a group's keys and folders, by merging the ranges of its shards. A page is read at one
 // instant, after a quorum has confirmed the leader. The next page starts after the last key,
 // wherever the shards are by then.
 
-import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange, type StoreEntry, type StoreReader } from '../../base/store.ts'
+import type { StoreReader } from '../../base/store.ts'
 import { blocksRead, type Lock, type LockTable } from '../atomic/lock-table.ts'
-import { dataKey, decodeVersioned } from '../keyspace.ts'
+import { decodeVersioned } from '../keyspace.ts'
 import { isAwaited, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ListedEntry, ListedReply, RefusedReply, ShardkvReply } from '../wire/reply.ts'
+import { folderEntry, isInRange, listedAfter } from './list-order.ts'
+import { ListScan, type Scanned } from './list-scan.ts'
 import type { ListRequest } from './operation.ts'
 
 const NO_VALUE = new Uint8Array(0)
+/**
+ * A page ends after this many seeks, so that other requests get their turn. A large folder has keys
+ * in every shard, and takes a seek in each.
+ */
+const SEEKS_MAX = 64
 
 export function onList(
   id: number,
@@ -68,84 +74,55 @@ export function listIn(
   } as const
   // List no keys of a lost shard: it may hold part of a backup that is being restored.
   const intact = shards.filter(shard => !lost.includes(shard))
-  const merger = new RangeMerger(intact.map(shard => entriesOf(shard, request, store)))
+  const scan = new ListScan(intact, request, store)
   try {
     const entries: ListedEntry[] = []
     let bytes = 0
-    for (let next = merger.take(); next !== null; next = merger.take()) {
-      if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX) {
+    for (let next = scan.take(); next !== null; next = scan.take()) {
+      if (next.stored === null && next.key === entries.at(-1)?.key) continue
+      if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX || scan.seeks > SEEKS_MAX) {
         return { ...page, entries, isWhole: false }
       }
-      const stored = decodeVersioned(next.entry[1])
-      const { version, size, dueAt } = stored
-      const entry = { key: next.key, version, value: request.hasValues ? stored.value : NO_VALUE }
-      const ttlMs = dueAt === 0 ? 0 : Math.max(0, dueAt - state.timeAt(next.shard, now.micros))
-      entries.push(dueAt === 0 ? entry : { ...entry, ttlMs })
-      bytes += next.key.length + (request.hasValues ? size : 0)
+      const entry = entryOf(next, request, state, now.micros)
+      entries.push(entry)
+      bytes += entry.key.length + entry.value.length
     }
     return { ...page, entries, isWhole: true }
   } finally {
-    merger.close()
+    scan.close()
   }
+}
+
+function entryOf(
+  { shard, key, stored }: Scanned,
+  { hasValues }: ListRequest,
+  state: GroupState,
+  micros: number,
+): ListedEntry {
+  if (stored === null) return folderEntry(key)
+  const found = decodeVersioned(stored)
+  const entry = { key, version: found.version, value: hasValues ? found.value : NO_VALUE }
+  if (found.dueAt === 0) return entry
+  return { ...entry, ttlMs: Math.max(0, found.dueAt - state.timeAt(shard, micros)) }
 }
 
 /**
  * The locks whose writes may be missing from this page, including locks on keys that do not exist
- * yet.
+ * yet, and on keys in its folders.
  */
 export function locksOnPage(
-  { from, to, asOf }: Required<ListRequest>,
+  { asOf, ...range }: ListRequest & { readonly asOf: number },
   { shards, entries, isWhole }: ListedReply,
   held: LockTable,
   store: StoreReader,
 ): readonly Lock[] {
-  const end = isWhole ? to : `${entries.at(-1)?.key}\0`
+  const rest = isWhole ? null : listedAfter(range, entries.at(-1)?.key ?? '')
   const locks: Lock[] = []
   for (const shard of shards) {
     for (const [key, lock] of held.in(shard, store)) {
-      if (key >= from && (end === '' || key < end) && blocksRead(lock, asOf)) locks.push(lock)
+      const isOnPage = isInRange(key, range) && (rest === null || !isInRange(key, rest))
+      if (isOnPage && blocksRead(lock, asOf)) locks.push(lock)
     }
   }
   return locks
-}
-
-type Head = { readonly shard: number; readonly key: ByteString; readonly entry: StoreEntry }
-
-function* entriesOf(
-  shard: number,
-  { from, to }: ListRequest,
-  store: StoreReader,
-): Generator<Head, undefined> {
-  const start = dataKey(shard, '')
-  const end = to === '' ? prefixRange(start).to : start + to
-  for (const entry of store.range({ from: start + from, to: end })) {
-    yield { shard, key: entry[0].slice(start.length), entry }
-  }
-}
-
-/** Merges sorted ranges: `take` returns the smallest of their next entries. */
-class RangeMerger {
-  private readonly sources: { readonly rest: Iterator<Head, undefined>; head: Head }[] = []
-
-  constructor(ranges: readonly Iterator<Head, undefined>[]) {
-    for (const rest of ranges) {
-      const first = rest.next()
-      if (first.done !== true) this.sources.push({ rest, head: first.value })
-    }
-  }
-
-  take(): Head | null {
-    let least = this.sources[0]
-    if (least === undefined) return null
-    for (const source of this.sources) if (source.head.key < least.head.key) least = source
-    const { head } = least
-    const next = least.rest.next()
-    if (next.done === true) this.sources.splice(this.sources.indexOf(least), 1)
-    else least.head = next.value
-    return head
-  }
-
-  close(): void {
-    for (const { rest } of this.sources) rest.return?.()
-  }
 }

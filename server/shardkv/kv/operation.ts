@@ -19,6 +19,7 @@ import type { Rules } from '../../base/rules.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { BackupRequest } from '../backup/protocol.ts'
 import type { RestoreRequest } from '../restore/batch.ts'
+import type { ListOrder } from './list-order.ts'
 
 const EMPTY = new Uint8Array(0)
 
@@ -101,7 +102,7 @@ export type MultiKeyRequest =
     }
 
 /** A linearizable listing of the first keys in a range, in shards `first` to `end` (exclusive). */
-export type ListRequest = {
+export type ListRequest = ListOrder & {
   readonly type: 'list'
   readonly gid: number
   readonly first: number
@@ -172,6 +173,7 @@ export function needsVersion3(request: ShardkvRequest): boolean {
 }
 
 export function needsVersion4(request: ShardkvRequest): boolean {
+  if (request.type === 'list') return request.isReverse === true || request.folders !== undefined
   return request.type === 'atomic' && request.items.some(isTouch)
 }
 

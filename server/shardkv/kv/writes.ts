@@ -11,6 +11,7 @@ import type { OpenSessions } from '../sessions/open-sessions.ts'
 import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import type { KeyReply, RefusedReply, RunReply, ShardkvReply } from '../wire/reply.ts'
+import { withCounterTtl } from './counter-ttl.ts'
 import type { DueKeys } from './expiry.ts'
 import type { LoggedWrite } from './operation.ts'
 import { runWrite } from './write.ts'
@@ -41,8 +42,10 @@ export class Writes {
     context: Context,
   ): KeyReply {
     const reply = this.apply(write, applied, transaction, context)
-    if (applied.rules.sumsOutcomes) this.dependencies.state.outcomes.add(reply)
-    return reply
+    const { state } = this.dependencies
+    if (applied.rules.sumsOutcomes) state.outcomes.add(reply)
+    if (write.op !== 'add') return reply
+    return withCounterTtl(reply, write, state, { store: transaction, now: context.now })
   }
 
   private apply(

@@ -33,6 +33,7 @@ import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../../replica/session-label.ts'
 import { client, label, leader, number, session } from '../../shardmaster/calls.ts'
 import { gid, servers } from '../../shardmaster/config-schema.ts'
 import { backupResult, backupStep } from '../backup/protocol.ts'
+import type { Folders } from '../kv/list-order.ts'
 import {
   type Condition,
   type Item,
@@ -180,6 +181,8 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       limit: integer(1, LIST_KEYS_MAX),
       hasValues: flag,
       asOf: optional(uint),
+      isReverse: optional(flag),
+      folders: optional(object<Folders>({ prefix: key, delimiter: key })),
     }),
     backup: variant({ gid, step: backupStep }),
     atomic: variant({ session, items }),

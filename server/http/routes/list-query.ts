@@ -1,0 +1,47 @@
+// Reads the query of `/v1/keys`, and confines it to the prefix of the caller's token.
+
+import { LIST_KEYS_MAX } from '../../base/limits.ts'
+import { listedAfter } from '../../shardkv/kv/list-order.ts'
+import type { Exchange } from '../exchange.ts'
+import { keyProblem } from '../gate/auth.ts'
+import { type Problem, problem } from '../gate/problem.ts'
+import { checkedKey } from '../gate/target.ts'
+import { type PageRequest, rangeOf } from './key-pages.ts'
+
+export function pageRequestOf(
+  { query, grant }: Exchange,
+  usualLimit: number,
+): PageRequest | Problem {
+  const tokenPrefix = grant?.keyPrefix ?? ''
+  const prefix = query.get('prefix') ?? tokenPrefix
+  const denied = grant === null ? null : keyProblem(grant, prefix)
+  if (denied !== null) return denied
+  const [after = '', from = '', to = ''] = ['after', 'from', 'to'].map(name => query.get(name))
+  const delimiter = query.get('delimiter') ?? ''
+  for (const [name, key] of Object.entries({ prefix, after, from, to, delimiter })) {
+    const checked = key === '' ? key : checkedKey(key)
+    if (typeof checked !== 'string') return problem('bad-request', `${name}: ${checked.detail}`)
+  }
+  const limit = Number(query.get('limit') ?? usualLimit)
+  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_KEYS_MAX) {
+    return problem('bad-request', `limit must be 1 to ${LIST_KEYS_MAX}`)
+  }
+  for (const name of ['values', 'count', 'skipLost', 'reverse']) {
+    if (/^(true|false)$/.test(query.get(name) ?? 'false')) continue
+    return problem('bad-request', `${name} must be true or false`)
+  }
+  const hasValues = query.get('values') === 'true'
+  const skipsLost = query.get('skipLost') === 'true'
+  // An order that is not asked for is left out, so that the request suits peers of every release.
+  const range = {
+    ...rangeOf({ prefix, after: '', from, to }),
+    ...(query.get('reverse') === 'true' && { isReverse: true }),
+    ...(delimiter !== '' && { folders: { prefix, delimiter } }),
+  }
+  const rest = after === '' ? range : listedAfter(range, after)
+  const request = { ...rest, prefix, limit, hasValues, skipsLost }
+  const shard = query.get('shard')
+  if (shard === undefined) return request
+  if (!/^\d{1,9}$/.test(shard)) return problem('bad-request', 'shard must be a shard number')
+  return { ...request, shard: Number(shard) }
+}
