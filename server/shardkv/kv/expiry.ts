@@ -27,8 +27,13 @@ type Dependencies = {
 export type ExpiryBacklog = { readonly shards: number; readonly overdueMs: number }
 
 const MS = 1000
-/** The pause between two commands, so that one slot deletes all keys that expired meanwhile. */
-const PAUSE_MICROS = 250 * MS
+/**
+ * The pause between two commands, so that one slot deletes all keys that expired meanwhile. A key
+ * may outlive its TTL by this much, which must be little beside a rate limit's window.
+ */
+const PAUSE_MICROS = 10 * MS
+/** How often an overdue key is tried again while it is locked, which may be for long. */
+const LOCKED_RETRY_MS = 250
 /** The time is logged at least this often: unlogged time is lost when all replicas restart. */
 const LOG_TIME_MICROS = 10_000 * MS
 /** The most shards in one `lapse` command. */
@@ -41,6 +46,8 @@ export class DueKeys {
   private readonly dependencies: Dependencies
   /** For each shard with expiring keys: a lower bound on its next expiry, in the group's time. */
   private readonly firstDueAt = new Map<number, number>()
+  /** For each shard with overdue keys that were locked: the expiry of the oldest. */
+  private readonly lockedDueAt = new Map<number, number>()
   private earliest = Number.POSITIVE_INFINITY
   private isProposed = false
   private isLeading = false
@@ -55,6 +62,7 @@ export class DueKeys {
 
   load(): void {
     this.firstDueAt.clear()
+    this.lockedDueAt.clear()
     this.earliest = Number.POSITIVE_INFINITY
     this.clear()
   }
@@ -83,6 +91,7 @@ export class DueKeys {
    * before the next transaction can lock them.
    */
   onReleased(shard: number): void {
+    this.note(shard, this.lockedDueAt.get(shard) ?? Number.POSITIVE_INFINITY)
     const first = this.firstDueAt.get(shard)
     if (first !== undefined && first <= this.state.time.latest) this.nextAt = 0
   }
@@ -112,7 +121,8 @@ export class DueKeys {
   backlog(micros: number): ExpiryBacklog {
     const backlog = { shards: 0, overdueMs: 0 }
     if (!this.isLeading) return backlog
-    for (const [shard, at] of this.firstDueAt) {
+    for (const [shard, first] of this.firstDueAt) {
+      const at = this.lockedDueAt.get(shard) ?? first
       const overdueMs = (micros - this.state.time.microsAt(at)) / MS
       if (overdueMs < 0 || !isServed(this.state.shard(shard))) continue
       backlog.shards += 1
@@ -136,6 +146,7 @@ export class DueKeys {
     let left = SCANS_PER_TICK
     for (const shard of newlyServed) {
       newlyServed.delete(shard)
+      this.lockedDueAt.delete(shard)
       this.noteFirst(shard, store)
       left -= 1
       if (left > 0) continue
@@ -189,7 +200,8 @@ export class DueKeys {
     for (const [at, { dueAt, key }] of due) {
       if (this.dependencies.held.of(shard, key, transaction) !== null) {
         // A locked key expires once it is released.
-        this.note(shard, dueAt - state.timeOffset)
+        if (!this.lockedDueAt.has(shard)) this.lockedDueAt.set(shard, dueAt - state.timeOffset)
+        this.note(shard, this.state.time.latest + LOCKED_RETRY_MS)
         continue
       }
       const stored = transaction.find(dataKey(shard, key))
@@ -215,6 +227,7 @@ export class DueKeys {
     const locks = this.dependencies.held.in(shard, transaction)
     let counted = 0
     this.firstDueAt.delete(shard)
+    this.lockedDueAt.delete(shard)
     for (const [at] of transaction.range(dueRange(shard))) {
       const entry = readDueKey(relativeKey(at))
       if (entry.dueAt > now || counted === max) {
