@@ -1,6 +1,6 @@
 // Reads and shows one page of the key listing.
 
-import { decodePage, type ListedKey, pagePath } from '../../server/client/list.ts'
+import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { type KeyAccess, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
 import { keyUrl } from '../model/key-form.ts'
@@ -8,34 +8,42 @@ import { seconds } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Panel, Table } from './layout.tsx'
 
-export type KeyList = {
-  readonly prefix: string
-  readonly keys: readonly Pick<ListedKey, 'key' | 'version' | 'ttlMs'>[]
+/** `delimiter` is '' for a list without folders. */
+type ListView = { readonly prefix: string; readonly delimiter: string; readonly reverse: boolean }
+
+export type KeyList = ListView & {
+  /** The prefix of the viewer's token: the topmost folder. */
+  readonly root: string
+  readonly keys: readonly Pick<ListedKey, 'key' | 'version' | 'ttlMs' | 'isFolder'>[]
   /** The last key of this page if more follow, otherwise null. */
   readonly next: string | null
   readonly problem: string | null
 }
 
 const PAGE = 50
+/** Each link repeats the folders before it, so a very deep prefix would make a large page. */
+const PARENTS_MAX = 32
 
 export async function listKeys(
   query: URLSearchParams,
   access: KeyAccess,
-  defaultPrefix: string,
+  root: string,
 ): Promise<KeyList> {
-  return readList(access, {
-    prefix: query.get('prefix') ?? defaultPrefix,
-    after: query.get('after') ?? '',
-  })
+  const view = {
+    prefix: query.get('prefix') ?? root,
+    delimiter: query.get('delimiter') ?? '',
+    reverse: query.get('reverse') === 'true',
+  }
+  const page = await readList(access, { ...view, after: query.get('after') ?? '' })
+  return { ...view, root, ...page }
 }
 
 async function readList(
   access: KeyAccess,
-  page: { readonly prefix: string; readonly after: string; readonly skipLost?: true },
-): Promise<KeyList> {
+  page: ListView & { readonly after: string; readonly skipLost?: true },
+): Promise<Pick<KeyList, 'keys' | 'next' | 'problem'>> {
   const { connections, token } = access
-  const { prefix } = page
-  const none = { prefix, keys: [], next: null }
+  const none = { keys: [], next: null }
   const headers = { authorization: `Bearer ${token}` }
   const request = {
     method: 'GET',
@@ -54,41 +62,95 @@ async function readList(
     }
     const found = decodePage(body)
     if (found === null) return { ...none, problem: 'the node sent an invalid response' }
-    return { prefix, ...found, problem: null }
+    return { ...found, problem: null }
   }
   return { ...none, problem: 'no shardkv node is responding' }
 }
 
 export function KeyBrowser({ list }: { readonly list: KeyList }) {
-  const { prefix, keys, next, problem } = list
-  const more = `/keys?prefix=${encodeURIComponent(prefix)}&after=${encodeURIComponent(next ?? '')}`
+  const { keys, next, problem } = list
   return (
-    <Panel title="All keys" note="in byte order">
-      <form class="row" method="get" action="/keys">
-        <label class="grow">
-          Prefix
-          <input name="prefix" value={prefix} spellcheck={false} autocomplete="off" />
-        </label>
-        <button type="submit">List</button>
-      </form>
+    <Panel title="All keys" note={list.reverse ? 'in reverse byte order' : 'in byte order'}>
+      <ListForm list={list} />
+      {list.delimiter === '' || list.prefix === list.root ? null : <Parents list={list} />}
       {problem === null ? null : <p class="dim">{visible(problem)}</p>}
       {problem === null && keys.length === 0 ? <p class="dim">No keys found.</p> : null}
       {keys.length === 0 ? null : (
         <Table label="Keys" head={['Key', ['Version', 'num'], ['Expires in', 'num']]}>
-          {keys.map(({ key, version, ttlMs }) => (
+          {keys.map(({ key, version, ttlMs, isFolder }) => (
             <tr>
               <td class="wrap">
-                <a href={keyUrl(key)}>
+                <a href={isFolder ? listUrl(list, key) : keyUrl(key)}>
                   <code class="key">{visible(cut(key, 200))}</code>
                 </a>
+                {isFolder ? <span class="dim"> folder</span> : null}
               </td>
-              <td class="num">{version}</td>
+              <td class="num">{isFolder ? '' : version}</td>
               <td class="num">{ttlMs === null ? '' : seconds(ttlMs / 1000)}</td>
             </tr>
           ))}
         </Table>
       )}
-      {next === null ? null : <a href={more}>Next page</a>}
+      {next === null ? null : <a href={listUrl(list, list.prefix, next)}>Next page</a>}
     </Panel>
   )
+}
+
+function ListForm({ list }: { readonly list: KeyList }) {
+  return (
+    <form class="row" method="get" action="/keys">
+      <label class="grow">
+        Prefix
+        <input name="prefix" value={list.prefix} spellcheck={false} autocomplete="off" />
+      </label>
+      <label>
+        Folder delimiter
+        <input
+          name="delimiter"
+          value={list.delimiter}
+          placeholder="such as /"
+          size={10}
+          spellcheck={false}
+        />
+      </label>
+      <label>
+        Order
+        <select name="reverse">
+          <option value="false">ascending</option>
+          <option value="true" selected={list.reverse}>
+            descending
+          </option>
+        </select>
+      </label>
+      <button type="submit">List</button>
+    </form>
+  )
+}
+
+/** Links to the folders on the way from the token's prefix to the list's. */
+function Parents({ list }: { readonly list: KeyList }) {
+  const { root, prefix, delimiter } = list
+  const below = prefix.startsWith(root) ? prefix.slice(root.length) : ''
+  const names = below
+    .split(delimiter, PARENTS_MAX + 1)
+    .slice(0, -1)
+    .map(name => name + delimiter)
+  return (
+    <p>
+      <a href={listUrl(list, root)}>Top</a>
+      {names.map((name, depth) => (
+        <>
+          {' › '}
+          <a href={listUrl(list, root + names.slice(0, depth + 1).join(''))}>
+            <code class="key">{visible(cut(name, 40))}</code>
+          </a>
+        </>
+      ))}
+    </p>
+  )
+}
+
+function listUrl({ delimiter, reverse }: ListView, prefix: string, after = ''): string {
+  const rest = queryOf({ after, delimiter, ...(reverse && { reverse }) })
+  return `/keys?prefix=${encodeURIComponent(prefix)}&${rest}`
 }
