@@ -39,13 +39,19 @@ export async function atomic(
   const own = ops.flatMap(({ key, version }) => (version === undefined ? [] : [{ key, version }]))
   const result = await session.clerk.atomic([...checks, ...own], ops.map(operationOf), { results })
   if (result.isDone) {
-    show(session, result, ['done', ...(result.results ?? []).map(resultLine)].join('\n'))
+    const json = { ...result, results: result.results?.map(resultJson) }
+    show(session, json, ['done', ...(result.results ?? []).map(resultLine)].join('\n'))
     return CODE.ok
   }
   const { key, version } = result
   const is = version === 0 ? 'is absent' : `has version ${version}`
   show(session, result, `nothing was changed: ${escaped(key)} ${is}`)
   return CODE.notMet
+}
+
+/** A result as the HTTP API has it, with the TTL in seconds. */
+function resultJson({ ttlMs, ...result }: OperationResult): object {
+  return ttlMs === undefined ? result : { ...result, ttl: ttlMs / 1000 }
 }
 
 function resultLine({ key, version, sum, existed }: OperationResult): string {
@@ -104,7 +110,7 @@ function operationOf(
   const where = `op ${index + 1}`
   if (ttl !== undefined && (rest.op === 'delete' || typeof ttl !== 'number' || 'ttlMs' in rest)) {
     throw new UsageError(
-      `${where}: "ttl" must be a number of seconds, and applies only to put and add`,
+      `${where}: "ttl" must be a number of seconds, and applies only to put, touch and add`,
     )
   }
   if ('condition' in rest) throw new UsageError(`${where}: a condition is "version" or "ifPresent"`)

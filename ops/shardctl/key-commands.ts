@@ -80,9 +80,12 @@ function addCoordinationCommands(program: Command, run: Run): void {
 function addListCommands(program: Command, run: Run): void {
   withRange(program.command('list [prefix]'))
     .description('list keys in byte order, optionally by prefix')
+    .option('--reverse', 'list from the highest key down')
+    .option('--delimiter <text>', 'list keys that contain this text after the prefix as folders')
+    .option('--limit <n>', 'print at most this many keys and folders')
     .option('--count', 'print only the number of keys')
     .action(
-      run((session, prefix: string | undefined, flags: lists.RangeFlags & { count?: boolean }) =>
+      run((session, prefix: string | undefined, flags: lists.ListFlags) =>
         lists.list(session, prefix, flags),
       ),
     )

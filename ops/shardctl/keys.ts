@@ -60,8 +60,9 @@ export async function add(
   flags: WriteFlags,
 ): Promise<number> {
   const by = amount === undefined ? 1 : wholeNumber(amount, 'AMOUNT', Number.MIN_SAFE_INTEGER)
-  const { value, version } = await session.clerk.add(key, by, optionsOf(flags))
-  show(session, { key, version, value }, String(value))
+  const { value, version, ttlMs } = await session.clerk.add(key, by, optionsOf(flags))
+  const ttl = ttlMs === undefined ? undefined : ttlMs / 1000
+  show(session, { key, version, value, ttl }, String(value))
   return CODE.ok
 }
 

@@ -4,7 +4,7 @@ import type { ListedKey } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
 import { reserveOutput, syncOutput, writeOutput } from '../../server/process/standard-output.ts'
 import { jsonValue } from './keys.ts'
-import { CODE, type Session, say, show } from './session.ts'
+import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 /** A key range: `from` is inclusive, `to` exclusive. */
 export type RangeFlags = {
@@ -13,22 +13,31 @@ export type RangeFlags = {
   readonly skipLost?: boolean
 }
 
+export type ListFlags = RangeFlags & {
+  readonly count?: boolean
+  readonly reverse?: boolean
+  readonly delimiter?: string
+  readonly limit?: string
+}
+
 /** Output is buffered up to this size: one write per line would dominate the run time. */
 const OUTPUT_CHARS = 16 * 1024
 
 export async function list(
   session: Session,
   prefix: string | undefined,
-  { count: isCounted, ...range }: RangeFlags & { readonly count?: boolean },
+  { count: isCounted, limit, ...range }: ListFlags,
 ): Promise<number> {
   const options = { prefix: prefix ?? '', ...range }
   if (isCounted === true) {
+    if (limit !== undefined) throw new UsageError('--count and --limit exclude each other')
     const count = await session.clerk.count(options)
     show(session, { count }, String(count))
     return CODE.ok
   }
-  await print(session.clerk.list(options), ({ key, version }) => {
-    if (session.isJson) return JSON.stringify({ key, version })
+  const limited = limit === undefined ? {} : { limit: wholeNumber(limit, '--limit') }
+  await print(session.clerk.list({ ...options, ...limited }), ({ key, version, isFolder }) => {
+    if (session.isJson) return JSON.stringify({ key, version, isFolder })
     // A key must not inject control sequences into a terminal.
     return process.stdout.isTTY ? escaped(key) : key
   })

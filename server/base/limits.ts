@@ -41,6 +41,8 @@ export const BATCH_REQUEST_BYTES_MAX = 8 * 1024 * 1024
 export const GETS_BYTES_MAX = 8 * 1024 * 1024
 /** Keys in one page of a list. */
 export const LIST_KEYS_MAX = 1_000
+/** Keys that one request deletes by prefix. Its response says where the next one goes on. */
+export const DELETE_KEYS_MAX = 10_000
 /** Bytes that one group returns per page. The last value may exceed it. */
 export const LIST_BYTES_MAX = 1024 * 1024
 /**

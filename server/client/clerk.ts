@@ -26,6 +26,7 @@ import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
 import { type AccessOptions, accessOf } from './client-access.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
+import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
 import {
   type CountOptions,
   countKeys,
@@ -43,7 +44,15 @@ import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
-import { type Entry, entryOf, keyExisted, versionOf, writtenOf } from './unwrap-result.ts'
+import {
+  type Counter,
+  counterOf,
+  type Entry,
+  entryOf,
+  keyExisted,
+  versionOf,
+  writtenOf,
+} from './unwrap-result.ts'
 import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
 
 export { nodesOf, placesOf } from '../shardmaster/config.ts'
@@ -57,6 +66,7 @@ export type {
   Transaction,
 } from './atomic.ts'
 export type { ConfigView, PlanView } from './config-decode.ts'
+export { type DeletePrefixOptions, PartialDeleteError } from './delete-prefix.ts'
 export type { CountOptions, ListedKey, ListOptions } from './list.ts'
 export type { Lock, LockOptions } from './lock.ts'
 export type { Operation, Result, WriteCondition } from './operation.ts'
@@ -67,7 +77,7 @@ export {
   ShardmasterClient,
   type ShardmasterClientOptions,
 } from './shardmaster-client.ts'
-export type { Entry } from './unwrap-result.ts'
+export type { Counter, Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
 export type ClerkOptions = AccessOptions & {
@@ -175,6 +185,15 @@ export class Clerk {
   }
 
   /**
+   * Deletes all keys with a prefix, which must not be empty, and resolves to their number. It is
+   * not atomic: keys written meanwhile may remain, and after a `PartialDeleteError` another call
+   * deletes the rest. `timeoutMs` applies to each page and batch.
+   */
+  deletePrefix(prefix: string, options: DeletePrefixOptions = NO_OPTIONS): Promise<number> {
+    return deletePrefix(this, prefix, options)
+  }
+
+  /**
    * Sets a key to expire `ttlMs` from now, keeping its value and version. Resolves to whether the
    * key exists.
    */
@@ -183,22 +202,11 @@ export class Clerk {
   }
 
   /**
-   * Atomically adds `amount` to an integer counter, and resolves to the new value. An absent key
-   * counts as 0.
+   * Atomically adds `amount` to an integer counter, and resolves to the new value and its
+   * remaining TTL. An absent key counts as 0.
    */
-  add(
-    key: string,
-    amount = 1,
-    options: AddOptions = NO_OPTIONS,
-  ): Promise<{ readonly value: number; readonly version: number }> {
-    return this.run(
-      () => operationOf({ op: 'add', key, amount }, options),
-      options,
-      result => {
-        const version = versionOf(result)
-        return { value: result.type === 'value' ? Number(result.value.toString()) : 0, version }
-      },
-    )
+  add(key: string, amount = 1, options: AddOptions = NO_OPTIONS): Promise<Counter> {
+    return this.run(() => operationOf({ op: 'add', key, amount }, options), options, counterOf)
   }
 
   /**

@@ -65,7 +65,7 @@ export type Result =
       readonly type: 'value'
       readonly value: Buffer
       readonly version: number
-      /** Remaining TTL, for a get of a key that expires. */
+      /** Remaining TTL, for a get or add of a key that expires. */
       readonly ttlMs?: number
     }
   | { readonly type: 'written'; readonly version: number }
@@ -174,7 +174,8 @@ export function singleAnswer(operation: Operation, answer: HttpAnswer): KvAnswer
     const version = parseVersion(headers.etag) ?? (operation.op === 'delete' ? 0 : null)
     if (version === null) return { type: 'notUnderstood' }
     const ttl = headers['shardglass-ttl']
-    if (ttl === undefined || operation.op !== 'get') return resultOf(operation, version, body)
+    if (ttl === undefined || (operation.op !== 'get' && operation.op !== 'add'))
+      return resultOf(operation, version, body)
     return { type: 'value', value: body, version, ttlMs: Math.round(Number(ttl) * 1000) }
   }
   return refusalOf(status, readProblem(status, body), parseVersion(headers.etag))

@@ -17,6 +17,20 @@ export function entryOf(result: Result): Entry | null {
   return ttlMs === undefined ? { value, version } : { value, version, ttlMs }
 }
 
+/** A counter after an add. */
+export type Counter = {
+  readonly value: number
+  readonly version: number
+  /** Remaining TTL; absent if the counter does not expire. */
+  readonly ttlMs?: number
+}
+
+export function counterOf(result: Result): Counter {
+  const version = versionOf(result)
+  const entry = entryOf(result)
+  return entry === null ? { value: 0, version } : { ...entry, value: Number(String(entry.value)) }
+}
+
 export function writtenOf(result: Result): { readonly version: number } {
   return { version: versionOf(result) }
 }

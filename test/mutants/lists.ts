@@ -35,14 +35,14 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'import-holds-a-thousand-large-values',
-    file: 'ops/shardctl/batches.ts',
+    file: 'server/client/batches.ts',
     find: ' || this.waitingBytes >= BATCH_BYTES',
     replace: '',
-    by: { file: 'test/ops/shardctl/batches.test.ts', test: 'few large ones' },
+    by: { file: 'test/server/client/batches.test.ts', test: 'few large ones' },
   },
   {
     name: 'deletion-ends-after-one-turn',
-    file: 'ops/shardctl/delete-prefix.ts',
+    file: 'server/client/delete-prefix.ts',
     find: 'left = unfinished',
     replace: 'left = []',
     by: { file: 'test/ops/shardctl/delete.test.ts', test: 'many keys are deleted shard' },

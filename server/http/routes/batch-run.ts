@@ -55,6 +55,8 @@ export class BatchRun {
   isReplayed = false
   /** The operations' problem codes, in order of completion; undefined: ok. */
   readonly codes = new Set<ProblemCode | undefined>()
+  /** The problems of the operations that failed, in order of completion. */
+  readonly problems: Problem[] = []
   readonly trace = new BatchTrace()
   private readonly options: KvRoutesOptions
   private readonly settings: BatchSettings
@@ -221,6 +223,7 @@ export class BatchRun {
       this.results[index] = opResult
       return false
     }
+    this.problems.push(opResult)
     const status = statusOf(opResult)
     if (status >= 500 || status === 421)
       this.trace.unserved ??= { key: op.key, code: opResult.code }

@@ -212,6 +212,7 @@ export function kvResponse(
   }
   const etag = `"${version}"`
   headers.push('ETag', etag)
+  if (ttlMs !== undefined) headers.push('Shardglass-TTL', String(ttlMs / 1000))
   if (request.type === 'write') {
     if (OPERATIONS[request.write.op].returns === 'nothing')
       return { status: 204, common, headers, body: null, slot, group }
@@ -220,7 +221,6 @@ export function kvResponse(
   if (staleMicros !== undefined) {
     headers.push('Shardglass-Stale-Ms', String(Math.ceil(staleMicros / 1000)))
   }
-  if (ttlMs !== undefined) headers.push('Shardglass-TTL', String(ttlMs / 1000))
   const response = { status: 200, common: withValue, headers, body: value }
   const other = { type: 'conditionFailed', version, slot } as const
   const conditional = conditionalRead(exchange, response, etag)

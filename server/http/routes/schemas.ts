@@ -94,9 +94,10 @@ const OPERATION_RESULT = object(
     key: text,
     version: { ...natural, description: 'the new version; 0 after a delete' },
     sum: { type: 'integer', description: 'of an add' },
+    ttl: RESULT.ttl,
     existed: { type: 'boolean', description: 'of a delete' },
   },
-  ['sum', 'existed'],
+  ['sum', 'ttl', 'existed'],
 )
 
 const DEFRAG = object(
@@ -192,12 +193,25 @@ export const SHARDKV_SCHEMAS = {
   Keys: object({
     keys: {
       type: 'array',
-      items: object({ key: text, version: natural, value: RESULT.value, ttl: RESULT.ttl }, [
-        'value',
-        'ttl',
-      ]),
+      items: object(
+        {
+          key: text,
+          version: natural,
+          value: RESULT.value,
+          ttl: RESULT.ttl,
+          isFolder: { const: true, description: 'a folder, whose version is 0' },
+        },
+        ['isFolder', 'value', 'ttl'],
+      ),
     },
     next: { type: ['string', 'null'], description: 'for after=; null: there are no more' },
+  }),
+  Deleted: object({
+    deleted: natural,
+    next: {
+      type: ['string', 'null'],
+      description: 'pass as after= to delete the rest; null: complete',
+    },
   }),
   Count: object({
     count: natural,

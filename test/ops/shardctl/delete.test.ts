@@ -4,9 +4,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { deleteKeys } from '../../../ops/shardctl/delete-prefix.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
-import type { ListOptions } from '../../../server/client/clerk.ts'
+import { Clerk, type ListOptions, ShardglassError } from '../../../server/client/clerk.ts'
 
 const test = suite('shardctl del --prefix')
+const { deletePrefix } = Clerk.prototype
 
 test('many keys are deleted shard by shard, a few of each in turn', async () => {
   const keys = Array.from({ length: 1_000 }, (_, index) => String(1_000 + index))
@@ -21,7 +22,7 @@ test('many keys are deleted shard by shard, a few of each in turn', async () => 
     deleted.push(...operations.map(({ key }) => key))
     return []
   }
-  const clerk = { list, batch, config: async () => ({ shards: [1, 1] }) }
+  const clerk = { deletePrefix, list, batch, config: async () => ({ shards: [1, 1] }) }
   await deleteKeys({ clerk } as unknown as Session, '1', { yes: true, fast: true })
   assert.equal(deleted.sort(), keys)
   assert.equal(turns, [undefined, 0, 1, 0, 1, 0, 1])
@@ -30,9 +31,9 @@ test('many keys are deleted shard by shard, a few of each in turn', async () => 
 test('an interrupted delete says how many keys are gone', async () => {
   async function* list() {
     for (let index = 0; index < 250; index++) yield { key: `many/${index}` }
-    throw new Error('no next page')
+    throw new ShardglassError({ code: 'timeout', detail: 'no next page', outcome: 'not_applied' })
   }
-  const clerk = { list, batch: async () => [], config: async () => null }
+  const clerk = { deletePrefix, list, batch: async () => [], config: async () => null }
   const session = { clerk, isJson: true } as unknown as Session
   const { write } = process.stderr
   let said = ''
@@ -45,7 +46,7 @@ test('an interrupted delete says how many keys are gone', async () => {
   assert.is(code, CODE.unavailable)
   const { outcome, detail } = JSON.parse(said)
   assert.is(outcome, 'unknown')
-  assert.match(detail, /^no next page; at least 200 keys are deleted/)
+  assert.match(detail, /^timeout: no next page; at least 200 keys are deleted/)
 })
 
 test('a delete that is refused from its first key reports only the reason', async () => {
@@ -53,7 +54,12 @@ test('a delete that is refused from its first key reports only the reason', asyn
     yield { key: 'many/0' }
   }
   const error = Object.assign(new Error('no writer'), { outcome: 'not_applied' })
-  const clerk = { list, batch: async () => [{ type: 'failed', error }], config: async () => null }
+  const clerk = {
+    deletePrefix,
+    list,
+    batch: async () => [{ type: 'failed', error }],
+    config: async () => null,
+  }
   const session = { clerk } as unknown as Session
   assert.is(await deleteKeys(session, 'many/', { yes: true }).catch(String), 'Error: no writer')
 })

@@ -30,6 +30,7 @@ const CLERK_CALLS = {
   get: (clerk, options) => clerk.get('k', options),
   put: (clerk, options) => clerk.put('k', 'v', options),
   delete: (clerk, options) => clerk.delete('k', options),
+  deletePrefix: (clerk, options) => clerk.deletePrefix('k', options),
   touch: (clerk, options) => clerk.touch('k', 1_000, options),
   add: (clerk, options) => clerk.add('k', 1, options),
   putHash: (clerk, options) => clerk.putHash('k', 'v', options),

@@ -2,7 +2,7 @@
 // waits for any batch in flight that has the same key.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Clerk, Operation } from '../../server/client/clerk.ts'
+import type { Clerk, Operation } from './clerk.ts'
 
 const BATCH_OPS = 1_000
 /** A batch is also full once its values have this size, since 1,000 values could be a gigabyte. */
@@ -21,6 +21,8 @@ type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, 
 export class Batches {
   /** Operations completed so far. */
   done = 0
+  /** Those of them that found no key. */
+  absent = 0
   /** The number of batches that were sent and not entirely rejected. */
   private effective = 0
   private readonly clerk: Pick<Clerk, 'batch'>
@@ -83,6 +85,11 @@ export class Batches {
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
 
+  /** Waits for the batches in flight, whatever their outcome, and sends no more. */
+  async abandon(): Promise<void> {
+    await Promise.allSettled(this.completions)
+  }
+
   /** Executes one batch. Rejects if any of its operations failed. */
   private async run(operations: readonly Operation[]): Promise<void> {
     this.effective += 1
@@ -92,6 +99,8 @@ export class Batches {
     if (rejections.length === operations.length) this.effective -= 1
     const error = errors.find(({ outcome }) => outcome === 'unknown') ?? errors[0]
     if (error !== undefined) throw error
+    this.done += operations.length
+    this.absent += results.filter(({ type }) => type === 'noSuchKey').length
   }
 
   private send(): void {
@@ -99,7 +108,6 @@ export class Batches {
     this.waiting = new Map()
     this.waitingBytes = 0
     const ended = this.run([...keys.values()]).then(() => {
-      this.done += keys.size
       this.inFlight = this.inFlight.filter(sent => sent.ended !== ended)
     })
     ended.catch(() => undefined) // the next `add` or `end` reports the error

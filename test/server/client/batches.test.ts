@@ -3,10 +3,10 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Batches } from '../../../ops/shardctl/batches.ts'
+import { Batches } from '../../../server/client/batches.ts'
 import type { Operation } from '../../../server/client/clerk.ts'
 
-const test = suite('batches of shardctl')
+const test = suite('pipelined batches')
 const MEGABYTE = 'v'.repeat(1024 * 1024)
 
 /** Runs them where a batch takes the longer the more it has. */
