@@ -101,6 +101,13 @@ export type Rules = {
   readonly touchesInTransactions: boolean
   /** The result of an add in a transaction includes the counter's remaining TTL. */
   readonly resultsHaveTtl: boolean
+  /**
+   * A transaction's failed check is reported even while its other keys are locked, and a waiting
+   * transaction is woken instead of retried (shardkv/atomic/lock-queue.ts).
+   */
+  readonly wakesWaiters: boolean
+  /** A touch does not wait for a transaction that only checks its key. */
+  readonly touchPassesChecks: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
   /** Beyond this many retired machines, the registry forgets the oldest. */
@@ -149,6 +156,8 @@ const VERSION_0 = {
   marksReplays: false,
   touchesInTransactions: false,
   resultsHaveTtl: false,
+  wakesWaiters: false,
+  touchPassesChecks: false,
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
@@ -195,6 +204,8 @@ const VERSION_4 = {
   marksReplays: true,
   touchesInTransactions: true,
   resultsHaveTtl: true,
+  wakesWaiters: true,
+  touchPassesChecks: true,
   machinesMax: 1_000,
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,

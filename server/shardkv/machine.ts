@@ -132,11 +132,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.runner = new TaskRunner(state, this.applier, held)
+    this.lockWaits = new LockWaits(held)
+    this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)
     this.tasks = new TaskDispatcher(state, this.runner)
     const transactions = new Transactions({ state, held, tasks: this.tasks })
     this.transactions = transactions
-    this.lockWaits = new LockWaits(held)
     this.requests = new Requests({
       ...{ state, sessions, loads, feeds, configs, source, held, transactions },
       waits: this.lockWaits,
@@ -409,6 +409,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return this.tasks.onTask(from, message.task, context)
       case 'taskDone':
         if (isLeader) this.tasks.onDone(from, message, context)
+        return
+      case 'renewWaits':
+        return this.tasks.onRenew(from, message.names, context)
+      case 'waitsRenewed':
+        if (isLeader) this.tasks.onRenewed(message, context)
         return
       case 'configs':
         if (!isLeader) return

@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
-import type { Lock, LockTable } from './atomic/lock-table.ts'
+import { blocksWrite, type Lock, type LockTable } from './atomic/lock-table.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'
@@ -175,8 +175,18 @@ export class Requests {
    * is proposed when the locks are released, ahead of the next transaction, and is checked again
    * when it is applied.
    */
-  private waitsForLocks(id: number, request: WritingRequest, context: Context): boolean {
+  private waitsForLocks(
+    id: number,
+    request: WritingRequest,
+    context: Context,
+    isFirst = true,
+  ): boolean {
     const resume = (later: Context) => {
+      // The next transaction may have been proposed together with the release, before this write
+      // arrived. No further one can be, so one more wait is enough.
+      const isReleased = !locks.some(lock => this.dependencies.held.has(lock, later.store))
+      const mayWait = isFirst && isReleased && later.isLeader && later.rules.current.wakesWaiters
+      if (mayWait && this.waitsForLocks(id, request, later, false)) return
       const taken = this.propose(id, request, later)
       if (taken === 'taken') return
       later.reply(id, taken === 'overloaded' ? { type: taken } : notLeader(later))
@@ -186,12 +196,13 @@ export class Requests {
     return this.dependencies.waits.add({ waiter: 'write', locks, isBatch, resume }, context)
   }
 
-  private locksOn(request: WritingRequest, { store }: Context): readonly Lock[] {
+  private locksOn(request: WritingRequest, { store, rules }: Context): readonly Lock[] {
     const { state, held } = this.dependencies
-    return (request.type === 'writes' ? request.writes : [request]).flatMap(({ key }) => {
+    return (request.type === 'writes' ? request.writes : [request]).flatMap(({ key, write }) => {
       const shard = state.shardOfKey(key)
       if (shard === null || !isServed(state.shard(shard))) return []
-      return held.of(shard, key, store) ?? []
+      const lock = held.of(shard, key, store)
+      return lock !== null && blocksWrite(lock, write.op, rules.current) ? lock : []
     })
   }
 

@@ -223,6 +223,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'shardsLocated':
       case 'task':
       case 'taskDone':
+      case 'renewWaits':
+      case 'waitsRenewed':
         return // meant for a shardkv group
       default:
         message satisfies LowerLayerMessage

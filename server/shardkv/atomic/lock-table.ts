@@ -2,8 +2,10 @@
 // finds no lock.
 
 import type { ByteString } from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { lockRange, relativeKey } from '../keyspace.ts'
+import type { Write } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { decodeLock, type StoredLock } from './task.ts'
@@ -26,6 +28,14 @@ export function blocksRead({ item, slot }: Lock, asOf: number): boolean {
   return item.write !== null && slot <= asOf
 }
 
+/**
+ * Whether a write of a single key must wait. A touch passes a check, which depends only on the key's
+ * version. So the holder of a lease can renew it while a transaction that it guards is in doubt.
+ */
+export function blocksWrite({ item }: Lock, op: Write['op'], rules: Rules): boolean {
+  return !(rules.touchPassesChecks && op === 'touch' && item.write === null)
+}
+
 /** One shard's locks. `installed` is the configuration in which the shard last arrived here. */
 type ShardLocks = { readonly installed: number; readonly keys: Map<ByteString, Lock> }
 type Ranges = Pick<StoreReader, 'range'>
@@ -33,6 +43,8 @@ type Ranges = Pick<StoreReader, 'range'>
 const NONE: ReadonlyMap<ByteString, Lock> = new Map()
 
 export class LockTable {
+  /** Called with the key of each lock that is released. */
+  onReleased: (key: ByteString) => void = () => undefined
   private readonly state: GroupState
   /** The locks of each shard, loaded on first use and valid until the shard is installed again. */
   private readonly shards = new Map<number, ShardLocks>()
@@ -66,6 +78,7 @@ export class LockTable {
 
   remove(shard: number, key: ByteString, store: Ranges): void {
     this.locksOf(shard, store).delete(key)
+    this.onReleased(key)
   }
 
   private locksOf(shard: number, store: Ranges): Map<ByteString, Lock> {

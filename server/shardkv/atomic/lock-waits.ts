@@ -28,6 +28,7 @@ export class LockWaits {
   private readonly waiting = new Set<Waiting>()
   /** When a request first met the lock, µs. */
   private readonly metAt = new WeakMap<Lock, number>()
+  private readonly delayingWrites = new WeakSet<Lock>()
 
   constructor(held: LockTable) {
     this.held = held
@@ -47,8 +48,14 @@ export class LockWaits {
     const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000
     const locks = wait.isBatch ? wait.locks.filter(isRecent) : wait.locks
     if (locks.length === 0 || this.waiting.size >= LOCK_WAITS_MAX) return false
+    if (wait.waiter === 'write') for (const lock of locks) this.delayingWrites.add(lock)
     this.waiting.add({ ...wait, locks, since: micros, until: micros + LOCK_WAIT_MS * 1000 })
     return true
+  }
+
+  /** Whether a write has had to wait for the lock. */
+  hasDelayedWrite(lock: Lock): boolean {
+    return this.delayingWrites.has(lock)
   }
 
   tick(context: Context): void {

@@ -113,7 +113,10 @@ export class Prepare {
   }
 
   private lock(round: Round, context: Context): void {
-    const tasks = round.parts.map((part): AnyTask => ({ type: 'hold', txn: this.txn, ...part }))
+    const tasks = round.parts.map((part, index): AnyTask => {
+      const hasLocks = context.rules.current.wakesWaiters && this.locked + index > 0
+      return { type: 'hold', txn: this.txn, ...part, ...(hasLocks && { hasLocks }) }
+    })
     for (const task of tasks) this.pending.add(task)
     for (const task of tasks) {
       if (!this.pending.has(task)) return // a local shard has refused at once

@@ -111,6 +111,8 @@ export class TaskApplier {
     switch (task.type) {
       case 'hold':
         return this.hold(task, applying, context)
+      case 'precheck':
+        return this.precheck(task, applying, context)
       case 'decide':
         return this.decide(task, applying, context)
       case 'finish':
@@ -140,7 +142,10 @@ export class TaskApplier {
     if (known.type === 'repeated') return { type: 'held' }
     if (known.type !== 'new') return refused(known.type)
     const { transaction } = applying
-    if (this.isBusy(txn, items, transaction)) return BUSY
+    if (this.isBusy(txn, items, transaction)) {
+      const reply = this.earlyFailure(items, applying, context)
+      return reply === null ? BUSY : { type: 'failed', reply }
+    }
     const { held } = this.dependencies
     const isHeld = items.some(({ key }) => held.of(shard, key, transaction) !== null)
     if (isHeld) return { type: 'held' }
@@ -152,6 +157,42 @@ export class TaskApplier {
     }
     emit({ type: 'atomicHeld' }, { txn, shard }, applying, context)
     return { type: 'held' }
+  }
+
+  /** Aborts on the coordinator if a check fails. Otherwise changes nothing. */
+  private precheck(
+    { txn, shard, items }: TaskOf<'precheck'>,
+    applying: Applying,
+    context: EventContext,
+  ): TaskResult {
+    if (!items.every(({ key }) => this.isServed(this.shardOf(key)))) return ELSEWHERE
+    // A retry's checks fail on the transaction's own writes. `decide` finds the first outcome.
+    const isNew = this.lookUp(shard, txn, applying).type === 'new'
+    const failure = isNew ? this.earlyFailure(items, applying, context) : null
+    if (isNew && failure === null) return BUSY
+    // Only a transaction with participants has a precheck, and the abort is reported as such.
+    const abort = { type: 'decide', txn, shard, items: [], others: [shard], failure } as const
+    return this.decide(abort, applying, context)
+  }
+
+  /**
+   * The first failed condition that can be told without the items' locks. Keys that are locked for a
+   * write are left out, because that write may have been acknowledged already.
+   */
+  private earlyFailure(
+    items: readonly Item[],
+    applying: Applying,
+    context: EventContext,
+  ): RunReply | null {
+    if (!applying.applied.rules.wakesWaiters) return null
+    const { transaction } = applying
+    const failed = items.find(({ key, condition }) => {
+      const shard = this.shardOf(key)
+      const lock = this.dependencies.held.of(shard, key, transaction)
+      if (lock !== null && lock.item.write !== null) return false
+      return !isMet(condition, this.valueOf(shard, key, transaction))
+    })
+    return failed === undefined ? null : this.check([failed], applying, context)
   }
 
   /** Commits or aborts on the coordinator, and stores the decision for the participants. */
@@ -169,11 +210,12 @@ export class TaskApplier {
     }
     if (known.type !== 'new') return refused(known.type)
     const own = [...new Set(items.map(({ key }) => this.shardOf(key)))]
-    if (failure === null) {
-      if (!own.every(shard => this.isServed(shard))) return ELSEWHERE
-      if (this.isBusy(txn, items, transaction)) return BUSY
-    }
-    const reason = failure ?? this.check(items, applying, context)
+    if (failure === null && !own.every(shard => this.isServed(shard))) return ELSEWHERE
+    const isBusy = failure === null && this.isBusy(txn, items, transaction)
+    const reason = isBusy
+      ? this.earlyFailure(items, applying, context)
+      : (failure ?? this.check(items, applying, context))
+    if (isBusy && reason === null) return BUSY
     if (reason !== null) {
       const reply = { ...reason, slot }
       this.remember(txn.home, txn, reply, applying)

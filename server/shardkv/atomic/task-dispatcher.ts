@@ -1,22 +1,27 @@
 // Sends each transaction task (task.ts) to the group that serves its shard, which may be this one,
 // and retries until the task has a result. Also receives the tasks of other groups, and passes them
 // to task-runner.ts. The dispatcher runs on the leader, and its state is lost with the leadership.
+//
+// A task that is `queued` for a lock is not sent again: its result arrives when its turn has come.
+// Meanwhile one message for each group renews all waits by name, which also finds the tasks whose
+// result or place in the queue was lost.
 
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
+import { WAITER_MICROS } from './lock-queue.ts'
 import type { AtomicMessage } from './messages.ts'
 import { type AnyTask, nameOf, type TaskResult, type Txn } from './task.ts'
-import type { TaskRunner } from './task-runner.ts'
+import type { Renewal, TaskRunner } from './task-runner.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Done = (result: TaskResult, context: Context) => void
 
 /** When to give a task up with the result `busy`, µs. Without deadlines it is retried forever. */
 export type Deadlines = {
-  /** Give up at the first `busy` response after this time. */
+  /** Give up at the first `busy` or `queued` response after this time. */
   readonly waitsUntil?: number
   /** Give up at this time, even without a response. */
   readonly expiresAt?: number
@@ -39,17 +44,25 @@ type PendingTask = Required<Deadlines> & {
   redirects: number
   /** The delay before the next retry after `busy`, µs. */
   pause: number
+  /** The group that last responded; this group for a local task. */
+  responder: number
+  /** The task waits in the responder's lock queue. */
+  isQueued: boolean
   /** When to send the task again, µs; Infinity while it is in this group's log. */
   nextAt: number
 }
 
 const BUSY: TaskResult = { type: 'busy' }
+const QUEUED: TaskResult = { type: 'queued' }
+const RESERVED: TaskResult = { type: 'reserved' }
 const NEVER = Number.POSITIVE_INFINITY
 const MS = 1000
 /** The first retry delay after `busy`: about the time for which a lock is usually held. */
 const BUSY_MICROS = 4 * MS
 /** The delay doubles up to this limit, so that many waiters for one key retry less often. */
 const BUSY_MICROS_MAX = 32 * MS
+/** How often waits are renewed. Several renewals can be lost before a wait lapses. */
+const RENEW_MICROS = 100 * MS
 const ELSEWHERE_MICROS = 20 * MS
 const TIMEOUT_MICROS = 100 * MS
 const TIMEOUT_MICROS_MAX = 800 * MS
@@ -72,6 +85,7 @@ export class TaskDispatcher {
   /** Shards whose last task was run by their previous owner. */
   private readonly atSource = new Set<number>()
   private wake = Number.POSITIVE_INFINITY
+  private renewAt = NEVER
 
   constructor(state: GroupState, runner: TaskRunner) {
     this.state = state
@@ -82,17 +96,18 @@ export class TaskDispatcher {
     this.pendingTasks.clear()
     this.progressAt.clear()
     this.runner.clear()
+    this.renewAt = NEVER
     this.wake = Number.POSITIVE_INFINITY
   }
 
   wakeAt(): number {
-    return this.wake
+    return this.runner.needsWake ? 0 : Math.min(this.wake, this.renewAt)
   }
 
   /**
    * Submits a task. `done` is called once, unless the leadership ends first or the same task is
    * already pending. A `decide` whose shards are no longer all served together ends with
-   * `elsewhere`.
+   * `elsewhere`. A `precheck` reports `reserved` without ending, and is never retried.
    */
   submit(task: AnyTask, done: Done, context: Context, deadlines: Deadlines = {}): void {
     const name = nameOf(task)
@@ -108,6 +123,8 @@ export class TaskDispatcher {
       expiresAt,
       ...routing,
       ...pauses,
+      responder: this.state.gid,
+      isQueued: false,
       nextAt: 0,
     })
     this.send(name, context)
@@ -116,6 +133,7 @@ export class TaskDispatcher {
   /** Abandons the task without calling its `done`. */
   drop(task: AnyTask): void {
     this.pendingTasks.delete(nameOf(task))
+    if (task.type === 'precheck') this.runner.withdraw(task)
   }
 
   private send(name: string, context: Context): void {
@@ -123,9 +141,12 @@ export class TaskDispatcher {
     if (pending === undefined) return
     if (context.now.micros >= pending.expiresAt) return this.end(name, pending, BUSY, context)
     const { task } = pending
+    if (task.type === 'precheck' && pending.isQueued) return this.end(name, pending, BUSY, context)
+    pending.isQueued = false
     const refusal = this.state.refusal(task.shard, context.rules.current)
     if (refusal === null || refusal.type === 'shardLost')
       return this.runHere(name, pending, context)
+    if (task.type === 'precheck') return this.end(name, pending, BUSY, context)
     const known = refusal.type === 'wrongGroup' ? refusal.gid : null
     const gid = pending.gid ?? known
     const count = gid === null ? 0 : (this.state.servers.get(gid)?.length ?? 0)
@@ -166,6 +187,7 @@ export class TaskDispatcher {
 
   private runHere(name: string, pending: PendingTask, context: Context): void {
     pending.gid = null
+    pending.responder = this.state.gid
     pending.nextAt = Number.POSITIVE_INFINITY
     // At cluster versions without lock queues, only a retry finds a released key: do not back off.
     if (!context.rules.current.queuesLocks) pending.pause = BUSY_MICROS
@@ -221,6 +243,49 @@ export class TaskDispatcher {
     }
     const result = this.run(task, to, context)
     if (result !== null) respond(result)
+    this.wakeWaiters(context)
+  }
+
+  private wakeWaiters(context: Context): void {
+    while (this.runner.needsWake) {
+      for (const name of this.runner.wake(context)) this.onResult(name, RESERVED, context)
+    }
+  }
+
+  private renewWaits(context: Context): void {
+    const byGid = new Map<number, string[]>()
+    for (const [name, { isQueued, responder }] of this.pendingTasks) {
+      if (!isQueued) continue
+      const names = byGid.get(responder) ?? []
+      names.push(name)
+      byGid.set(responder, names)
+    }
+    this.renewAt = byGid.size === 0 ? NEVER : context.now.micros + RENEW_MICROS
+    for (const [gid, names] of byGid) {
+      const leader = { gid, replica: this.leaders.get(gid) ?? 0 }
+      if (gid === this.state.gid) this.onRenewed(this.runner.renew(names, context), context)
+      else context.send([leader], { type: 'renewWaits', names })
+    }
+  }
+
+  onRenew({ gid, replica }: Sender, names: readonly string[], context: Context): void {
+    const renewal = context.isLeader
+      ? this.runner.renew(names, context)
+      : { queued: [], lost: names }
+    context.send([{ gid, replica }], { type: 'waitsRenewed', ...renewal })
+  }
+
+  onRenewed({ queued, lost }: Renewal, context: Context): void {
+    const isQueued = (name: string) => this.pendingTasks.get(name)?.isQueued === true
+    for (const name of queued) if (isQueued(name)) this.onResult(name, QUEUED, context)
+    for (const name of lost) if (isQueued(name)) this.send(name, context)
+  }
+
+  /** Waits for the task's result. The task is sent again only if no renewal is confirmed in time. */
+  private awaitTurn(pending: PendingTask, context: Context): void {
+    pending.isQueued = true
+    this.renewAt = Math.min(this.renewAt, context.now.micros + RENEW_MICROS)
+    this.retryAfter(pending, WAITER_MICROS, context)
   }
 
   onDone(
@@ -249,6 +314,7 @@ export class TaskDispatcher {
     }
     this.leaders.set(from.gid, from.replica)
     pending.replica = -1
+    pending.responder = from.gid
     pending.timeout = TIMEOUT_MICROS
     this.onResult(name, result, context)
   }
@@ -256,11 +322,16 @@ export class TaskDispatcher {
   private onResult(name: string, result: TaskResult, context: Context): void {
     const pending = this.pendingTasks.get(name)
     if (pending === undefined) return
+    if (pending.task.type === 'precheck') return this.onPrechecked(name, pending, result, context)
+    pending.isQueued = false
     if (result.type !== 'elsewhere') this.noteProgress(pending.task, context)
     switch (result.type) {
+      case 'queued':
       case 'busy':
-        if (context.now.micros >= pending.waitsUntil)
-          return this.end(name, pending, result, context)
+        // The lock order forbids waiting for a shard while keys in a lower one are reserved.
+        this.runner.unreserve(pending.task.txn)
+        if (context.now.micros >= pending.waitsUntil) return this.end(name, pending, BUSY, context)
+        if (result.type === 'queued') return this.awaitTurn(pending, context)
         this.retryAfter(pending, pending.pause, context)
         pending.pause = Math.min(BUSY_MICROS_MAX, pending.pause * 2)
         return
@@ -271,6 +342,18 @@ export class TaskDispatcher {
       default:
         this.end(name, pending, result, context)
     }
+  }
+
+  private onPrechecked(
+    name: string,
+    pending: PendingTask,
+    result: TaskResult,
+    context: Context,
+  ): void {
+    const isWatched = result.type === 'queued' || result.type === 'reserved'
+    if (!isWatched) return this.end(name, pending, result, context)
+    this.awaitTurn(pending, context)
+    if (result.type === 'reserved') pending.done(result, context)
   }
 
   private nextGroup(pending: PendingTask, named: number | null): number | null {
@@ -300,6 +383,8 @@ export class TaskDispatcher {
   tick(context: Context): void {
     this.runner.tick(context)
     const { micros } = context.now
+    if (micros >= this.renewAt) this.renewWaits(context)
+    this.wakeWaiters(context)
     if (micros < this.wake) return
     this.wake = Number.POSITIVE_INFINITY
     for (const [name, { nextAt }] of this.pendingTasks) {

@@ -11,43 +11,68 @@ import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { LockQueue, type Waiter } from './lock-queue.ts'
+import { type Effects, Forecast } from './forecast.ts'
+import { LockQueue, type Turn, type Waiter } from './lock-queue.ts'
 import type { LockTable } from './lock-table.ts'
-import { type AnyTask, nameOf, type Task, type TaskResult } from './task.ts'
+import type { LockWaits } from './lock-waits.ts'
+import { type AnyTask, isSameTxn, nameOf, type Task, type TaskResult, type Txn } from './task.ts'
 import type { TaskApplier } from './task-applier.ts'
 import { TransactionWaits } from './transaction-waits.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Outcome = { readonly name: string; readonly task: Task; readonly result: TaskResult }
+type Proposal = Effects & {
+  /** The remote leaders that wait for the result. */
+  readonly requesters: Address[]
+}
 
+/** Which of a coordinator's waiting tasks still wait, and which it has to send again. */
+export type Renewal = { readonly queued: readonly string[]; readonly lost: readonly string[] }
+
+const QUEUED: TaskResult = { type: 'queued' }
+const RESERVED: TaskResult = { type: 'reserved' }
+const NO_EFFECTS: Effects = { releases: [], commits: [] }
 const BUSY: TaskResult = { type: 'busy' }
 const NONE: readonly Outcome[] = []
 
 export class TaskRunner {
   private readonly state: GroupState
   private readonly applier: TaskApplier
+  private readonly held: LockTable
+  private readonly forecast: Forecast
   private readonly queue: LockQueue
   private readonly waits = new TransactionWaits()
-  /** The proposed tasks by name, each with the remote leaders that wait for its result. */
-  private readonly proposed = new Map<string, Address[]>()
+  /** The proposed tasks by name. */
+  private readonly proposed = new Map<string, Proposal>()
+  /** The prechecks that were granted since the last `wake`. */
+  private reserved: string[] = []
   /** The results of the tasks that were applied since the last `onApplied`. */
   private outcomes: Outcome[] = []
 
-  constructor(state: GroupState, applier: TaskApplier, held: LockTable) {
+  constructor(state: GroupState, applier: TaskApplier, held: LockTable, lockWaits: LockWaits) {
     this.state = state
     this.applier = applier
-    this.queue = new LockQueue(state, held)
+    this.held = held
+    this.forecast = new Forecast(state, held, lockWaits)
+    this.queue = new LockQueue(state, held, this.forecast)
+    held.onReleased = key => this.queue.onChanged(key)
+  }
+
+  get needsWake(): boolean {
+    return this.queue.needsWake || this.reserved.length > 0
   }
 
   clear(): void {
     this.queue.clear()
+    this.forecast.clear()
+    this.reserved = []
     this.waits.clear()
     this.proposed.clear()
     this.outcomes = []
   }
 
   /**
-   * Returns the result, or null if the task was proposed. After `busy` the task stays queued and
+   * Returns the result, or null if the task was proposed. After `queued` or `busy` the task
    * may still be proposed in its turn, unless it is withdrawn.
    */
   run(task: AnyTask, requester: Address | null, context: Context): TaskResult | null {
@@ -61,38 +86,90 @@ export class TaskRunner {
     }
     if (!admitsTask(task, context)) return diskFullResult(context)
     const name = nameOf(task)
-    if (!this.proposed.has(name) && this.mustWait(task, requester, context)) return BUSY
-    this.propose(name, task, requester, context)
+    const proposal = this.proposed.get(name)
+    if (proposal !== undefined) {
+      if (requester !== null) proposal.requesters.push(requester)
+      return null
+    }
+    if (isTooNew(task, context)) return BUSY
+    if (needsKeys(task)) return this.admit({ task, requester }, context)
+    if (task.type === 'decide') this.queue.withdraw(task) // an abort needs no keys
+    this.propose(task, requester, this.effectsOf(task, context), context)
     return null
   }
 
-  /** Queues the task for its keys if it needs any. Returns true if it cannot be proposed yet. */
-  private mustWait(task: Task, requester: Address | null, context: Context): boolean {
-    const { rules, store } = context
-    // The coordinator's group may upgrade first. Until this group has, its replicas may not be able
-    // to decode the task.
-    if (!rules.current.extendsWrites && needsVersion3(task)) return true
-    if (task.type !== 'hold' && task.type !== 'decide') return false
-    if (!rules.current.touchesInTransactions && task.items.some(isTouch)) return true
-    if (task.type === 'decide' && task.failure !== null) {
-      this.queue.withdraw(task) // an abort needs no keys
-      return false
+  /**
+   * Keeps the named tasks in their queues, and checks each again. This also finds the changes that
+   * wake nobody: a plain write, an expiry, a move and a full disk.
+   */
+  renew(names: readonly string[], context: Context): Renewal {
+    const queued: string[] = []
+    const lost: string[] = []
+    for (const name of names) {
+      if (this.proposed.has(name)) continue
+      const waiter = this.queue.waiterOf(name)
+      if (waiter === null || !this.mayRun(waiter, context)) {
+        if (waiter !== null) this.queue.withdraw(waiter.task)
+        lost.push(name)
+        continue
+      }
+      const result = this.admit(waiter, context)
+      if (result === RESERVED) this.reserved.push(name)
+      if (result !== null) queued.push(name)
     }
-    const lock = this.applier.blockerOf(task.txn, task.items, store)
-    const isBlocked = rules.current.queuesLocks
-      ? !this.queue.admit({ task, requester }, context)
-      : lock !== null
-    if (lock !== null || !isBlocked) this.waits.onChecked(task, lock, context)
-    return isBlocked
+    this.queue.expire(context.now.micros)
+    return { queued, lost }
   }
 
-  private propose(name: string, task: Task, requester: Address | null, context: Context): void {
-    const requesters = this.proposed.get(name)
-    if (requester !== null) requesters?.push(requester)
-    if (requesters !== undefined) return
-    this.proposed.set(name, requester === null ? [] : [requester])
+  /** Frees the keys that the transaction's `precheck` has reserved. */
+  unreserve(txn: Txn): void {
+    this.queue.unreserve(txn)
+  }
+
+  withdraw(task: AnyTask): void {
+    this.queue.withdraw(task)
+  }
+
+  private admit(waiter: Waiter, context: Context): TaskResult | null {
+    const { task } = waiter
+    const { queuesLocks, wakesWaiters } = context.rules.current
+    const turn = queuesLocks ? this.queue.admit(waiter, context) : null
+    if (turn !== null) return this.onTurn(waiter, turn, context)
+    const lock = this.applier.blockerOf(task.txn, task.items, context.store)
+    if (lock !== null) this.waits.onChecked(task, lock, context)
+    else if (!queuesLocks) return this.onTurn(waiter, 'granted', context)
+    return wakesWaiters ? QUEUED : BUSY
+  }
+
+  private onTurn({ task, requester }: Waiter, turn: Turn, context: Context): TaskResult | null {
+    this.waits.onChecked(task, null, context)
+    if (task.type === 'precheck' && turn === 'granted') {
+      this.waits.end(nameOf(task), context)
+      return RESERVED
+    }
+    const effects = turn === 'doomed' ? NO_EFFECTS : this.effectsOf(task, context)
+    this.propose(task, requester, effects, context)
+    return null
+  }
+
+  private effectsOf(task: Task, { store }: Context): Effects {
+    if (task.type === 'decide' && !this.queue.isIdle) return { releases: [], commits: task.items }
+    if (task.type !== 'finish') return NO_EFFECTS
+    const locks = [...this.held.in(task.shard, store).values()]
+    const releases = locks.filter(({ txn }) => isSameTxn(txn, task.txn))
+    return { releases, commits: task.isDone ? releases.map(({ item }) => item) : [] }
+  }
+
+  private propose(task: Task, requester: Address | null, effects: Effects, context: Context): void {
+    const { releases, commits } = effects
+    const requesters = requester === null ? [] : [requester]
+    this.proposed.set(nameOf(task), { releases, commits, requesters })
     const time = this.state.time.at(context.now.micros)
     context.propose(encodeCommand({ type: 'task', task, time }), null)
+    if (!context.rules.current.wakesWaiters) return
+    this.forecast.onProposed(effects)
+    for (const { item } of releases) this.queue.onChanged(item.key)
+    for (const { key } of commits) this.queue.onChanged(key)
   }
 
   /** Called on every replica when a task is applied; only the leader keeps the outcome. */
@@ -100,32 +177,36 @@ export class TaskRunner {
     if (isLeader) this.outcomes.push({ name: nameOf(task), task, result })
   }
 
-  /**
-   * Responds to other groups, and proposes the waiters whose keys are now free. Returns the
-   * outcomes, for the local coordinators.
-   */
+  /** Responds to other groups. Returns the outcomes, for the local coordinators. */
   onApplied(context: Context): readonly Outcome[] {
     const { outcomes } = this
     if (outcomes.length === 0) return NONE
     this.outcomes = []
     for (const { name, task, result } of outcomes) {
-      const requesters = this.proposed.get(name) ?? []
+      const proposal = this.proposed.get(name)
+      const requesters = proposal?.requesters ?? []
+      if (proposal !== undefined) this.forecast.onApplied(proposal)
       this.proposed.delete(name)
       if (task.type === 'hold') this.queue.onApplied(task)
       if (result.type !== 'busy') this.waits.end(name, context)
       if (requesters.length > 0) context.send(requesters, { type: 'taskDone', name, result })
     }
-    this.proposeWaiters(context)
     return outcomes
   }
 
-  private proposeWaiters(context: Context): void {
-    const mayRun = ({ task }: Waiter) =>
-      isServed(this.state.shard(task.shard)) && admitsTask(task, context)
-    for (const { task, requester } of this.queue.takeReady(mayRun, context)) {
-      this.waits.onChecked(task, null, context)
-      this.propose(nameOf(task), task, requester, context)
+  /** Proposes the waiters whose turn has come. Returns the names of the granted prechecks. */
+  wake(context: Context): readonly string[] {
+    const { reserved } = this
+    this.reserved = []
+    const onTurn = (waiter: Waiter, turn: Turn) => {
+      if (this.onTurn(waiter, turn, context) !== null) reserved.push(nameOf(waiter.task))
     }
+    this.queue.wake(waiter => this.mayRun(waiter, context), onTurn, context)
+    return reserved
+  }
+
+  private mayRun({ task }: Waiter, context: Context): boolean {
+    return isServed(this.state.shard(task.shard)) && admitsTask(task, context)
   }
 
   tick(context: Context): void {
@@ -141,6 +222,23 @@ export class TaskRunner {
 function diskFullResult(context: Context): TaskResult {
   const reply = diskFullReply(context)
   return reply.type === 'diskFull' ? { type: 'refused', reply } : BUSY
+}
+
+function needsKeys(task: Task): task is Waiter['task'] & { readonly failure?: null } {
+  if (task.type === 'decide') return task.failure === null
+  return task.type === 'hold' || task.type === 'precheck'
+}
+
+/**
+ * The coordinator's group may upgrade first. Until this group has, its replicas may not be able to
+ * decode the task.
+ */
+function isTooNew(task: Task, { rules }: Context): boolean {
+  if (!rules.current.extendsWrites && needsVersion3(task)) return true
+  if (task.type === 'precheck') return !rules.current.wakesWaiters
+  if (task.type !== 'hold' && task.type !== 'decide') return false
+  if (!rules.current.touchesInTransactions && task.items.some(isTouch)) return true
+  return false
 }
 
 function needsVersion3(task: Task): boolean {

@@ -29,7 +29,21 @@ export type Task = {
   readonly txn: Txn
   readonly shard: number
 } /** Prepare, on a participant: checks the items' conditions and locks their keys. */ & (
-  | { readonly type: 'hold'; readonly items: readonly Item[] }
+  | {
+      readonly type: 'hold'
+      readonly items: readonly Item[]
+      /** The transaction has locks in higher shards, so it goes first in the queue. Not logged. */
+      readonly hasLocks?: boolean
+    }
+  /**
+   * On the coordinator, from cluster version 4 on: aborts if a condition of `items` fails. It is
+   * logged only if the leader expects that, and without the `keys` that it reserves (precheck.ts).
+   */
+  | {
+      readonly type: 'precheck'
+      readonly items: readonly Item[]
+      readonly keys: readonly ByteString[]
+    }
   /**
    * On the coordinator: commits or aborts. `items` are those of the coordinator's own group, which
    * need no locks. `others` are the participant shards. A `failure` makes it an abort with that
@@ -78,6 +92,8 @@ export type TaskResult =
   | { readonly type: 'refused'; readonly reply: RefusedReply }
   /** Another transaction has locked one of the keys, or is ahead in its queue. */
   | { readonly type: 'busy' }
+  /** From cluster version 4 on: the task waits for its keys, and its result will follow unasked. */
+  | { readonly type: 'queued' }
   /** The shard is served by another group (`gid`, if known), or is being handed off. */
   | { readonly type: 'elsewhere'; readonly gid: number | null }
   | { readonly type: 'notLeader'; readonly leader: number | null }
@@ -130,7 +146,7 @@ export function readFinished(reader: ByteReader): readonly Finished[] {
   }))
 }
 
-const TYPES = ['hold', 'decide', 'finish', 'settle', 'report'] as const
+const TYPES = ['hold', 'decide', 'finish', 'settle', 'report', 'precheck'] as const
 const OPS = namesByCode('transactionCode')
 /** Flags on an item's operation, from cluster version 3. Older releases fail to decode them. */
 const KEEPS_TTL = 8
@@ -146,6 +162,7 @@ export function writeTask(writer: ByteWriter, task: Task): ByteWriter {
   writeTxn(writer, txn)
   switch (task.type) {
     case 'hold':
+    case 'precheck':
       return writeItems(writer, task.items)
     case 'decide':
       writeItems(writer, task.items).uint(task.others.length)
@@ -167,6 +184,8 @@ export function readTask(reader: ByteReader): Task {
   switch (type) {
     case 'hold':
       return { type, ...common, items: readItems(reader) }
+    case 'precheck':
+      return { type, ...common, items: readItems(reader), keys: [] }
     case 'decide': {
       const items = readItems(reader)
       const others = Array.from({ length: reader.uint() }, () => reader.uint())

@@ -12,6 +12,7 @@
 //       v                                                  |
 //   aborted <----------------------------------------------+
 //
+// A failed check on the coordinator's own keys aborts before or during the prepare (precheck.ts).
 // Only the first `decide` in the log counts, so an abort can still find the transaction committed.
 //
 // Locks and decisions are in the store and move with their shard; the state in this file is lost
@@ -27,6 +28,7 @@ import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
 import type { LockTable } from './lock-table.ts'
+import { Precheck } from './precheck.ts'
 import { Prepare } from './prepare.ts'
 import { ResultCollector } from './result-collector.ts'
 import {
@@ -51,6 +53,7 @@ type Transaction = {
   readonly parts: readonly Part[]
   /** The requests that wait for the outcome: the original and its retries. */
   readonly ids: number[]
+  readonly precheck: Precheck
   readonly prepare: Prepare
   /** The reason for aborting; null while the transaction may still commit. */
   failure: RunReply | null
@@ -148,6 +151,7 @@ export class Transactions {
       txn,
       parts,
       ids: [id],
+      precheck: new Precheck(txn, this.tasks),
       prepare,
       failure: null,
       decision: null,
@@ -155,10 +159,15 @@ export class Transactions {
       endsAt,
     }
     this.active.set(name, transaction)
-    if (this.localPartCount(parts, context) < parts.length) {
-      context.event({ type: 'atomicBegun', client: txn.client, number: txn.number })
+    const local = parts.slice(-this.localPartCount(parts, context))
+    if (local.length === parts.length) return this.advance(transaction, context)
+    context.event({ type: 'atomicBegun', client: txn.client, number: txn.number })
+    const onPassed = (later: Context) => this.advance(transaction, later)
+    const onDecided = (result: TaskResult, later: Context) => {
+      prepare.cancel(later)
+      this.onResult(transaction, result, later)
     }
-    this.advance(transaction, context)
+    transaction.precheck.run({ parts: local, onPassed, onDecided }, context)
   }
 
   /** Runs the next step: another round of locks, or the `decide`. */
@@ -170,6 +179,7 @@ export class Transactions {
     if (failure === null && prepare.locked < others.length) {
       return prepare.run({ parts: others.slice(prepare.locked), waitsUntil, done }, context)
     }
+    transaction.precheck.cancel()
     transaction.decision = {
       type: 'decide',
       txn,

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
-import type { LockTable } from '../atomic/lock-table.ts'
+import { blocksWrite, type LockTable } from '../atomic/lock-table.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import type { Loads } from '../load/loads.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
@@ -59,7 +59,8 @@ export class Writes {
     const refusal = state.refusal(shard, applied.rules)
     if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
     const record = state.shard(shard)
-    const isHeld = record.transactionEntries > 0 && held.of(shard, write.key, transaction) !== null
+    const lock = record.transactionEntries > 0 ? held.of(shard, write.key, transaction) : null
+    const isHeld = lock !== null && blocksWrite(lock, write.op, applied.rules)
     if (isHeld) return { type: 'keyHeld' }
     loads.onApplied(shard, write.key, true, context)
     if (write.ttlMs > 0) {
