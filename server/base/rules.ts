@@ -99,7 +99,7 @@ export type Rules = {
   readonly marksReplays: boolean
   /** A transaction may contain a touch. */
   readonly touchesInTransactions: boolean
-  /** The result of an add in a transaction includes the counter's remaining TTL. */
+  /** The result of an add, alone or in a transaction, includes the counter's remaining TTL. */
   readonly resultsHaveTtl: boolean
   /**
    * A transaction's failed check is reported even while its other keys are locked, and a waiting

@@ -45,7 +45,8 @@ export class Writes {
     const { state } = this.dependencies
     if (applied.rules.sumsOutcomes) state.outcomes.add(reply)
     if (write.op !== 'add') return reply
-    return withCounterTtl(reply, write, state, { store: transaction, now: context.now })
+    const { now, rules } = context
+    return withCounterTtl(reply, write, state, { store: transaction, now, rules })
   }
 
   private apply(
