@@ -36,7 +36,9 @@ test.before.each(async () => {
   node = createServer((request, response) => {
     if (request.url?.startsWith('/v1/keys?') === true) {
       listed = request.url
-      return response.end('{"keys":[{"key":"a<b","version":7}],"next":"a<b"}')
+      const folder = { key: 'a/b/<&/', version: 0, isFolder: true }
+      const entry = listed.includes('delimiter') ? folder : { key: 'a<b', version: 7 }
+      return response.end(JSON.stringify({ keys: [entry], next: entry.key }))
     }
     asked.push(`${request.method} ${request.headers['if-match'] ?? '-'}`)
     keys.push(new URL(request.url ?? '', 'http://node').searchParams.get('key'))
@@ -78,6 +80,21 @@ test('without a key, all are listed, page by page', async () => {
   assert.is(listed, '/v1/keys?prefix=a&after=a%3C&limit=50')
   assert.match(page, 'a&lt;b')
   assert.match(page, 'href="/keys?prefix=a&amp;after=a%3Cb"')
+})
+
+test('the links to folders, their parents and the next page keep delimiter and order', async () => {
+  const { cookie } = await rig.login(TOKEN.reader)
+  const page = await (
+    await rig.get('/keys?prefix=a/b/&delimiter=/&reverse=true', { cookie })
+  ).text()
+  assert.is(listed, '/v1/keys?prefix=a%2Fb%2F&delimiter=%2F&limit=50&reverse=true')
+  const links = [
+    ...page.matchAll(/href="\/keys\?prefix=([^"]*)&amp;delimiter=%2F&amp;reverse=true"/g),
+  ]
+  assert.equal(
+    links.map(([, link]) => decodeURIComponent(link)),
+    ['', 'a/', 'a/b/', 'a/b/<&/', 'a/b/&amp;after=a/b/<&/'],
+  )
 })
 
 async function formFor(cookie: string) {

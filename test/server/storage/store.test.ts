@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { prefixRange } from '../../../server/base/store.ts'
+import { Random } from '../../support/random.ts'
 import {
   ALL,
   bytes,
@@ -303,5 +304,31 @@ on('a snapshot in use does not see the transaction in progress', async store => 
   })
   snapshot.close()
 })
+
+on(
+  'a reverse range has the entries of the forward range, wherever they are stored',
+  async store => {
+    const random = new Random(1, 'reverse')
+    const key = () => `k${random.between(0, 600)}`
+    const bound = () => random.pick([key(), key(), `${key()}\0`, ALL.from, ALL.to])
+    for (let round = 0; round < 8; round++) {
+      const flushed = store.flush()
+      store.transact(transaction => {
+        for (let change = 0; change < 200; change++) {
+          if (random.chance(0.3)) transaction.delete(key())
+          else transaction.put(key(), bytes(String(round).repeat(random.pick([1, 99, 3_000]))))
+        }
+      })
+      const snapshot = store.snapshot()
+      for (let scan = 0; scan < 40; scan++) {
+        if (scan === 20) await flushed
+        const range = { from: bound(), to: bound() }
+        const reversed = list(scan % 2 === 0 ? store : snapshot, { ...range, isReverse: true })
+        assert.equal(reversed, list(store, range).reverse(), JSON.stringify(range))
+      }
+      snapshot.close()
+    }
+  },
+)
 
 test.run()

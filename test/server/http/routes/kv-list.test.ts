@@ -101,6 +101,8 @@ test('invalid list parameters are named', async () => {
     '?shard=100000',
     '?values=yes',
     '?count=1',
+    '?reverse=1',
+    '?delimiter=%FF',
     '?to=%FF',
     '?prefix=%FF',
   ]) {
@@ -295,5 +297,27 @@ test('one list more than a node sends at once is refused', async () => {
     )
   })
 })
+
+test('a list that needs a newer cluster version says so at once', async () => {
+  const node = new KvNode()
+  node.backend.submit = (_, done) => done({ type: 'olderRules' })
+  const { status, detail } = await (await node.request('GET', '/v1/keys?reverse=true')).json()
+  assert.is(status, 409)
+  assert.match(detail, 'cluster version 4')
+})
+
+test('a folder is kept from a reply that repeats a moving shard', async () => {
+  assert.is(named(await page(foldersOf([0], [0, 1]), '?delimiter=/')), 'both/ of1/ of2/ | null')
+})
+
+function foldersOf(...shardsOfGroups: readonly number[][]): KvNode {
+  const cluster = () => ({ shards: 2, gids: [1, 2] })
+  const node = new KvNode({ cluster, describe: () => ({ shard: 0 }) } as never)
+  node.backend.submit = ({ gid }, done) => {
+    const entries = ['both/', `of${gid}/`].map(key => ({ key, version: 0, value: Buffer.alloc(0) }))
+    done({ type: 'listed', shards: shardsOfGroups[gid - 1], givers: [], entries, isWhole: true })
+  }
+  return node
+}
 
 test.run()

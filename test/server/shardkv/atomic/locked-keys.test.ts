@@ -234,4 +234,41 @@ test('from cluster version 3 on, many locked keys do not keep others from expiri
   }
 })
 
+const folders = { prefix: '', delimiter: '/' }
+
+test('a reverse page and a page of folders wait for the writes that could change them', () => {
+  for (const [locked, bounds, expected] of [
+    ['g4', { isReverse: true, limit: 1 }, 'nothing'],
+    ['g3', { isReverse: true, limit: 1 }, 'nothing'],
+    ['g2', { isReverse: true, limit: 1 }, 'g3=old'],
+    ['g/a', { folders, limit: 1 }, 'nothing'],
+    ['g0/a', { folders, limit: 1 }, 'g/='],
+    ['g0/a', { folders, limit: 2 }, 'nothing'],
+  ] as const) {
+    const world = cluster()
+    world.put(2, 'g/a', 'old')
+    world.settle()
+    world.decide(2, lock('a', put(locked, 'new')))
+    assert.is(said(world, list(world, bounds)), expected, `${locked} ${JSON.stringify(bounds)}`)
+  }
+})
+
+test('cluster version 3 refuses to list in reverse or as folders, for any group', () => {
+  const world = cluster(3)
+  for (const order of [{ isReverse: true }, { folders }]) {
+    assert.is(said(world, list(world, order)), 'olderRules')
+    assert.is(said(world, world.request(1, { type: 'list', gid: 2, ...order })), 'olderRules')
+  }
+})
+
+test('an overdue key that is locked does not delay the expiry of another', () => {
+  const world = cluster()
+  world.write(2, 'g1', BRIEF)
+  world.decide(2, lock('a', check('g1')))
+  wait(world, 110)
+  world.write(2, 'g3', BRIEF)
+  wait(world, 150)
+  assert.equal([world.read(2, 'g1'), world.read(2, 'g3')], ['ok(brief)', 'noSuchKey'])
+})
+
 test.run()

@@ -244,4 +244,19 @@ for (const request of TIMED) {
   })
 }
 
+test('a window of 100 ms lasts 100 to 110 ms while others expire, and each add says what is left', () => {
+  const leader = leading()
+  const add = { op: 'add', value: Buffer.from('1'), ttlMs: 100 } as const
+  const starts: number[] = []
+  for (let ms = 0; ms < 500; ms += 2) {
+    if (ms % 6 === 0) leader.write(`o${ms}`, `other${ms}`, put(5))
+    const { value, ttlMs } = leader.write(`c${ms}`, 'k', add)
+    if (String(Buffer.from(value)) === '1') starts.push(ms)
+    assert.is(ttlMs, Math.max(0, starts.at(-1) + 100 - ms))
+    pass(leader, 2)
+  }
+  const windows = starts.slice(1).map((start, at) => start - starts[at])
+  assert.ok(windows.length === 4 && windows.every(ms => ms >= 100 && ms <= 110), String(windows))
+})
+
 test.run()

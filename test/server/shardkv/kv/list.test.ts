@@ -72,4 +72,33 @@ test('a list meant for another group is redirected', () => {
   assert.equal([other?.type, other?.gid, none?.type], ['wrongGroup', 2, 'noGroup'])
 })
 
+const folders = { prefix: '', delimiter: '/' }
+
+/** A page's keys, and how many entries of the store were read for it. */
+function costOf(from: LoneLeader, more: Partial<ListRequest>): [string, number] {
+  const context = from.context()
+  let reads = 0
+  function* range(bounds) {
+    for (const entry of context.store.range(bounds)) {
+      reads += 1
+      yield entry
+    }
+  }
+  const { entries } = from.machine.read({ ...ALL, ...more }, { ...context, store: { range } })
+  return [entries.map(({ key }) => key).join(' '), reads]
+}
+
+test('a page does not read the keys beneath its folders, nor those before it', () => {
+  const made = leader('a', 'a0', 'c', ...Array.from({ length: 100 }, (_, at) => `a/${at}`))
+  assert.equal(costOf(made, { folders }), ['a a/ a0 c', 5])
+  assert.equal(costOf(made, { folders, isReverse: true }), ['c a0 a/ a', 5])
+  assert.equal(costOf(made, { isReverse: true, limit: 3 }), ['c a0 a/99', 5])
+})
+
+test('a page of many folders ends early, so that other requests get their turn', () => {
+  const made = leader(...Array.from({ length: 180 }, (_, at) => `a${at >> 1}/${at}`))
+  const { entries, isWhole } = listed(made, { folders })
+  assert.equal([entries.length, isWhole], [64, false])
+})
+
 test.run()
