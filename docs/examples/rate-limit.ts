@@ -12,16 +12,15 @@ export type Verdict =
 
 /**
  * The first request creates the counter and starts its TTL; later ones leave the TTL alone. The window ends when the
- * cluster deletes the counter, which is up to a second after `windowMs` and never before.
+ * cluster deletes the counter, which is shortly after `windowMs` and never before.
  */
 export async function admit(clerk: Clerk, caller: string, quota: Quota): Promise<Verdict> {
   const key = `rate/${caller}`
-  const { value: count } = await clerk.add(key, 1, { ttlMs: quota.windowMs })
+  const { value: count, ttlMs = quota.windowMs } = await clerk.add(key, 1, {
+    ttlMs: quota.windowMs,
+  })
   if (count <= quota.limit) return { isAllowed: true, remaining: quota.limit - count }
-  const counter = await clerk.get(key)
-  // The window may have ended since the add, and a new one may have room.
-  const isFull = counter !== null && Number(counter.value.toString()) >= quota.limit
-  return { isAllowed: false, retryAfterMs: isFull ? (counter.ttlMs ?? 0) : 0 }
+  return { isAllowed: false, retryAfterMs: ttlMs }
 }
 
 if (process.argv[1] === import.meta.filename) {
