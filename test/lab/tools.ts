@@ -8,6 +8,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   'backup-pause': ['run-backup-pause.ts', "how long a backup's cut delays writes, simulated"],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   'wide-transactions': ['run-wide-transactions.ts', 'transactions over 64 shards, simulated'],
+  contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
   heal: ['run-heal.ts', 'time from the death of a machine to full strength', '[--megabytes 200]'],
   powercut: [
     'chaos/run-powercut.ts',
@@ -44,6 +45,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'compare puts and gets with and without TLS',
     '[--seconds 4] [--rounds 3] [--clients 64]',
   ],
+  transfers: ['compare/run-transfers.ts', 'contended and uncontended transact, beside etcd'],
   locks: [
     'compare/run-locks.ts',
     'pass many waiters through one lock, beside etcd',

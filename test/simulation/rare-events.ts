@@ -55,6 +55,9 @@ export class RareEvents {
     if (message.type === 'taskDone') {
       this.world.count(`transaction: ${message.name.split(' ')[0]} ${message.result.type}`)
     }
+    if (message.type === 'waitsRenewed') {
+      this.world.count(`transaction: waits ${message.lost.length > 0 ? 'lost' : 'renewed'}`)
+    }
     if (message.type !== 'receiveShard' && message.type !== 'copyPart') return
     this.onGiven(node, message.config, message.shard)
   }

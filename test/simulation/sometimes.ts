@@ -60,6 +60,9 @@ const WITH_SHARDS = [
   'clerk: list retried after a lock',
   'clerk: sessionExpired',
   'configuration',
+  'contenders: checked checkFailed',
+  'contenders: checked ok',
+  'contenders: touch ok',
   'contenders: wide ok',
   'counters: TTL kept by add',
   'counters: TTL kept by put',
@@ -84,9 +87,12 @@ const WITH_SHARDS = [
   'shardCompared',
   'shardSwept',
   'transaction: hold busy',
+  'transaction: hold queued',
   'transaction: reserve busy',
   'transaction: reserve held',
   'transaction: reserve reserved',
+  'transaction: waits lost',
+  'transaction: waits renewed',
   'transaction: withdraw finished',
 ] as const
 
