@@ -49,7 +49,11 @@ case $command in
     [ "$command" != observe ] || command=observe/start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
-  dev) exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@" ;;
+  dev)
+    # Node parses these certificates at its start, and this cluster uses no TLS.
+    unset NODE_EXTRA_CA_CERTS
+    exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
+    ;;
   init | run | add | replace | remove | refresh | convert | renew | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;

@@ -34,6 +34,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/incidents/long-',
     '/node-versions/',
     '/client/runtimes.test',
+    '/package-from-git.test',
     '/compare/',
     '/load/generator.test',
     '/archive-process.test',

@@ -1,0 +1,80 @@
+// Steps of the tests that install the whole package into an application's folder.
+
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import * as assert from 'uvu/assert'
+import { ROOT } from './cluster/child.ts'
+import { freeBase, until } from './cluster/cluster.ts'
+
+const SQLITE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
+
+export function run(command: string, args: readonly string[], cwd: string, env = {}): string {
+  return execFileSync(command, args, {
+    cwd,
+    env: { ...process.env, ...env },
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+}
+
+/** Copies what a fresh clone would have, with uncommitted changes. */
+export function copyTree(tree: string): void {
+  const listed = ['ls-files', '--cached', '--others', '--exclude-standard', '-z']
+  for (const file of run('git', listed, ROOT).split('\0')) {
+    if (file === '' || !existsSync(join(ROOT, file))) continue
+    mkdirSync(dirname(join(tree, file)), { recursive: true })
+    cpSync(join(ROOT, file), join(tree, file))
+  }
+}
+
+export function install(app: string, ...args: readonly string[]): void {
+  mkdirSync(app)
+  writeFileSync(join(app, 'package.json'), '{"type": "module", "private": true}')
+  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...args], app)
+}
+
+/** Gives an installation without scripts this tree's build of SQLite. */
+export function copySqlite(app: string): void {
+  cpSync(join(ROOT, SQLITE), join(app, SQLITE))
+}
+
+/** Runs `shardglass start`, uses it through the library and shardctl, and stops it. */
+export async function assertStartServes(app: string): Promise<void> {
+  const env = { SHARDGLASS_BASE_PORT: String(await freeBase()), SHARDGLASS_DATA: '' }
+  const child = spawn(join(app, 'node_modules/.bin/shardglass'), ['start'], {
+    cwd: app,
+    env: { ...process.env, ...env },
+  })
+  const exited = once(child, 'exit')
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (chunk: Buffer) => {
+      output += chunk
+    })
+  }
+  try {
+    const isUp = () => output.includes('Ctrl-C stops')
+    await until('the welcome', isUp, 120_000).catch(cause => {
+      throw new Error(output.slice(-3_000), { cause })
+    })
+    assert.ok(existsSync(join(app, 'data/kv1a/identity.json')))
+    const program = `import { readFileSync } from 'node:fs'
+    import { Clerk } from 'shardglass'
+    const token = readFileSync('data/admin.token', 'utf8')
+    const clerk = new Clerk({ shardmasters: [process.argv[2]], token: token.trim() })
+    await clerk.put('greeting', 'hello')
+    console.log((await clerk.get('greeting')).value.toString())
+    await clerk.close()`
+    writeFileSync(join(app, 'plain.js'), program)
+    const master = `http://127.0.0.1:${Number(env.SHARDGLASS_BASE_PORT) + 1}`
+    assert.is(run('node', ['plain.js', master], app), 'hello\n')
+    assert.is(run('node_modules/.bin/shardctl', ['get', 'greeting'], app, env), 'hello')
+    assert.match(readFileSync(join(app, 'data/dashboard/login.link'), 'utf8'), /login\?once=/)
+  } finally {
+    child.kill('SIGINT')
+    await exited
+  }
+  assert.is(child.exitCode, 0)
+}
