@@ -1,0 +1,145 @@
+// Tests against `shardglass dev`, which must be on the PATH: go test
+package shardglass
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestMain(m *testing.M) {
+	cluster := exec.Command("shardglass", "dev", "--json", "--until-stdin-closes")
+	cluster.Stderr = os.Stderr
+	stdin, _ := cluster.StdinPipe()
+	stdout, _ := cluster.StdoutPipe()
+	if err := cluster.Start(); err != nil {
+		log.Fatal(err)
+	}
+	var ready struct{ URL, Token string }
+	if err := json.NewDecoder(stdout).Decode(&ready); err != nil {
+		log.Fatal(err)
+	}
+	os.Setenv("SHARDGLASS_URL", ready.URL)
+	os.Setenv("SHARDGLASS_TOKEN", ready.Token)
+	m.Run()
+	stdin.Close()
+	cluster.Wait()
+}
+
+var background = context.Background()
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func equal(t *testing.T, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %#v, want %#v", got, want)
+	}
+}
+
+func TestAnyKeyAndValueAreReadBack(t *testing.T) {
+	for key, value := range map[string][]byte{"a": {}, "../a b+c?é%2F#": {0, 255}} {
+		equal(t, must(Get(background, key)), []byte(nil))
+		equal(t, Put(background, key, value), nil)
+		equal(t, must(Get(background, key)), value)
+	}
+}
+
+func TestARejectionNamesItsCause(t *testing.T) {
+	_, err := Request(background, Call{Method: "PUT", Path: "kv", Key: "absent", IfMatch: "*"})
+	equal(t, strings.Contains(fmt.Sprint(err), "condition-failed"), true)
+}
+
+func TestAWriteWhoseResponseIsLostIsAppliedOnce(t *testing.T) {
+	node, dropped := os.Getenv("SHARDGLASS_URL"), make(chan int, 100)
+	forward := httputil.NewSingleHostReverseProxy(must(url.Parse(node)))
+	forward.ModifyResponse = func(response *http.Response) error {
+		dropped <- response.StatusCode
+		panic(http.ErrAbortHandler)
+	}
+	proxy := httptest.NewServer(forward)
+	defer proxy.Close()
+	t.Setenv("SHARDGLASS_URL", proxy.URL+","+node)
+	must(Request(background, Call{Method: "POST", Path: "add", Key: "visits"}))
+	equal(t, must(Get(background, "visits")), []byte("1"))
+	equal(t, <-dropped, 200)
+}
+
+func TestASettingIsFollowedFromAbsentToDeleted(t *testing.T) {
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	colours := make(chan []byte)
+	go Watch(ctx, "colour", func(value []byte) { colours <- value })
+	equal(t, <-colours, []byte(nil))
+	equal(t, Put(ctx, "colour", []byte("blue")), nil)
+	equal(t, <-colours, []byte("blue"))
+	must(Request(ctx, Call{Method: "DELETE", Path: "kv", Key: "colour"}))
+	equal(t, <-colours, []byte(nil))
+}
+
+func TestALockHasOneHolderAtATime(t *testing.T) {
+	results := make(chan error)
+	work := func(ctx context.Context, fencingToken string) error {
+		return Put(ctx, "turns", append(must(Get(ctx, "turns")), fencingToken+" "...))
+	}
+	for i := 0; i < 5; i++ {
+		go func() { results <- WithLock(background, "jobs/nightly report", time.Minute, work) }()
+	}
+	for i := 0; i < 5; i++ {
+		equal(t, <-results, nil)
+	}
+	var a, b, c, d, e int
+	must(fmt.Sscan(string(must(Get(background, "turns"))), &a, &b, &c, &d, &e))
+	equal(t, a < b && b < c && c < d && d < e, true)
+}
+
+func TestALockIsRenewedAndItsLossIsReported(t *testing.T) {
+	err := WithLock(background, "leader", 8*time.Second, func(held context.Context, _ string) error {
+		must(Request(held, Call{Method: "POST", Path: "touch", Key: "leader", TTL: time.Hour}))
+		var lock struct{ Holder struct{ TTL float64 } }
+		for lock.Holder.TTL == 0 || lock.Holder.TTL > 8 { // until a renewal sets the TTL back
+			equal(t, sleep(held, 50*time.Millisecond), true)
+			equal(t, json.Unmarshal(must(Request(held, Call{Method: "GET", Path: "locks/leader"})).Body, &lock), nil)
+		}
+		must(Request(background, Call{Method: "DELETE", Path: "kv", Key: "leader"}))
+		sleep(held, time.Minute)
+		return held.Err()
+	})
+	equal(t, err, context.Canceled)
+}
+
+func TestAnInstanceIsFoundUntilItStops(t *testing.T) {
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	instances, ended := make(chan string), make(chan error)
+	go Discover(ctx, "web/", func(found map[string]string) { instances <- fmt.Sprint(found) })
+	equal(t, <-instances, "map[]")
+	serving, leave := context.WithCancel(ctx)
+	go func() { ended <- Register(serving, "web/1", "a:80", 3*time.Second) }()
+	for <-instances != "map[web/1:a:80]" {
+	}
+	must(Request(ctx, Call{Method: "DELETE", Path: "kv", Key: "web/1"})) // as if it had expired
+	again := must(Request(ctx, Call{Method: "GET", Path: "kv", Key: "web/1", IfNoneMatch: `"0"`, Wait: time.Minute}))
+	equal(t, again.Body, []byte("a:80"))
+	leave()
+	<-ended
+	equal(t, must(Get(ctx, "web/1")), []byte(nil))
+	for <-instances != "map[]" {
+	}
+}
