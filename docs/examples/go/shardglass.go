@@ -131,17 +131,21 @@ func Watch(ctx context.Context, key string, onValue func([]byte)) error {
 
 // WithLock runs work with the fencing token, and a context that ends once the lock may be lost.
 func WithLock(ctx context.Context, name string, ttl time.Duration, work func(context.Context, string) error) error {
-	grant, err := Request(ctx, Call{Method: "POST", Path: "locks/" + name, TTL: ttl, Wait: 5 * time.Minute})
+	grant, err := Request(ctx, Call{Method: "POST", Path: "locks", Key: name, TTL: ttl, Wait: 5 * time.Minute})
 	if err != nil {
 		return err
 	}
-	defer Request(context.Background(), Call{Method: "DELETE", Path: "locks/" + name, IfMatch: grant.ETag, Within: ttl})
+	defer Request(context.Background(), Call{Method: "DELETE", Path: "locks", Key: name, IfMatch: grant.ETag, Within: ttl})
+	renew := Call{Method: "PUT", Path: "locks", Key: name, IfMatch: grant.ETag, TTL: ttl, Within: ttl / 4}
+	if _, err = Request(ctx, renew); err != nil { // the grant may have been delayed
+		return err
+	}
 	held, lose := context.WithCancel(ctx)
 	defer lose()
 	go func() {
 		defer lose()
 		for err == nil && sleep(held, ttl/4) {
-			_, err = Request(held, Call{Method: "PUT", Path: "locks/" + name, IfMatch: grant.ETag, TTL: ttl, Within: ttl / 4})
+			_, err = Request(held, renew)
 		}
 	}()
 	return work(held, strings.Trim(grant.ETag, `"`))

@@ -110,10 +110,10 @@ func TestALockHasOneHolderAtATime(t *testing.T) {
 }
 
 func TestALockIsRenewedAndItsLossIsReported(t *testing.T) {
-	err := WithLock(background, "leader", 8*time.Second, func(held context.Context, _ string) error {
+	err := WithLock(background, "leader", 16*time.Second, func(held context.Context, _ string) error {
 		must(Request(held, Call{Method: "POST", Path: "touch", Key: "leader", TTL: time.Hour}))
 		var lock struct{ Holder struct{ TTL float64 } }
-		for lock.Holder.TTL == 0 || lock.Holder.TTL > 8 { // until a renewal sets the TTL back
+		for lock.Holder.TTL == 0 || lock.Holder.TTL > 16 { // until a renewal sets the TTL back
 			equal(t, sleep(held, 50*time.Millisecond), true)
 			equal(t, json.Unmarshal(must(Request(held, Call{Method: "GET", Path: "locks/leader"})).Body, &lock), nil)
 		}

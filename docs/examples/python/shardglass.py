@@ -60,19 +60,18 @@ def watch(key):
 @contextmanager
 def lock(name, ttl=20, wait=300):
     """Yields the fencing token, and an Event that is set once the lock may be lost."""
-    _, etag, grant = request("POST", f"locks/{name}", ttl=ttl, wait=wait)
-    held, lost = {"If-Match": etag}, threading.Event()
-    def renew():
+    held, lost = {"If-Match": request("POST", "locks", key=name, ttl=ttl, wait=wait)[1]}, threading.Event()
+    renew = lambda: request("PUT", "locks", None, held, within=ttl / 4, key=name, ttl=ttl)
+    def keep_alive():
         with suppress(OSError):
-            while not lost.wait(ttl / 4):
-                request("PUT", f"locks/{name}", None, held, within=ttl / 4, ttl=ttl)
+            while not lost.wait(ttl / 4): renew()
         lost.set()
-    threading.Thread(target=renew, daemon=True).start()
     try:
-        yield json.loads(grant)["version"], lost
+        threading.Thread(target=keep_alive, daemon=True).start()
+        yield json.loads(renew()[2])["version"], lost  # renew first: the grant may have been delayed
     finally:
         lost.set()
-        request("DELETE", f"locks/{name}", None, held)
+        request("DELETE", "locks", None, held, key=name)
 
 
 def register(key, address, stop, ttl=10):

@@ -62,9 +62,9 @@ class Client(unittest.TestCase):
 
     def test_a_lock_is_renewed_and_its_loss_is_reported(self):
         remaining = lambda: json.loads(request("GET", "locks/leader")[2])["holder"]["ttl"]
-        with lock("leader", ttl=8) as (_, lost):
+        with lock("leader", ttl=16) as (_, lost):
             request("POST", "touch", key="leader", ttl=3600)
-            while remaining() > 8:  # until a renewal sets the TTL back
+            while remaining() > 16:  # until a renewal sets the TTL back
                 self.assertFalse(lost.wait(0.05))
             request("DELETE", "kv", key="leader")
             self.assertTrue(lost.wait(60))

@@ -1,6 +1,6 @@
 // The Python and Go clients of the manual. Their own tests start `shardglass dev`.
 
-import { spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -26,11 +26,16 @@ for (const [language, [program, ...args], passed] of [
 ]) {
   const cwd = join(ROOT, 'docs/examples', language)
 
-  test(`the ${language} client passes its tests against shardglass dev`, () => {
-    const run = spawnSync(program, args, { cwd, env, encoding: 'utf8', timeout: 300_000 })
-    if (run.error?.code === 'ENOENT') return console.log(`\nSKIPPED: ${program} is not installed`)
-    const output = `${run.stdout}${run.stderr}`
-    assert.is(run.status, 0, output)
+  // Both run at once, since they mostly wait for the renewals of a lock.
+  const ended = new Promise(done => {
+    execFile(program, args, { cwd, env, timeout: 300_000 }, (...results) => done(results))
+  })
+
+  test(`the ${language} client passes its tests against shardglass dev`, async () => {
+    const [error, stdout, stderr] = await ended
+    if (error?.code === 'ENOENT') return console.log(`\nSKIPPED: ${program} is not installed`)
+    const output = `${stdout}${stderr}`
+    assert.is(error, null, output)
     assert.is(output.match(passed)?.length, 7, output)
   })
 
