@@ -44,6 +44,13 @@ const ATTEMPT_TIMEOUT_MS = 2_000
 const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
+/** Shared by all calls that are shed: an error costs more to create than a put to send. */
+const BACKLOGGED = new ShardglassError({
+  code: 'overloaded',
+  detail: 'not sent: this client has more calls queued than the node can serve before the deadline',
+  outcome: 'not_applied',
+})
+
 export class Attempts {
   private readonly options: AttemptOptions
   private readonly parts: Parts
@@ -79,6 +86,10 @@ export class Attempts {
     if (target === null) return this.keepTrying(call, null, listener, index)
     const queue = this.queueFor(call, target)
     queue.submit(call, answer => {
+      if (answer.type === 'shed' && call.numbers === null) {
+        call.close()
+        return listener.onError(index, BACKLOGGED)
+      }
       const step = this.stepAfter(call, target, queue, answer)
       if (step instanceof Promise || step.type !== 'done')
         return this.keepTrying(call, step, listener, index)
@@ -112,7 +123,9 @@ export class Attempts {
   /** Decides from a node's answer whether the call is done, has failed, or is retried. */
   private stepAfter(call: Call, target: Target, queue: NodeQueue, answer: NodeAnswer): Step {
     const { router } = this.parts
+    if (answer.type === 'shed') return { type: 'failed', error: BACKLOGGED }
     if (isResult(answer)) {
+      router.retryBudget.onSuccess()
       router.onServed(target, queue.servedAt)
       this.stalledShards.delete(target.shard)
       return { type: 'done', value: answer }
@@ -135,6 +148,11 @@ export class Attempts {
     const error = errorOf(problem, status, isWrite)
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (status === 429) return { type: 'again', error, waitMs: 1_000 }
+    if (problem.retryAfterMs !== undefined) {
+      // The node judged by the timeout of one attempt, so give the next one more of the call's time.
+      call.timeouts += 1
+      return router.retryBudget.afterRefusal(error, problem.retryAfterMs, call)
+    }
     if (STALLING.has(problem.code)) this.onStalled(call, target, status)
     const hint = router.learn(target, problem)
     if (hint === 'config') return this.afterRefresh(call, target, error)

@@ -49,6 +49,10 @@ export class Batch implements Carrier {
     return this.keys.size >= this.opsMax || this.bytes >= BATCH_BYTES
   }
 
+  hasKey(key: string): boolean {
+    return this.keys.has(key)
+  }
+
   /**
    * Cancels the request if it has not been sent, and returns whether it is cancelled. The batch's
    * other calls then go back into the queue. Each call is requeued only once: otherwise a stream of

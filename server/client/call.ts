@@ -12,6 +12,21 @@ import { CallTime } from './retry.ts'
 export type NodeAnswer =
   | Exclude<KvAnswer, { type: 'alone' }>
   | Extract<Answer, { readonly type: 'failed' }>
+  | typeof SHED
+
+/** The call was not sent, because the calls before it would have used up its time (backlog.ts). */
+export const SHED = { type: 'shed' } as const
+
+/** The queue of a node, as its calls see it. */
+type Queue = {
+  /** When the node last served a request, in ms of `performance.now()`. */
+  readonly servedAt: number
+  /** How many requests the node has served. */
+  readonly served: number
+}
+
+/** A call that waited for more requests than can be in flight was held up by a backlog. */
+const BACKLOG_REQUESTS = 4
 
 /** The most credit that a call can earn. The limit bounds the backlog of an overloaded cluster. */
 const CREDIT_MS_MAX = 60_000
@@ -50,12 +65,16 @@ export class Call extends CallTime {
   wasDisplaced = false
   /** The request that carries the call; null while the call is queued. */
   request: Carrier | null = null
+  /** When the call joined its queue, and how many calls had passed through that by then. */
+  queuedAt = 0
+  passedBefore = 0
   /** Receives the outcome of the current attempt. */
   private onAnswer: ((answer: NodeAnswer) => void) | null = null
   private readonly hasDefaultTimeout: boolean
-  /** The queue that the call waits in. `servedAt` is when its node last served a request. */
-  private queue: { readonly servedAt: number } | null = null
-  private queuedAt = 0
+  /** The queue that the call waits in. */
+  private queue: Queue | null = null
+  /** The queue's `served` when the call joined it. */
+  private servedBefore = 0
   /** The credit earned in queues that the call has left. */
   private creditMs = 0
 
@@ -76,10 +95,21 @@ export class Call extends CallTime {
     return super.endsAt() + this.credit()
   }
 
+  /** Whether the call waits because of the calls before it, rather than a silent node. */
+  get isBacklogged(): boolean {
+    return this.queue !== null && this.queue.served - this.servedBefore > BACKLOG_REQUESTS
+  }
+
+  /** The time left, including the credit that the call can still earn. */
+  patienceMs(): number {
+    return super.endsAt() + (this.hasDefaultTimeout ? CREDIT_MS_MAX : 0) - performance.now()
+  }
+
   /** Records that the call joins a node's queue. Credit from earlier queues is kept. */
-  enter(queue: { readonly servedAt: number }): void {
+  enter(queue: Queue): void {
     this.creditMs = this.credit()
     this.queue = queue
+    this.servedBefore = queue.served
     this.queuedAt = performance.now()
     this.request = null
   }
@@ -110,6 +140,7 @@ export class Call extends CallTime {
   /** The outcome of an attempt that timed out or was aborted before its response. */
   private unanswered(): NodeAnswer {
     const reason = this.end ?? 'timeout'
+    if (reason === 'timeout' && this.isBacklogged) return SHED
     const cause = new Error(reason === 'aborted' ? 'aborted by the caller' : 'no response in time')
     // A request that is still connecting would deliver the write later, unless it is withdrawn.
     const isDefinite = this.isRead || this.request === null || this.request.withdraw()

@@ -1,6 +1,6 @@
 // Many deadlines on one timer: at 100,000 calls a second, a timer per call would cost more than the
 // calls. The list is doubly linked and sorted by deadline. Nearly all items have the same timeout,
-// so insertion searches from the end.
+// so insertion searches from the end, or else from the last item that had a shorter one.
 
 /** The longest delay that `setTimeout` supports; it treats a longer one as 1 ms. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
@@ -21,11 +21,13 @@ export interface Timed {
 export class DeadlineList {
   private first: Timed | null = null
   private last: Timed | null = null
+  /** An item at or beside the place of the last insertion that was not at the end. */
+  private finger: Timed | null = null
   private timer: NodeJS.Timeout | null = null
   private timerAt = Number.POSITIVE_INFINITY
 
   add(item: Timed): void {
-    let before = this.last
+    let before = this.searchStart(item.deadlineAt)
     while (before !== null && before.deadlineAt > item.deadlineAt) before = before.before
     const after = before === null ? this.first : before.after
     item.before = before
@@ -36,6 +38,7 @@ export class DeadlineList {
     else before.after = item
     if (after === null) this.last = item
     else after.before = item
+    if (after !== null) this.finger = item
     this.arm()
   }
 
@@ -43,6 +46,7 @@ export class DeadlineList {
   remove(item: Timed): void {
     if (!item.isTimed) return
     const { before, after } = item
+    if (item === this.finger) this.finger = before ?? after
     if (before === null) this.first = after
     else before.after = after
     if (after === null) this.last = before
@@ -58,7 +62,18 @@ export class DeadlineList {
   close(): void {
     this.first = null
     this.last = null
+    this.finger = null
     this.disarm()
+  }
+
+  /** Returns an item near the deadline's place, after which all items are later. */
+  private searchStart(at: number): Timed | null {
+    let { finger } = this
+    const { last } = this
+    if (finger === null || last === null) return last
+    if (last.deadlineAt - at <= Math.abs(finger.deadlineAt - at)) return last
+    while (finger.after !== null && finger.after.deadlineAt <= at) finger = finger.after
+    return finger
   }
 
   /**

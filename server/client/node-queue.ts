@@ -3,7 +3,8 @@
 // waits, and many callers cost few HTTP requests. Each call keeps its own request number, deadline,
 // signal and outcome. If a whole batch fails, its writes are retried as a batch.
 
-import { type Batch, nextBatch, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
+import { Backlog } from './backlog.ts'
+import { type Batch, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
 import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
@@ -53,8 +54,10 @@ export type NodeQueueOptions = {
 export class NodeQueue {
   /** When the node last responded with something other than a 5xx, ms of `performance.now()`. */
   servedAt = 0
+  /** The number of such responses. */
+  served = 0
   private readonly options: NodeQueueOptions
-  private waiting: Call[] = []
+  private readonly waiting = new Backlog()
   private inFlight = 0
   private readonly requestsMax: number
   private opsMax: number
@@ -87,15 +90,14 @@ export class NodeQueue {
     this.isScheduled = true
     setImmediate(() => {
       this.isScheduled = false
+      this.waiting.shedRefused()
       while (this.inFlight < this.requestsMax && this.waiting.length > 0) this.dispatch()
     })
   }
 
   private dispatch(): void {
-    const live = this.waiting.filter(({ end }) => end === null)
-    const batch = nextBatch(live, this.requestsMax - this.inFlight, this.opsMax)
-    this.waiting = live.filter(({ request }) => request === null)
-    if (live.length > 0) void this.send(batch)
+    const batch = this.waiting.takeBatch(this.requestsMax - this.inFlight, this.opsMax)
+    if (batch !== null) void this.send(batch)
   }
 
   /** Sends a batch and passes each call its outcome. Never rejects. */
@@ -122,13 +124,16 @@ export class NodeQueue {
       call.wasDisplaced = true
       call.enter(this)
     }
-    this.waiting = calls.concat(this.waiting)
+    this.waiting.restore(calls)
   }
 
   private deliver(calls: readonly Call[], answer: Answer): void {
     const answers = answersTo(calls, answer)
     const status = answer.type === 'answer' ? answer.status : null
-    if (status !== null && !answers.every(isUnavailable)) this.servedAt = performance.now()
+    if (status !== null && !answers.every(isUnavailable)) {
+      this.servedAt = performance.now()
+      this.served += 1
+    }
     for (const [index, call] of calls.entries()) {
       const callAnswer = answers[index]
       if (status === 200 && callAnswer?.type === 'alone' && !call.isRead) call.isApplied = true
@@ -168,6 +173,7 @@ export class NodeQueue {
     const answer = await connections.exchange(base, { ...request, headers: all }, limits)
     const now = performance.now()
     const silentMs = now - Math.max(startedAt, this.servedAt)
+    if (answer.type === 'answer' && answer.status < 500) this.waiting.onServed(now - startedAt)
     if (!isSingle) this.opsMax = nextOpsMax(this.opsMax, calls.length, now - startedAt)
     if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs))
       this.failQueued(answer.reason === 'unreachable' ? answer.cause : new Error(NOT_RESPONDING))
@@ -231,9 +237,7 @@ export class NodeQueue {
 
   /** Fails all queued calls, so that they need not discover the dead node batch by batch. */
   private failQueued(cause: Error): void {
-    const { waiting } = this
-    this.waiting = []
-    for (const call of waiting) {
+    for (const call of this.waiting.takeAll()) {
       call.answer({ type: 'failed', reason: 'unreachable', isDefinite: true, cause })
     }
   }

@@ -69,6 +69,8 @@ export type Problem = {
   readonly version: number | null
   /** For a failed condition in a transaction: the key. */
   readonly key: string | null
+  /** Set if the leader could not have served the request in time: when to try again. */
+  readonly retryAfterMs?: number
 }
 
 const PREFIX = 'urn:shardglass:'
@@ -82,6 +84,7 @@ export function readProblem(status: number, body: Buffer | string): Problem {
 export function problemOf(status: number, value: unknown): Problem {
   const fields = isRecord(value) ? value : {}
   const { type, title, detail, outcome } = fields
+  const retryAfterMs = wholeNumber(fields.retryAfterMs)
   const code =
     typeof type === 'string' && type.startsWith(PREFIX) ? type.slice(PREFIX.length) : null
   return {
@@ -93,6 +96,7 @@ export function problemOf(status: number, value: unknown): Problem {
     leader: wholeNumber(fields.leader),
     version: wholeNumber(fields.version),
     key: firstText(fields.key),
+    ...(retryAfterMs !== null && { retryAfterMs }),
   }
 }
 

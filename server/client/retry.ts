@@ -87,7 +87,8 @@ export class CallTime implements Timed {
   onDeadline(): void {
     const endsAt = this.endsAt()
     if (endsAt <= this.deadlineAt) return this.finish('timeout')
-    this.deadlineAt = endsAt
+    // Rounded, so that calls which are extended together need no sorting among themselves.
+    this.deadlineAt = Math.ceil(endsAt)
     deadlines.add(this)
   }
 

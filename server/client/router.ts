@@ -13,6 +13,7 @@ import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
 import { MoveSources } from './move-sources.ts'
 import { noGroup, type Problem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
+import { RetryBudget } from './retry-budget.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
 /** Where to send a request. Without shardmasters, `gid` is 0 and `servers` are the endpoints. */
@@ -72,6 +73,7 @@ function anyOf(endpoints: readonly string[]): ConfigView {
 }
 
 export class Router {
+  readonly retryBudget = new RetryBudget()
   /** How long a node may be silent in a first attempt. Infinite if there is no other node. */
   readonly silenceMsFirst: number
   /** Null if the client has only endpoints. */
