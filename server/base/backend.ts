@@ -25,6 +25,11 @@ export interface Backend<Request, Reply> {
    * checks again.
    */
   redirect?(request: Request): Reply | null
+  /**
+   * Refuses the queued requests that have run out of time. A caller whose deadline has come calls
+   * this first, to get a definite refusal even if its timer fires before the next step.
+   */
+  refuseOverdue?(): void
   /** Resolves when a planned change of leader has finished. Null if none is in progress. */
   readonly nextLeader?: Promise<void> | null
   status(): NodeStatus

@@ -102,6 +102,12 @@ export type Output<Reply> = {
   readonly isGathering: boolean
 }
 
+/**
+ * When the oldest undecided command and the oldest unconfirmed read were queued, in µs; Infinity if
+ * there is none.
+ */
+export type Backlog = { readonly writesSince: number; readonly readsSince: number }
+
 /** The core of a shardkv or shardmaster replica. */
 export interface Replica<Request, Reply> {
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply>
@@ -110,6 +116,7 @@ export interface Replica<Request, Reply> {
    * `Backend.redirect`.
    */
   redirect?(request: Request): Reply | null
+  backlog(): Backlog
   status(now: Now): ReplicaStatus
   /**
    * The cluster version that a release must support to run on this log. Peers that do not support

@@ -88,6 +88,15 @@ export const HEADER_BYTES_MAX = 16 * 1024
 export const HEADERS_MAX = 100
 export const CONNECTIONS_MAX = 5_000
 
+// Admission (node/admission/).
+/** The cost that may wait in one queue: about a million keys, or 1 GiB. One token gets half. */
+export const ADMISSION_COST_MAX = 1024 * 1024
+/** A key is hot while this many requests wait for it. Its requests then queue apart from others. */
+export const HOT_KEY_REQUESTS = 8
+/** The range of the pause that a refusal suggests. The `Retry-After` header has the maximum. */
+export const RETRY_AFTER_MS_MIN = 150
+export const RETRY_AFTER_MS_MAX = 1_000
+
 // Sessions.
 /** A session that is idle this long drops its replies, and rejects retries from then on. */
 export const SESSION_IDLE_MS = 3_600_000

@@ -6,6 +6,7 @@ import type { Transport } from '../network/transport.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import type { Clock } from '../process/clock.ts'
+import type { AdmissionPolicy } from './admission/admission.ts'
 
 /** The part of the write-ahead log's writer that the host uses. */
 export type HostLog = {
@@ -38,6 +39,8 @@ export type HostOptions<Request, Reply> = {
   readonly clock: Clock
   /** The reply to a request that is rejected because too many are pending. */
   readonly overloaded: Reply
+  /** Without a policy, all requests enter the core at once. */
+  readonly admission?: AdmissionPolicy<Request, Reply> | undefined
   /** The reply to a request after the replica has stopped. */
   notLeader(leader: number | null): Reply
   /** The process's part of `/v1/status`. */

@@ -6,7 +6,7 @@
 // the tick input comes after the messages that waited in the sockets.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Backend, NodeStatus } from '../base/backend.ts'
+import type { Backend, NodeStatus, Requester } from '../base/backend.ts'
 import type { Copied, Input, Message, Now, Output, Sender } from '../base/contract.ts'
 import {
   STOP_FINISH_MS,
@@ -18,6 +18,7 @@ import { machineProblem } from '../base/machine-problem.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { Alarm } from '../process/clock.ts'
+import { Admission, type AdmissionStats } from './admission/admission.ts'
 import type { HostOptions } from './host-options.ts'
 import { Succession } from './succession.ts'
 import { Waiters } from './waiters.ts'
@@ -40,6 +41,12 @@ export type HostCounters = {
  */
 type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
 
+/**
+ * After this many requests, a step runs without waiting for the end of the event-loop turn. A turn
+ * reads every ready socket, which with thousands of clients can outlast an election timeout.
+ */
+const REQUESTS_PER_STEP_MAX = 512
+
 /** Starts the replica on construction. The first step runs in the next event-loop turn. */
 export class Host<Request, Reply> implements Backend<Request, Reply> {
   readonly counters: HostCounters = {
@@ -54,6 +61,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private readonly options: HostOptions<Request, Reply>
   private readonly startedAt: number
   private readonly waiters = new Waiters<Reply>()
+  private readonly admission: Admission<Request, Reply> | null
+  private requestsSinceStep = 0
   private readonly succession = new Succession()
   /** The reply to all requests once the replica has stopped. */
   private stoppedReply: Reply | null = null
@@ -89,19 +98,43 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   constructor(options: HostOptions<Request, Reply>) {
     this.options = options
     this.startedAt = options.clock.now().micros
+    this.admission = options.admission
+      ? new Admission({
+          policy: options.admission,
+          start: (request, done) => this.start(request, done),
+          nowMicros: () => options.clock.now().micros,
+        })
+      : null
     this.schedule()
   }
 
   /** Requests that wait for their reply. */
   get waiting(): number {
-    return this.waiters.size
+    return this.waiters.size + (this.admission?.queued ?? 0)
+  }
+
+  admissionStats(): AdmissionStats | null {
+    return this.admission?.stats() ?? null
   }
 
   get nextLeader(): Promise<void> | null {
     return this.succession.awaited
   }
 
-  submit(request: Request, done: (reply: Reply) => void): void {
+  submit(request: Request, done: (reply: Reply) => void, requester?: Requester): void {
+    if (this.admission === null || requester === undefined || this.isOver) this.start(request, done)
+    else this.admission.submit(request, done, requester)
+    this.schedule()
+    this.requestsSinceStep += 1
+    if (this.requestsSinceStep === REQUESTS_PER_STEP_MAX) queueMicrotask(() => this.stepEarly())
+  }
+
+  refuseOverdue(): void {
+    if (!this.isOver) this.admission?.refuseOverdue(this.options.clock.now().micros)
+  }
+
+  /** Passes a request to the core. */
+  private start(request: Request, done: (reply: Reply) => void): void {
     if (this.lifecycle === 'stopped' || this.waiters.size >= WAITERS_MAX) {
       queueMicrotask(() => done(this.stoppedReply ?? this.options.overloaded))
       return
@@ -202,6 +235,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     const { role, leader } = this.status()
     const stoppedReply = this.options.notLeader(role === 'leader' ? null : leader)
     this.stoppedReply = stoppedReply
+    this.admission?.rejectAll(stoppedReply)
     for (const input of this.inputs) {
       if (input.type === 'request') this.waiters.take(input.id)?.(stoppedReply)
     }
@@ -226,6 +260,14 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     })
   }
 
+  /** Runs the scheduled step now. */
+  private stepEarly(): void {
+    if (this.turn === null) return
+    clearImmediate(this.turn)
+    this.turn = null
+    this.guarded(() => this.step())
+  }
+
   /**
    * Runs `work` and treats any exception as fatal, since it leaves the core in an unknown state.
    */
@@ -244,9 +286,11 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    * the same turn.
    */
   private step(): void {
-    const { clock } = this.options
+    const { clock, replica } = this.options
     const now = clock.now()
     this.isStepping = true
+    this.requestsSinceStep = 0
+    this.admission?.beforeStep(now.micros)
     let output = this.stepCore(now, this.takeInputs(now))
     while (!this.isOver && (output.isAwaited ? this.hasNewlyDurable : output.hasMore)) {
       const next = clock.now()
@@ -255,12 +299,18 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (!this.isOver) this.writeLog(false)
     this.isStepping = false
     if (this.isOver) return
+    if (this.admission?.isBusy) this.admission.afterStep(clock.now().micros, replica.backlog())
+    if (this.admissionWakeAt === 0) this.schedule()
     const isDurableDue = this.isDurableAwaited && this.hasNewlyDurable
     const shouldContinue = output.hasMore || output.isGathering
     if (shouldContinue || this.inputs.length > 0 || isDurableDue) this.schedule()
     this.considerFlush(now.micros)
     this.arm(now.micros)
     this.considerQuiet()
+  }
+
+  private get admissionWakeAt(): number {
+    return this.admission?.wakeAt ?? Number.POSITIVE_INFINITY
   }
 
   private get hasNewlyDurable(): boolean {
@@ -341,12 +391,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private arm(now: number): void {
     // No flush alarm is needed during a flush: its completion triggers a step.
     const flushAt = this.flushing === null ? this.flushAt : Number.POSITIVE_INFINITY
-    this.alarm.set(Math.min(this.wakeAt, flushAt), now)
+    this.alarm.set(Math.min(this.wakeAt, this.admissionWakeAt, flushAt), now)
   }
 
   private onAlarm(): void {
     const now = this.options.clock.now().micros
-    if (now >= this.wakeAt) {
+    if (now >= Math.min(this.wakeAt, this.admissionWakeAt)) {
       this.schedule()
       return
     }
@@ -390,7 +440,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private considerQuiet(): void {
     if (this.onQuiet === null || this.inputs.length > 0) return
     if (this.options.replica.status(this.options.clock.now()).role === 'leader') return
-    if (this.waiters.size === 0) this.onQuiet()
+    if (this.waiting === 0) this.onQuiet()
     else this.finishing ??= setTimeout(() => this.onQuiet?.(), STOP_FINISH_MS)
   }
 

@@ -26,6 +26,11 @@ export class CommandQueue {
     return this.commands.length
   }
 
+  /** When the oldest command was queued, µs; Infinity if there is none. */
+  get oldestAt(): number {
+    return this.commands[0]?.at ?? Number.POSITIVE_INFINITY
+  }
+
   isFull({ queueOps, queueBytes }: Settings): boolean {
     return this.length >= queueOps || this.bytes >= queueBytes
   }

@@ -5,6 +5,7 @@
 import { assert } from '../base/assert.ts'
 import type {
   Address,
+  Backlog,
   Input,
   Message,
   Now,
@@ -143,6 +144,17 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   redirect(request: Request): Reply | null {
     return this.machine.redirect?.(request, this.context) ?? null
+  }
+
+  backlog(): Backlog {
+    const { leadership, log } = this.peer
+    const { confirming, waiting } = this.reads
+    const proposedSince =
+      leadership?.inFlight.get(log.decided + 1)?.queuedAt ?? Number.POSITIVE_INFINITY
+    return {
+      writesSince: Math.min(proposedSince, this.queue.oldestAt),
+      readsSince: (confirming[0] ?? waiting[0])?.at ?? Number.POSITIVE_INFINITY,
+    }
   }
 
   private onInput(input: Input<Request>): void {

@@ -197,7 +197,7 @@ export class HostedReplica<Request, Reply> {
         if (strays.intercepts(from, message)) return
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
       },
-      onCall: (request, done) => this.host.submit(request, done),
+      onCall: (request, done, _, requester) => this.host.submit(request, done, requester),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
       onRolledBack: () => this.quarantine('rolledBack', 'its data directory was rolled back'),
@@ -206,7 +206,7 @@ export class HostedReplica<Request, Reply> {
 
   private createHost(): Host<Request, Reply | GroupReply> {
     const { core, transport } = this
-    const { kind, options, overloaded } = this.parts
+    const { kind, options, overloaded, admission } = this.parts
     const { telemetry, lifecycle } = this.process
     const { store, wal } = this.storage
     return new Host<Request, Reply | GroupReply>({
@@ -222,6 +222,7 @@ export class HostedReplica<Request, Reply> {
       transport,
       clock: systemClock,
       overloaded,
+      admission,
       notLeader: leader => ({ type: 'notLeader', leader }),
       node: { kind, cluster: options.cluster, version, commit },
       appliedSlot: () => core.applied,

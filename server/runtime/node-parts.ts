@@ -9,6 +9,7 @@ import type { GatewayOptions } from '../http/gateway/context.ts'
 import type { RequestTrace } from '../http/request-trace.ts'
 import type { Route } from '../http/route.ts'
 import type { StatusRoutesOptions } from '../http/routes/status-routes.ts'
+import type { AdmissionPolicy } from '../node/admission/admission.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
 import type { EventSink } from '../telemetry/telemetry.ts'
@@ -35,6 +36,7 @@ export type NodeParts<Request, Reply> = {
   readonly calls: CallSchema<Request, Reply | GroupReply>
   /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
+  readonly admission?: AdmissionPolicy<Request, Reply>
   readonly addresses: Addresses
   /** What --join discovered; null without that flag. */
   readonly found: JoinResult | null

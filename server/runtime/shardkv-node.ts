@@ -4,6 +4,7 @@
 import { followServices } from '../credentials/services-file.ts'
 import { createShardkvApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
+import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import {
   type BackgroundTask,
   type Lifecycle,
@@ -58,6 +59,7 @@ export async function startShardkv(
       machine,
       calls: shardkvCalls,
       overloaded: { type: 'overloaded' },
+      admission: SHARDKV_ADMISSION,
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
           status: cachedFor(READING_MS, () => machine.status()),

@@ -22,6 +22,8 @@ export type RoutingOptions = {
   /** The client does its own routing: serve the request here or redirect the client. */
   readonly isDirect: boolean
   readonly deadlineMs: number
+  /** The name of the client's token, by which admission shares a leader's capacity. */
+  readonly tokenName?: string
 }
 
 export function routingOf(exchange: Exchange): RoutingOptions | Problem {
@@ -29,7 +31,8 @@ export function routingOf(exchange: Exchange): RoutingOptions | Problem {
   if (typeof isDirect !== 'boolean') return isDirect
   const deadlineMs = deadlineOf(exchange)
   if (typeof deadlineMs !== 'number') return deadlineMs
-  return { isDirect, deadlineMs }
+  const { grant } = exchange
+  return grant ? { isDirect, deadlineMs, tokenName: grant.name } : { isDirect, deadlineMs }
 }
 
 /** Parses `Shardglass-Direct`, with which a client says that it does its own routing. */

@@ -121,6 +121,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   }
 
   onDeadline(): void {
+    this.context.backend.refuseOverdue?.()
     if (this.isInFlight) this.onAttemptLost()
     this.finish(this.isInFlight ? null : this.lastRejection)
   }

@@ -22,10 +22,11 @@ import {
 } from '../gate/problem.ts'
 import { BatchTrace } from './batch-trace.ts'
 import type { BatchOp } from './kv-batch.ts'
-import { countRun, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
+import { countRun, type KvRoutesOptions, replyProblem, shedProblem } from './kv-replies.ts'
 
 export type BatchSettings = {
   readonly isDirect: boolean
+  readonly tokenName: string | undefined
   /** The deadline of the whole batch, in ms of `performance.now()`. */
   readonly deadlineAt: number
   /** The first operation's id; the others follow consecutively. Null if no id could be assigned. */
@@ -57,10 +58,13 @@ export class BatchRun {
   readonly codes = new Set<ProblemCode | undefined>()
   /** The problems of the operations that failed, in order of completion. */
   readonly problems: Problem[] = []
+  /** Set in place of the results if admission refused the whole batch. */
+  refusal: Problem | null = null
   readonly trace = new BatchTrace()
   private readonly options: KvRoutesOptions
   private readonly settings: BatchSettings
   private valueBytes = 0
+  private opCount = 0
 
   constructor(options: KvRoutesOptions, settings: BatchSettings) {
     this.options = options
@@ -69,6 +73,7 @@ export class BatchRun {
 
   /** Resolves when every operation has its result. */
   async run(ops: readonly BatchOp[]): Promise<void> {
+    this.opCount = ops.length
     const chains = new Map<string, Chain>()
     for (const [index, op] of ops.entries()) {
       const chain = chains.get(op.key)
@@ -113,7 +118,9 @@ export class BatchRun {
     const { reply, isDefinite } = isAlone
       ? { reply: null, isDefinite: !mayHaveRun }
       : await this.call(this.requestOf(chains), mayHaveRun)
-    const isLast = !isAlone && (isDirect || performance.now() >= deadlineAt)
+    const shedMs = reply?.type === 'overloaded' ? reply.retryAfterMs : undefined
+    if (shedMs !== undefined && isDefinite) return this.refuse(chains, shedProblem(shedMs))
+    const isLast = !isAlone && (isDirect || shedMs !== undefined || performance.now() >= deadlineAt)
     const running: Promise<void>[] = []
     const incoming: Chain[] = []
     for (const [position, { first, others }] of chains.entries()) {
@@ -143,6 +150,17 @@ export class BatchRun {
       for (const { first, others } of incoming)
         running.push(this.runChain([first, ...others], !isDefinite))
     await Promise.all(running)
+  }
+
+  /** Fails the operations of a sub-batch that admission refused. Single retries would cost more. */
+  private refuse(chains: readonly Chain[], refusal: Problem): void {
+    const refused = chains.flatMap(({ first, others }) => [first, ...others])
+    if (refused.length < this.opCount) {
+      for (const indexed of refused) this.record(indexed, refusal)
+      return
+    }
+    for (const { op } of refused) this.options.traffic.batchOp(op.name, refusal.code)
+    this.refusal = refusal
   }
 
   /** Builds one request from the first operations of the chains. */
@@ -198,10 +216,10 @@ export class BatchRun {
   }
 
   private async call(request: ShardkvRequest, mayHaveRun = false): Promise<CallResult<KeysReply>> {
-    const { isDirect, deadlineAt } = this.settings
+    const { isDirect, deadlineAt, tokenName } = this.settings
     const sentAt = performance.now()
     const deadlineMs = Math.max(1, deadlineAt - sentAt)
-    const routing = { isDirect, deadlineMs, mayHaveRun }
+    const routing = { isDirect, deadlineMs, mayHaveRun, tokenName }
     const outcome = await this.options.gateway.call(request, routing)
     this.trace.onOutcome(request, outcome, sentAt)
     const { reply, isDefinite } = outcome

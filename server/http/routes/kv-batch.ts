@@ -76,11 +76,13 @@ async function handleBatch(
   const deadlineAt = performance.now() + routing.deadlineMs
   const batch = new BatchRun(options, {
     isDirect: routing.isDirect,
+    tokenName: routing.tokenName,
     deadlineAt,
     session,
     hasKey: given !== null,
   })
   await batch.run(ops).finally(() => assigned?.release())
+  if (batch.refusal !== null) return batch.refusal
   const { results, isFailed } = batch
   const outcome = isFailed ? 'partial' : 'ok'
   const trace = exchange.traced(isFailed, () => {

@@ -262,6 +262,9 @@ export function replyProblem(
       const members = { config, gid: group, servers, leader }
       return problem('wrong-group', `replica ${leader} leads this group`, { outcome, members })
     }
+    case 'overloaded':
+      if (reply.retryAfterMs === undefined) return rejectionProblem(reply, isDefinite, DETAILS)
+      return shedProblem(reply.retryAfterMs, outcome)
     case 'diskFull':
       return problem('disk-full', DISK_FULL, { outcome })
     case 'restoring':
@@ -283,6 +286,12 @@ export function replyProblem(
     default:
       return rejectionProblem(reply, isDefinite, DETAILS)
   }
+}
+
+/** The problem for a request that admission refused. */
+export function shedProblem(retryAfterMs: number, outcome: Outcome = 'not_applied'): Problem {
+  const detail = 'the group has more requests than it can serve before this deadline'
+  return problem('overloaded', detail, { outcome, members: { retryAfterMs } })
 }
 
 /** The problem for an operation that ran but changed nothing. */
@@ -382,8 +391,11 @@ function decideShardkvRetry(reply: ShardkvReply): RetryDecision {
       return { type: 'nowhere', config: reply.config }
     case 'shardMoving':
     case 'keyHeld':
-    case 'overloaded':
       return AGAIN
+    case 'overloaded': {
+      const { retryAfterMs } = reply
+      return retryAfterMs === undefined ? AGAIN : { type: 'shed', retryAfterMs }
+    }
     case 'unknown':
       return MAY_HAVE_RUN
     case 'each':

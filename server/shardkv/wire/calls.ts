@@ -111,7 +111,7 @@ const keyReplies = {
   restoring: variant({ staleMicros }),
   notLeader: variant({ leader, staleMicros }),
   diskFull: variant({ staleMicros }),
-  overloaded: variant({ staleMicros }),
+  overloaded: variant({ retryAfterMs: optional(uint), staleMicros }),
   unknown: variant({ staleMicros }),
 }
 

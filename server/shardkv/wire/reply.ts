@@ -73,7 +73,8 @@ export type RefusedReply =
   | { readonly type: 'notLeader'; readonly leader: number | null }
   /** The write would add data, and the group's disks are full: kv/admission.ts. */
   | { readonly type: 'diskFull' }
-  | { readonly type: 'overloaded' }
+  /** With `retryAfterMs`, admission could not have served the request in time; else a queue is full. */
+  | { readonly type: 'overloaded'; readonly retryAfterMs?: number }
   | { readonly type: 'unknown' }
 
 export type KeyReply = (RunReply | RefusedReply) & {

@@ -1,0 +1,239 @@
+// Admission by time: decides when a client's request enters the core, and refuses it if it could
+// not finish before its deadline. A refused attempt never reached the core, so it had no effect.
+//
+//   submit ── nobody waits, and the window has room ─────────────▶ core (window.ts)
+//     ├─────▶ fair-queue.ts ── its turn, and room ───────────────▶
+//     │            └── too little time left ──▶ refused
+//     └── the predicted wait is too long ─────▶ refused
+//
+// Reads and writes have separate windows and queues, so that a slow disk delays no read. There is
+// no timer or I/O here: the host drives admission in real time, and the simulation in virtual time.
+
+import type { Requester } from '../../base/backend.ts'
+import type { Backlog } from '../../base/contract.ts'
+import { Fifo } from '../../base/fifo.ts'
+import { RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN } from '../../base/limits.ts'
+import { type Demand, FairQueue } from './fair-queue.ts'
+import { TransactionShares } from './transaction-shares.ts'
+import { Window } from './window.ts'
+
+/** How admission interprets the requests of one kind of node. */
+export type AdmissionPolicy<Request, Reply> = {
+  /** Null for a request that bypasses admission. */
+  kindOf(request: Request): 'read' | 'write' | 'transaction' | null
+  /** A positive whole number: about 1 for the request, 1 for each key, and 1 for each KiB. */
+  costOf(request: Request): number
+  /** The keys by which a request counts as hot. */
+  keysOf(request: Request): readonly string[]
+  /** The reply to a request that cannot be served in time. */
+  refusal(retryAfterMs: number): Reply
+  /** The reply at a limit of size, which may clear at any moment. */
+  readonly full: Reply
+}
+
+export type AdmissionOptions<Request, Reply> = {
+  readonly policy: AdmissionPolicy<Request, Reply>
+  /** Passes a request to the core's next step. */
+  start(request: Request, done: (reply: Reply) => void): void
+  nowMicros(): number
+}
+
+export type AdmissionStats = {
+  /** The requests that wait now. */
+  readonly queued: number
+  /** The total wait of the requests that were admitted, µs. */
+  readonly waitedMicros: number
+  readonly refused: Readonly<Record<'predicted' | 'expired' | 'full', number>>
+}
+
+type Waiting<Request, Reply> = Demand & {
+  readonly request: Request
+  readonly done: (reply: Reply) => void
+}
+
+type Stage<Request, Reply> = {
+  readonly window: Window
+  readonly queue: FairQueue<Waiting<Request, Reply>>
+}
+
+/** How often the queues are searched for requests that have run out of time. */
+const SWEEP_MICROS = 10_000
+/** A step takes this share of a window, so that the followers write while the leader applies. */
+const STEP_SHARE = 1 / 4
+/** A flow that has overflowed is filled to this share of the allowed wait, as its speed varies. */
+const FILL_SHARE = 0.8
+/**
+ * The cost that one step refuses ahead of time. A refusal takes nearly as much CPU as a put, and
+ * many clients send again at once. With spare CPU the next step follows immediately; without, this
+ * limit leaves most of each turn to the admitted requests.
+ */
+const REFUSED_COST_PER_STEP = 32
+
+export class Admission<Request, Reply> {
+  private readonly options: AdmissionOptions<Request, Reply>
+  private readonly reads: Stage<Request, Reply> = { window: new Window(), queue: new FairQueue() }
+  private readonly writes: Stage<Request, Reply> = { window: new Window(), queue: new FairQueue() }
+  private readonly transactions = new TransactionShares()
+  /** Refused requests whose reply has not been sent. */
+  private readonly refusals = new Fifo<{ item: Waiting<Request, Reply>; reply: Reply }>()
+  private readonly refused = { predicted: 0, expired: 0, full: 0 }
+  private waitedMicros = 0
+  private sweepAt = 0
+
+  constructor(options: AdmissionOptions<Request, Reply>) {
+    this.options = options
+  }
+
+  /** The requests that have neither started nor got their refusal. */
+  get queued(): number {
+    return this.reads.queue.length + this.writes.queue.length + this.refusals.length
+  }
+
+  /** Whether `afterStep` has anything to do. */
+  get isBusy(): boolean {
+    return this.reads.window.load + this.writes.window.load > 0
+  }
+
+  /** When the next step is needed, µs: 0 for at once, Infinity for never. */
+  get wakeAt(): number {
+    if (this.queued === 0) return Number.POSITIVE_INFINITY
+    const hasWork = this.refusals.length > 0 || canStart(this.reads) || canStart(this.writes)
+    return hasWork ? 0 : this.sweepAt
+  }
+
+  stats(): AdmissionStats {
+    return { queued: this.queued, waitedMicros: this.waitedMicros, refused: { ...this.refused } }
+  }
+
+  /** Starts or queues a request. A step must follow; `done` is not called before. */
+  submit(request: Request, done: (reply: Reply) => void, requester: Requester): void {
+    const { policy, start, nowMicros } = this.options
+    const kind = policy.kindOf(request)
+    if (kind === null) return start(request, done)
+    const stage = kind === 'read' ? this.reads : this.writes
+    const cost = policy.costOf(request)
+    const isFree = stage.queue.length === 0 && stage.window.hasRoom
+    if (isFree && kind !== 'transaction') {
+      stage.window.add(cost)
+      return start(request, done)
+    }
+    const { tokenName, timeoutMs } = requester
+    const keys = policy.keysOf(request)
+    const timeout = timeoutMs * 1000
+    const item = { request, done, tokenName, keys, cost, timeout, arrivedAt: nowMicros() }
+    if (isFree) this.start(stage, item)
+    else this.enqueue(stage, item)
+  }
+
+  /** Sends refusals, and starts the requests that the step at `now` has room for. */
+  beforeStep(now: number): void {
+    if (this.queued > 0) {
+      this.refuseOverdue(now)
+      this.sendRefusals()
+      this.startQueued(this.reads, now)
+      this.startQueued(this.writes, now)
+    }
+    this.reads.window.beforeStep(now)
+    this.writes.window.beforeStep(now)
+  }
+
+  afterStep(now: number, { readsSince, writesSince }: Backlog): void {
+    this.reads.window.afterStep(now, readsSince)
+    this.writes.window.afterStep(now, writesSince)
+  }
+
+  /** Refuses the requests that have run out of time. */
+  refuseOverdue(now: number): void {
+    if (now < this.sweepAt) return
+    this.sweepAt = now + SWEEP_MICROS
+    for (const { queue, window } of [this.reads, this.writes]) {
+      for (const item of queue.expire(now, one => isOverdue(one, window, now))) {
+        this.refused.expired += 1
+        item.done(this.refusal(now - item.arrivedAt))
+      }
+    }
+    const due = this.refusals.extract(({ item }) => isOverdue(item, this.writes.window, now))
+    for (const { item, reply } of due) item.done(reply)
+  }
+
+  /** Gives this reply to all requests that wait. */
+  rejectAll(reply: Reply): void {
+    const now = this.options.nowMicros()
+    for (const { queue } of [this.reads, this.writes])
+      for (const item of queue.expire(now, () => true)) item.done(reply)
+    for (const { item } of this.refusals.extract(() => true)) item.done(reply)
+  }
+
+  private enqueue({ queue, window }: Stage<Request, Reply>, item: Waiting<Request, Reply>): void {
+    const wait = queue.predictWait(item)
+    if (wait > FILL_SHARE * allowedWait(item, window)) {
+      this.refused.predicted += 1
+      this.refusals.push({ item, reply: this.refusal(wait) })
+    } else if (queue.isFullFor(item.tokenName)) this.refuseAsFull(item)
+    else queue.push(item)
+  }
+
+  private startQueued(stage: Stage<Request, Reply>, now: number): void {
+    const { queue, window } = stage
+    for (let left = STEP_SHARE * window.size; left > 0 && window.hasRoom; ) {
+      const item = queue.shift(now)
+      if (item === undefined) return
+      left -= item.cost
+      this.waitedMicros += Math.max(0, now - item.arrivedAt)
+      this.start(stage, item)
+    }
+  }
+
+  private start({ window }: Stage<Request, Reply>, item: Waiting<Request, Reply>): void {
+    const { policy, start } = this.options
+    const { request, done, tokenName, keys, cost } = item
+    const isTransaction = policy.kindOf(request) === 'transaction'
+    if (isTransaction && !this.transactions.hasRoom(tokenName, keys)) return this.refuseAsFull(item)
+    window.add(cost)
+    if (!isTransaction) return start(request, done)
+    this.transactions.count(tokenName, keys, 1)
+    start(request, reply => {
+      this.transactions.count(tokenName, keys, -1)
+      done(reply)
+    })
+  }
+
+  private refuseAsFull(item: Waiting<Request, Reply>): void {
+    this.refused.full += 1
+    this.refusals.push({ item, reply: this.options.policy.full })
+  }
+
+  private sendRefusals(): void {
+    for (let left = REFUSED_COST_PER_STEP; left > 0; ) {
+      const next = this.refusals.shift()
+      if (next === undefined) return
+      left -= next.item.cost
+      next.item.done(next.reply)
+    }
+  }
+
+  /** Suggests a retry when half of the backlog is gone, so that the core does not fall idle. */
+  private refusal(waitMicros: number): Reply {
+    const ms = Math.ceil(waitMicros / 2 / 1000)
+    return this.options.policy.refusal(
+      Math.max(RETRY_AFTER_MS_MIN, Math.min(RETRY_AFTER_MS_MAX, ms)),
+    )
+  }
+}
+
+function canStart<Request, Reply>({ queue, window }: Stage<Request, Reply>): boolean {
+  return queue.length > 0 && window.hasRoom
+}
+
+/**
+ * How long a request may wait, µs. The rest of its timeout is reserved for the core and the
+ * response: a request that starts too late takes capacity and still ends as `unknown`.
+ */
+function allowedWait({ timeout }: Demand, { expectedMicros }: Window): number {
+  const reserve = timeout / 10 + 2 * expectedMicros + SWEEP_MICROS
+  return Math.max(timeout / 4, timeout - reserve)
+}
+
+function isOverdue(item: Demand, window: Window, now: number): boolean {
+  return now - item.arrivedAt > allowedWait(item, window)
+}

@@ -1,0 +1,91 @@
+// Limits the work inside the core to what it finishes in a target time. A request in the core can
+// be neither refused nor overtaken, so a backlog has to wait outside.
+//
+// The requests of one step form a cohort. If a cohort took `latency` with `load` in the core, the
+// core finishes load × target / latency within the target (Little's law), and that is the new size.
+// The target grows with the latency of an unloaded core, so a slow disk or a distant quorum keeps
+// its pipeline full. If the disk turns slow under load, the window shrinks to its minimum, measures
+// the unloaded latency there, and grows again.
+
+/** Sizes are in units of cost (`AdmissionPolicy.costOf`). The minimum is 128 small requests. */
+const SIZE_MIN = 256
+const SIZE_INITIAL = 1_024
+/** Enough to fill the Paxos pipeline, in commands and in bytes. */
+const SIZE_MAX = 16_384
+/** One measurement can multiply the load by at most this. */
+const GROWTH_MAX = 4
+/** The queueing allowed in the core. It keeps steps far shorter than an election timeout. */
+const QUEUEING_MICROS = 50_000
+/** Under load, a write also waits for the sync before its own, and for a free slot. */
+const LOADED_FACTOR = 2.5
+
+type Cohort = {
+  readonly startedAt: number
+  readonly cost: number
+  /** The cost in the core when the cohort started, including its own. */
+  readonly load: number
+  /** The smallest window would have admitted the cohort too. */
+  readonly isUnloaded: boolean
+}
+
+export class Window {
+  size = SIZE_INITIAL
+  /** How long a request that starts now is expected to take, µs. */
+  expectedMicros = 0
+  private expectedAt = 0
+  private unloadedMicros = 0
+  /** The cost in the core. */
+  load = 0
+  private readonly cohorts: Cohort[] = []
+  /** The cost of the cohort that starts with the next step. */
+  private nextCost = 0
+  private isNextUnloaded = true
+
+  get hasRoom(): boolean {
+    return this.load < this.size
+  }
+
+  add(cost: number): void {
+    this.isNextUnloaded = this.load < SIZE_MIN
+    this.load += cost
+    this.nextCost += cost
+  }
+
+  /** Starts a cohort with the requests that were added since the last step. */
+  beforeStep(now: number): void {
+    if (this.nextCost === 0) return
+    const { nextCost: cost, load, isNextUnloaded: isUnloaded } = this
+    this.cohorts.push({ startedAt: now, cost, load, isUnloaded })
+    this.nextCost = 0
+  }
+
+  /**
+   * Ends the cohorts that are older than the core's backlog. Counting replies instead would let
+   * requests that wait for a lock or another group fill the window of an idle core.
+   */
+  afterStep(now: number, backlogSince: number): void {
+    const { cohorts } = this
+    for (let first = cohorts[0]; first && first.startedAt < backlogSince; first = cohorts[0]) {
+      cohorts.shift()
+      this.load -= first.cost
+      this.resize(first, Math.max(1, now - first.startedAt))
+      this.updateExpected(first, now)
+    }
+  }
+
+  private resize({ load, isUnloaded }: Cohort, latency: number): void {
+    if (isUnloaded || latency < this.unloadedMicros) this.unloadedMicros = latency
+    const target = QUEUEING_MICROS + LOADED_FACTOR * this.unloadedMicros
+    const fitting = load * Math.min(GROWTH_MAX, target / latency)
+    const size = latency > target ? Math.min(this.size, fitting) : Math.max(this.size, fitting)
+    this.size = Math.max(SIZE_MIN, Math.min(SIZE_MAX, size))
+  }
+
+  /** Takes one sample per round trip and limits its effect, so that one stall predicts little. */
+  private updateExpected({ startedAt }: Cohort, now: number): void {
+    if (startedAt < this.expectedAt) return
+    this.expectedAt = now
+    const sample = Math.min(now - startedAt, 2 * this.expectedMicros + QUEUEING_MICROS)
+    this.expectedMicros = Math.max(sample, 0.9 * this.expectedMicros)
+  }
+}
