@@ -32,6 +32,7 @@ import { Oracle } from './oracle.ts'
 import { describe, freeze, inBatch, throughFrame } from './passing.ts'
 import { RareEvents } from './rare-events.ts'
 import { RegisterMachine } from './register-machine.ts'
+import { Relays } from './relays.ts'
 import { Rollout } from './rollout.ts'
 import { ShardOracle } from './shard-oracle.ts'
 import { World } from './world.ts'
@@ -62,6 +63,8 @@ export type ClusterOptions = {
   readonly drift: number
   readonly isFrozenMessages: boolean
   readonly isEncodedMessages?: boolean
+  /** Replicas get around a cut link through a third one. */
+  readonly hasRelays?: boolean
   readonly audit?: SimulatedAudit
 }
 
@@ -116,6 +119,7 @@ export class Cluster {
   private readonly wiped = new Map<AnyNode, number>()
   private readonly hooks: ClusterHooks | undefined
   private readonly machines = new WeakMap<ObservedStore, unknown>()
+  private readonly relays = new Relays(this)
   private places = 0
 
   constructor(options: ClusterOptions, hooks?: ClusterHooks) {
@@ -356,14 +360,17 @@ export class Cluster {
       return
     }
     const { incarnation } = target
-    this.network.send(fromPlace, target.place, () => {
+    const arrive = (): void => {
       // No connection outlives the replacement of a disk.
       if (this.hooks !== undefined && target.incarnation !== incarnation) return
       world.trace?.(`${world.now} ${nameOf(from)} → ${target.name} ${describe(message)}`)
       if (this.rollout.isApart(sender, target, message)) return
       if (target.isStranger && target.isUp) this.rare.onStrangerTold(message)
       target.deliver({ type: 'message', from, message })
-    })
+    }
+    // Where hooks decide who is connected, a relay would have to ask them for each hop.
+    if (this.options.hasRelays && this.hooks === undefined) this.relays.send(sender, target, arrive)
+    else this.network.send(fromPlace, target.place, arrive)
   }
 
   private makeKv(boot: Boot): Replica<ShardkvRequest, ShardkvReply> {

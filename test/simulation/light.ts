@@ -28,6 +28,8 @@ export function lighten(options: RunOptions): RunOptions {
   return {
     ...options,
     isLight: true,
+    // The other seeds leave partial partitions to Paxos, as a cluster of an earlier release does.
+    hasRelays: new Random(seed, 'has relays').chance(0.7),
     replicas: REPLICAS,
     spares: 0,
     groups,

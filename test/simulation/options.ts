@@ -58,6 +58,7 @@ export type RunOptions = {
   readonly rules: readonly Rules[]
   /** All replicas begin with the release of this cluster version, and are upgraded one by one; null: no upgrade. */
   readonly upgradesFrom: number | null
+  readonly hasRelays?: boolean
   readonly faults: readonly Fault[]
 }
 
