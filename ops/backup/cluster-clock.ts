@@ -17,7 +17,7 @@ const TOLERANCE_MS = 2_000
 /** A node's sample stops counting once another is this much newer. */
 const SAMPLE_AGE_MS = 60_000
 const NODES_MAX = 9
-const MEASURE_MS = 2_000
+const MEASURE_MS = 500
 
 export class ClusterClock {
   private readonly samples = new Map<string, Sample>()

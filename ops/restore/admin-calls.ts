@@ -3,6 +3,7 @@
 
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections, type Exchange, failure } from '../../server/client/connections.ts'
+import { PROBE_AFTER_MS } from '../../server/client/liveness.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
 import { type Attempt, CallTime, untilDone } from '../../server/client/retry.ts'
 
@@ -30,6 +31,9 @@ export class AdminCalls {
   private readonly closing = new AbortController()
   /** The URL of the replica that responded last in each group. */
   private readonly preferred = new Set<string>()
+  /** The replicas whose last attempt got no response, and those that may forward to them. */
+  private readonly silent = new Set<string>()
+  private readonly forwarders = new Set<string>()
 
   constructor(credentials: Credentials) {
     this.credentials = credentials
@@ -46,7 +50,14 @@ export class AdminCalls {
       urls.findIndex(url => this.preferred.delete(url)),
     )
     const time = new CallTime(TIMEOUTS * this.credentials.timeoutMs, this.closing.signal)
-    return untilDone(time, () => this.attempt(urls[turn++ % urls.length] ?? '', request()))
+    const first = turn
+    return untilDone(time, () => {
+      const rounds = Math.floor((turn - first) / urls.length)
+      const url = urls[turn++ % urls.length] ?? ''
+      // No replica has served the request itself, so the leader may be out of reach.
+      if (rounds > 0 && urls.some(other => this.silent.has(other))) this.forwarders.add(url)
+      return this.attempt(url, request(), PROBE_AFTER_MS * 2 ** rounds)
+    })
   }
 
   async close(): Promise<void> {
@@ -54,14 +65,20 @@ export class AdminCalls {
     await this.connections.close()
   }
 
-  private async attempt(url: string, { isWrite, ...post }: Post): Promise<Attempt<unknown>> {
+  private async attempt(
+    url: string,
+    { isWrite, ...post }: Post,
+    probeMs: number,
+  ): Promise<Attempt<unknown>> {
     const { token, timeoutMs } = this.credentials
-    const headers = { ...post.headers, authorization: `Bearer ${token}` }
+    const routing = this.forwarders.has(url) && { 'shardglass-direct': '0' }
+    const headers = { ...post.headers, ...routing, authorization: `Bearer ${token}` }
     const answer = await this.connections.exchange(
       url,
       { ...post, method: 'POST', headers },
-      { timeoutMs },
+      { timeoutMs, probeMs },
     )
+    this.silent[answer.type === 'failed' ? 'add' : 'delete'](url)
     if (answer.type === 'failed') return { type: 'again', error: failure(answer, isWrite, url) }
     const { status, body } = answer
     if (status !== 200) {

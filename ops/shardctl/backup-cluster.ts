@@ -13,7 +13,7 @@ import { isStill, originOf } from '../backup/origin.ts'
 import type { Origin } from '../backup/records.ts'
 import type { Description, SourceCluster } from '../backup/source.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
-import { nodeViews } from '../views/cluster-view.ts'
+import { readStatus } from '../views/cluster-view.ts'
 import type { Session } from './session.ts'
 
 const EXPORT = z.object({
@@ -22,6 +22,8 @@ const EXPORT = z.object({
   tokens: TOKEN_LIST,
 })
 const REFUSED = [401, 403]
+/** A short timeout comes first, so that one unreachable node costs little. */
+const STATUS_TIMEOUTS_MS = [500, 2_000]
 
 type Parts = {
   readonly connections: Connections
@@ -53,11 +55,10 @@ export class HttpSourceCluster implements SourceCluster {
       throw new CaptureError(cause.message, { cause })
     }
     const urls = [...givenMasters, ...nodesOf(config).slice(0, 3)]
-    const [views] = await Promise.all([
-      nodeViews(urls, token),
+    const [cluster] = await Promise.all([
+      clusterName(urls, token),
       clock.measure(connections, urls, timeoutMs),
     ])
-    const cluster = views.find(({ status }) => status !== null)?.status?.cluster
     if (cluster === undefined) throw new CaptureError('no node reports the name of the cluster')
     return { config, origin: originOf(cluster, config) }
   }
@@ -81,4 +82,13 @@ export class HttpSourceCluster implements SourceCluster {
   close(): Promise<void> {
     return this.calls.close()
   }
+}
+
+async function clusterName(urls: readonly string[], token: string): Promise<string | undefined> {
+  for (const timeoutMs of STATUS_TIMEOUTS_MS) {
+    const views = await Promise.all(urls.map(url => readStatus(url, { token, timeoutMs })))
+    const name = views.find(({ status }) => status !== null)?.status?.cluster
+    if (name !== undefined) return name
+  }
+  return undefined
 }

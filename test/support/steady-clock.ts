@@ -9,14 +9,19 @@ import timers from 'node:timers'
 import promises from 'node:timers/promises'
 
 const STEP_MS = 2
+/** In virtual time. A message through a proxy takes three turns, as in a network with a 6 ms round trip. */
+const TURN_MS = 1
 /** Each reading advances the clock, so that a busy loop which waits for it ends. */
 const READING_MS = 0.001
 
 const real = { ...timers, now: performance.now.bind(performance) }
 const pending = new Set<Timer>()
 let nowMs = real.now()
+/** No timer is due before this time. */
+let earliestMs = 0
 let steppedAt = nowMs
-const driver = real.setInterval(step, 1).unref()
+let isVirtual = false
+const driver = real.setInterval(() => isVirtual || step(), 1).unref()
 
 class Timer {
   dueMs = 0
@@ -41,6 +46,7 @@ class Timer {
 
   refresh(): this {
     this.dueMs = nowMs + this.delayMs
+    earliestMs = Math.min(earliestMs, this.dueMs)
     if (!this.isClosed) pending.add(this)
     return this.isReferenced ? this.ref() : this
   }
@@ -66,16 +72,35 @@ class Timer {
   }
 }
 
+/**
+ * From now on the clock, and Date.now(), advance by TURN_MS in every turn of the event loop, which
+ * never sleeps. This suits only work within the process and over loopback, where bytes arrive by the
+ * next turn. Returns the function that ends it.
+ */
+export function useVirtualTime(): () => void {
+  const offsetMs = Date.now() - nowMs
+  Date.now = () => Math.floor(offsetMs + nowMs)
+  const turn = () => isVirtual && step().then(() => real.setImmediate(turn))
+  isVirtual = true
+  turn()
+  return () => {
+    isVirtual = false
+  }
+}
+
 async function step(): Promise<void> {
   const at = real.now()
-  nowMs += Math.min(STEP_MS, at - steppedAt)
+  nowMs += isVirtual ? TURN_MS : Math.min(STEP_MS, at - steppedAt)
   steppedAt = at
+  if (isVirtual && nowMs < earliestMs) return
   const due = [...pending].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs)
   for (const timer of due) {
     if (pending.has(timer) && timer.dueMs <= nowMs) timer.fire()
     // Promises settle between two timers, as they do in Node.
     await new Promise(done => queueMicrotask(() => process.nextTick(done)))
   }
+  earliestMs = Number.POSITIVE_INFINITY
+  for (const { dueMs } of pending) earliestMs = Math.min(earliestMs, dueMs)
   if (![...pending].some(timer => timer.hasRef())) driver.unref()
 }
 

@@ -1,5 +1,5 @@
 // One group as a running backup sees it: its replicas, and how far its journal of changes has been
-// read.
+// read. A replica that does not respond is called through another one for a while.
 
 import type {
   BackupResult,
@@ -10,6 +10,9 @@ import type {
 import type { NoResponse, Port } from './port.ts'
 
 export type Response = BackupResult | NoResponse
+
+/** How long a replica is called through another before the direct link gets a new try. */
+const DETOUR_MS = 30_000
 
 export class Group {
   readonly gid: number
@@ -29,6 +32,10 @@ export class Group {
   private urls: readonly string[] = []
   private replica = 0
   private isDown = false
+  /** The replicas whose last direct call got no response. */
+  private readonly silent = new Set<number>()
+  private detour: { readonly to: number; readonly via: number; readonly until: number } | null =
+    null
 
   constructor(gid: number, port: Port) {
     this.gid = gid
@@ -56,15 +63,20 @@ export class Group {
   }
 
   /**
-   * Sends the step to each replica at most once, until one serves it. If the group was down at the
-   * last call, gives up after one timeout.
+   * Sends the step to each replica at most once, and once more through a relay, until one serves
+   * it. If the group was down at the last call, gives up after one timeout.
    */
   async callAny(step: BackupStep, silenceMs: number): Promise<Response> {
+    // A detour ends only before a survey: during a cut, writes would wait for the new try.
+    if (step.op === 'track' && this.detour !== null && this.port.now() >= this.detour.until)
+      this.endDetour()
+    let mayDetour = true
     const { length } = this.urls
     const untried = new Set(this.urls.map((_, offset) => (this.replica + offset) % length))
     const giveUpAt = this.isDown ? this.port.now() + silenceMs : Number.POSITIVE_INFINITY
     let failure: Response = { type: 'silent', cause: 'no address is known' }
-    let [replica] = untried
+    let replica =
+      [...untried].find(one => !this.silent.has(one) || one === this.detour?.to) ?? [...untried][0]
     while (replica !== undefined && this.port.now() < giveUpAt) {
       untried.delete(replica)
       const response = await this.call(replica, step, silenceMs)
@@ -75,6 +87,11 @@ export class Group {
       }
       if (failure.type === 'silent' || response.type === 'gap') failure = response
       const leader = response.type === 'redirect' ? response.leader : null
+      if (mayDetour && leader !== null && this.silent.has(leader) && leader !== replica) {
+        mayDetour = false
+        this.detour = { to: leader, via: replica, until: this.port.now() + DETOUR_MS }
+        untried.add(leader)
+      }
       replica = leader !== null && untried.has(leader) ? leader : [...untried][0]
     }
     this.replica = replica ?? this.replica
@@ -82,9 +99,30 @@ export class Group {
     return failure
   }
 
-  private call(replica: number, step: BackupStep, silenceMs: number): Promise<Response> {
-    const target = { url: this.urls[replica] ?? '', replica }
-    return this.port.call(target, { type: 'backup', gid: this.gid, step }, silenceMs)
+  private async call(replica: number, step: BackupStep, silenceMs: number): Promise<Response> {
+    const via = this.detour?.to === replica ? this.detour.via : replica
+    const isDirect = via === replica
+    const target = {
+      url: this.urls[via] ?? '',
+      replica: via,
+      ...(!isDirect && { relayTo: replica }),
+    }
+    const response = await this.port.call(
+      target,
+      { type: 'backup', gid: this.gid, step },
+      silenceMs,
+    )
+    if (isDirect) this.silent[response.type === 'silent' ? 'add' : 'delete'](replica)
+    else if (response.type === 'silent' || response.type === 'redirect') {
+      // The relay may be down or of an earlier release, so the direct link gets the next try.
+      this.endDetour()
+    }
+    return response
+  }
+
+  private endDetour(): void {
+    if (this.detour !== null) this.silent.delete(this.detour.to)
+    this.detour = null
   }
 
   /** Describes a failed response for an error message. */

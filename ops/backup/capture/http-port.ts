@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Answer, Connections } from '../../../server/client/connections.ts'
+import { PROBE_AFTER_MS } from '../../../server/client/liveness.ts'
 import { errorOf, readProblem } from '../../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
 import { BACKUP_PATH, decodeResult } from '../../../server/shardkv/backup/protocol.ts'
@@ -26,16 +27,17 @@ type Options = {
 export function httpPort({ connections, shardmasters, token, clock, signal }: Options): Port {
   const always = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
   return {
-    async call({ url }, { gid, step }, silenceMs) {
+    async call({ url, relayTo }, { gid, step }, silenceMs) {
       const isOfCut = 'cut' in step
       if (!isOfCut) signal.throwIfAborted()
       const trace = isOfCut ? { traceparent: `00-${step.cut}-${step.cut.slice(16)}-01` } : {}
-      const body = JSON.stringify({ gid, step })
+      const body = JSON.stringify({ gid, step, replica: relayTo })
+      const probeMs = Math.max(PROBE_AFTER_MS, silenceMs / 4)
       const sentAt = performance.now()
       const answer = await connections.exchange(
         url,
         { method: 'POST', path: BACKUP_PATH, headers: { ...always, ...trace }, body },
-        { timeoutMs: RESPONSE_MS_MAX, silenceMs, signal: isOfCut ? undefined : signal },
+        { timeoutMs: RESPONSE_MS_MAX, silenceMs, probeMs, signal: isOfCut ? undefined : signal },
       )
       if (step.op === 'track') clock.observe(url, answer, sentAt)
       return responseOf(url, answer)

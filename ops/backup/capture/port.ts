@@ -9,10 +9,10 @@ export type NoResponse = { readonly type: 'silent'; readonly cause: string }
 export type Port = {
   /**
    * Sends a request to one replica. Rejects only if the backup must end, for example because its
-   * token is not accepted.
+   * token is not accepted. With `relayTo`, that replica passes the request on to another.
    */
   call(
-    target: { readonly url: string; readonly replica: number },
+    target: { readonly url: string; readonly replica: number; readonly relayTo?: number },
     request: BackupRequest,
     silenceMs: number,
   ): Promise<BackupResult | NoResponse>

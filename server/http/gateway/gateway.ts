@@ -30,6 +30,7 @@
 // forwarder.ts drives the attempts. pending-request.ts holds one request's deadline and whether it
 // may have taken effect, and group-hints.ts what requests have learned about other groups.
 
+import type { Unreachable } from '../../base/backend.ts'
 import { DeadlineList } from '../../client/deadline-list.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { ExecuteOptions, GatewayOptions, GatewayRules, OnOutcome } from './context.ts'
@@ -48,6 +49,8 @@ export interface Gateway<Request, Reply> {
   execute(request: Request, options: ExecuteOptions, onOutcome: OnOutcome<Reply>): void
   /** Like `execute`, but returns a promise, which costs more than a callback. */
   call(request: Request, options: ExecuteOptions): Promise<Outcome<Reply>>
+  /** Makes one attempt at one replica of the local group, and follows no rejection. */
+  callReplica(replica: number, request: Request, timeoutMs: number): Promise<Reply | Unreachable>
 }
 
 export function createForwarder<Request, Reply extends { readonly type: string }>(
@@ -66,6 +69,8 @@ export function createForwarder<Request, Reply extends { readonly type: string }
   })
   return {
     execute: (request, routing, onOutcome) => forwarder.start(request, routing, onOutcome),
+    callReplica: (replica, request, timeoutMs) =>
+      options.peers.call({ gid: options.self.gid, replica }, request, timeoutMs),
     call: (request, routing) =>
       new Promise(resolve => {
         forwarder.start(request, routing, (reply, isDefinite, attempts, tries) => {

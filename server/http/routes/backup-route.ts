@@ -3,6 +3,7 @@
 
 import * as z from 'zod'
 import { DecodeError } from '../../base/bytes.ts'
+import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
 import {
   BACKUP_PATH,
   type BackupResult,
@@ -18,7 +19,15 @@ import { KEYLESS } from '../request-trace.ts'
 import { contentHeaders, type OperationDoc, type Route } from '../route.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
-const BODY = z.strictObject({ gid: z.int().positive(), step: z.unknown() })
+const BODY = z.strictObject({
+  gid: z.int().positive(),
+  step: z.unknown(),
+  replica: z
+    .int()
+    .min(0)
+    .max(GROUP_SERVERS_MAX - 1)
+    .optional(),
+})
 const BODY_BYTES_MAX = 1024 * 1024
 const MEDIA_TYPE = 'application/octet-stream'
 
@@ -31,7 +40,11 @@ const STEP_DOC = {
 const BODY_DOC = {
   type: 'object',
   required: ['gid', 'step'],
-  properties: { gid: { type: 'integer' }, step: STEP_DOC },
+  properties: {
+    gid: { type: 'integer' },
+    step: STEP_DOC,
+    replica: { type: 'integer', description: 'pass the step on to this replica of the group' },
+  },
 }
 
 const DOC: OperationDoc = {
@@ -66,13 +79,14 @@ async function handleStep(
   if (isProblem(routing)) return routing
   const body = await readJson(exchange, BODY, BODY_BYTES_MAX)
   if (isProblem(body)) return body
-  const { gid } = body
+  const { gid, replica } = body
   const step = stepOf(body.step)
   if (step === null) return problem('bad-request', 'step is not valid')
-  const { reply } = await gateway.call(
-    { type: 'backup', gid, step },
-    { ...routing, isDirect: true },
-  )
+  const request = { type: 'backup', gid, step } as const
+  const reply =
+    replica === undefined
+      ? (await gateway.call(request, { ...routing, isDirect: true })).reply
+      : await gateway.callReplica(replica, request, routing.deadlineMs)
   const result: BackupResult =
     reply?.type === 'backup' ? reply.result : { type: 'redirect', leader: null }
   const trace = exchange.traced(result.type === 'refused', () => {

@@ -65,7 +65,9 @@ async function load(options: KvRoutesOptions, exchange: Exchange): Promise<HttpR
       : { type: 'restore' as const, gid: options.status().gid, ...probe(0) },
   )
   if (isProblem(request)) return request
-  const { reply, isDefinite } = await options.gateway.call(request, { ...routing, isDirect: true })
+  // Batches are large, so they are forwarded only for a client that cannot reach the leader.
+  const isDirect = exchange.header('shardglass-direct') !== '0'
+  const { reply, isDefinite } = await options.gateway.call(request, { ...routing, isDirect })
   if (reply?.type === 'restoreStatus') return jsonResponse(reply.status)
   const rejection = singleReply(reply)
   if (rejection?.type === 'notLeader' || rejection?.type === 'wrongGroup') {

@@ -56,14 +56,21 @@ export class BackupProcess implements Port {
     return { client: this.options.name, calledAt: at, returnedAt: at, contents }
   }
 
-  async call({ replica }: { replica: number }, request: BackupRequest, silenceMs: number) {
+  async call(
+    { replica, relayTo }: Parameters<Port['call']>[0],
+    request: BackupRequest,
+    silenceMs: number,
+  ) {
     const { cluster, tasks, place, before, name } = this.options
     const { world } = cluster
     const target = `${request.gid}/${replica}`
     await before?.(request)
     const response = await tasks.promise<Response>(resolve => {
       world.after(silenceMs * 1000, () => resolve({ type: 'silent', cause: 'timeout' }))
-      cluster.call(place, cluster.kv.get(target), request, reply => {
+      const first = cluster.kv.get(target)
+      const second = cluster.kv.get(`${request.gid}/${relayTo}`)
+      const node = first && second ? relaying(cluster, first, second) : first
+      cluster.call(place, node, request, reply => {
         if (reply === null) resolve({ type: 'silent', cause: 'connection refused' })
         else if (reply.type !== 'backup') resolve({ type: 'redirect', leader: null })
         else resolve(decodeResult(encodeResult(reply.result)))
@@ -87,4 +94,17 @@ export class BackupProcess implements Port {
   now = () => this.options.cluster.world.now / 1000
   wallMs = () => this.now()
   newCutId = () => `${this.options.name}.${++this.cuts}`
+}
+
+/** A replica that passes each request on to `peer`, as the backup route does. */
+function relaying(cluster: Cluster, relay, peer) {
+  cluster.world.count('backup: relayed')
+  return {
+    place: relay.place,
+    get isUp() {
+      return relay.isUp
+    },
+    submit: (request, done) =>
+      cluster.call(relay.place, peer, request, reply => done(reply ?? { type: 'unknown' })),
+  }
 }
