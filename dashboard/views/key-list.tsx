@@ -21,6 +21,11 @@ export type KeyList = ListView & {
 }
 
 const PAGE = 50
+/**
+ * A node collects folders for half of its timeout, which must end before the dashboard's. The whole
+ * is longer, so that a node that is cut off is given up for the next.
+ */
+const NODE_TIMEOUT_MS = 1.2 * TIMEOUT_MS
 /** Each link repeats the folders before it, so a very deep prefix would make a large page. */
 const PARENTS_MAX = 32
 
@@ -44,7 +49,10 @@ async function readList(
 ): Promise<Pick<KeyList, 'keys' | 'next' | 'problem'>> {
   const { connections, token } = access
   const none = { keys: [], next: null }
-  const headers = { authorization: `Bearer ${token}` }
+  const headers = {
+    authorization: `Bearer ${token}`,
+    'shardglass-timeout-ms': String(NODE_TIMEOUT_MS),
+  }
   const request = {
     method: 'GET',
     path: pagePath({ ...page, limit: PAGE }),
