@@ -1,5 +1,6 @@
 // A client with expiring counters in several shards. It raises them by adds with a TTL and by puts that keep the TTL,
-// singly and in transactions with results. Nobody else writes them, so it can check every result and read it back.
+// and touches them, singly and in transactions with results. Nobody else writes them, so it can check every result
+// and read it back.
 
 import { decodeResults, type WriteResult } from '../../server/shardkv/atomic/results.ts'
 import type { Item } from '../../server/shardkv/kv/operation.ts'
@@ -11,7 +12,7 @@ const PREFIXES = ['a/n', 'd/n', 'h/n'] as const
 /** µs. */
 const PAUSE_MAX = 200_000
 
-/** As last written; it may have expired since. `ttlMs` is that of the add that created it. */
+/** As last written; it may have expired since. `ttlMs` is that of the add that created it, or of a touch. */
 type Counter = { readonly key: string; count: number; version: number; ttlMs: number }
 type Step = Item & { readonly write: NonNullable<Item['write']> }
 
@@ -73,11 +74,19 @@ export class Counters {
       return { key, condition: { type: 'ifVersion', version }, write }
     }
     const ttlMs = this.random.between(200, 4_000)
+    if (count > 0 && this.random.chance(0.15)) {
+      return { key, condition: { type: 'none' }, write: { op: 'touch', ttlMs } }
+    }
     const write = { op: 'add', value: Buffer.from('1'), ttlMs } as const
     return { key, condition: { type: 'none' }, write }
   }
 
   private record(counter: Counter, write?: Step['write'], result?: WriteResult): void {
+    if (write?.op === 'touch') {
+      check(result?.version === counter.version, counter, 'keeps its version when touched')
+      counter.ttlMs = write.ttlMs
+      return this.world.count('counters: touched')
+    }
     check(result !== undefined && result.version > counter.version, counter, 'gets a new version')
     const count = write?.op === 'add' ? numberOf(result.sum) : counter.count + 1
     check(count === 1 || count === counter.count + 1, counter, `is raised once, not to ${count}`)

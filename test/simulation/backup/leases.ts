@@ -35,7 +35,8 @@ export function renewLeases(
     const ttlMs = units * LEASE_UNIT_MS
     const write = { op: 'put', value: Buffer.from(LEASE), ttlMs } as const
     const items = keys.map(key => ({ key, condition, write }))
-    if (keys.length > 1) clerk.change(items, done)
+    const touches = items.map(item => ({ ...item, write: { op: 'touch', ttlMs } as const }))
+    if (keys.length > 1) clerk.change(units % 2 === 0 ? touches : items, done)
     else
       clerk.write(
         { ...items[0]!, write: random.chance(0.8) ? { op: 'touch', ttlMs } : write },
