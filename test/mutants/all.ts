@@ -33,6 +33,7 @@ import { OBSERVE_MUTANTS } from './observe.ts'
 import { OPERATOR_MUTANTS } from './operator.ts'
 import { OUTCOME_MUTANTS } from './outcomes.ts'
 import { OUTPUT_MUTANTS } from './output.ts'
+import { PATH_MUTANTS } from './paths.ts'
 import { PAXOS_MUTANTS } from './paxos.ts'
 import { PLAIN_MUTANTS } from './plain.ts'
 import { QUEUE_MUTANTS } from './queue.ts'
@@ -72,6 +73,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...LOG_MUTANTS,
   ...CUT_MUTANTS,
   ...FORWARDING_MUTANTS,
+  ...PATH_MUTANTS,
   ...SHARD_MUTANTS,
   ...COPYING_MUTANTS,
   ...BULK_MUTANTS,

@@ -41,6 +41,7 @@ export type PeerNodeOptions = {
   readonly port?: number
   readonly onRoundTrip?: (peer: Address, micros: number) => void
   readonly start?: string
+  readonly groups?: () => readonly (readonly string[])[]
   readonly isListed?: boolean
   readonly leastRules?: () => number
   readonly onRules?: (peer: Address, rules: Range) => void
@@ -139,6 +140,7 @@ export async function until(condition: () => boolean, what: string): Promise<voi
 function route(server: Server, transport: Transport<ShardkvRequest, ShardkvReply>): void {
   server.on('upgrade', (request, socket, head) => transport.handleUpgrade(request, socket, head))
   server.on('request', (request, response) => {
+    if (request.url === '/healthz') return void response.end()
     const chunks: Buffer[] = []
     request.on('data', (chunk: Buffer) => chunks.push(chunk))
     request.on('end', async () => {

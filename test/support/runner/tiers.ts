@@ -26,6 +26,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/lmdb/stretches.test',
     '/chaos/kill-leader.test',
     '/machines/scale.test',
+    '/links/leader-links.test',
   ],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.
   extended: [
@@ -38,6 +39,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/compare/',
     '/load/generator.test',
     '/archive-process.test',
+    '/links/every-link.test',
     '/both-moved.test',
     '/real-prometheus.test',
     '/real-job.test',

@@ -1,0 +1,81 @@
+// Three cuts between real processes. The time bound is a benchmark here; the tests beside this file
+// enforce it in virtual time.
+
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import { callNode } from '../../../server/client/call-node.ts'
+import { benchmark } from '../../support/benchmark.ts'
+import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { shardctlSays } from '../../support/cluster/shardctl.ts'
+import { CLIENT, type Cut, SilentLinks } from '../../support/network/silent-links.ts'
+import { prepare } from '../../support/prepare.ts'
+import { SHARDS, Workload } from './workload.ts'
+
+const test = suite('a cut link between processes')
+const links = new SilentLinks()
+let cluster: TestCluster
+
+prepare(test, async () => {
+  const shardmasterFlags = ['--shards', String(SHARDS)]
+  const layout = { groups: [3, 3], shardmasters: 1 }
+  cluster = await TestCluster.start({ ...layout, shardmasterFlags, proxy: links.open })
+})
+test.after(async () => {
+  await cluster?.stop()
+  links.close()
+})
+
+/** The sum of a metric over all nodes; NaN if one does not report it. */
+async function total(name: string): Promise<number> {
+  const call = { path: '/metrics', token: TOKEN, timeoutMs: 30_000 }
+  const answers = await Promise.all(cluster.nodes.map(({ url }) => callNode(url, call)))
+  const sample = new RegExp(`^shardglass_${name}\\b.* (\\S+)$`, 'm')
+  return answers.reduce((sum, { body }) => sum + Number(sample.exec(String(body))?.[1]), 0)
+}
+
+async function during(cut: Cut, check: () => Promise<unknown>): Promise<void> {
+  const workload = new Workload(cluster.shardmasterUrls)
+  try {
+    await workload.start(cut.from === CLIENT ? [] : [[cluster.node(cut.from).url]])
+    workload.longestMs.clear()
+    links.cut(cut)
+    await workload.round()
+    await workload.round()
+    const longestMs = Math.max(...workload.longestMs.values())
+    benchmark(`ms of the longest round without ${cut.from} to ${cut.to}`, longestMs, 3_000)
+    await check()
+  } finally {
+    links.heal()
+    await workload.stop()
+  }
+  await until('all traffic is direct', async () => (await total('transport_relayed_peers')) === 0)
+}
+
+/** Waits for the signs of a relay, unless a slow machine has moved the leadership off the link. */
+function untilRelayed(from, leader): Promise<void> {
+  return until('a relay is logged and counted', async () => {
+    if ((await cluster.leader(leader.gid)) !== leader) return true
+    const isLogged = from.output.includes('relaying through another node')
+    return isLogged && (await total('transport_relayed_bytes_total')) > 0
+  })
+}
+
+test('all work goes on without the link between the leaders of two groups', async () => {
+  const [one, other] = [await cluster.leader(1), await cluster.leader(2)]
+  await during({ from: one.name, to: other.name }, () => untilRelayed(one, other))
+})
+
+test('all work goes on at a follower whose packets do not reach its leader', async () => {
+  const leader = await cluster.leader(2)
+  const follower = cluster.group(2).find(node => node !== leader)
+  const cut = { from: follower.name, to: leader.name, isOneWay: true }
+  await during(cut, () => untilRelayed(follower, leader))
+})
+
+test('all work goes on, with shardctl too, for clients that cannot reach a leader', async () => {
+  await during({ from: CLIENT, to: (await cluster.leader(1)).name }, () =>
+    shardctlSays(['backup', join(cluster.folder, 'cut.backup')], cluster.shardctlEnv),
+  )
+})
+
+test.run()

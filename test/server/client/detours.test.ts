@@ -1,0 +1,93 @@
+import '../../support/steady-clock.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Group } from '../../../ops/backup/capture/group.ts'
+import { AdminCalls, jsonPost } from '../../../ops/restore/admin-calls.ts'
+import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { Connections } from '../../../server/client/connections.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { configOf, refusal, scriptedNode } from './scripted-node.ts'
+
+const test = suite('a client that cannot reach a leader')
+const OK = { status: 204, headers: { etag: '"7"' } }
+const REDIRECT = refusal(421, 'wrong-group', {
+  config: 1,
+  gid: 1,
+  leader: 0,
+  outcome: 'not_applied',
+})
+const open = []
+
+test.after.each(() => Promise.all(open.splice(0).map(one => one.close())))
+
+function keep(one) {
+  open.push(one)
+  return one
+}
+const node = async answer => keep(await scriptedNode(answer))
+
+test('a Clerk writes through a follower, and returns to the leader once that responds', async () => {
+  let isCut = true
+  const leader = await node(() => (isCut ? 'silence' : OK))
+  const follower = await node(({ headers }) => (headers['shardglass-direct'] ? REDIRECT : OK))
+  const master = await node(() => configOf(1, [1], { 1: [leader.url, follower.url] }))
+  const clerk = keep(new Clerk({ shardmasters: [master.url], token: 't', timeoutMs: 1_000 }))
+  const puts = () => leader.got.filter(({ method }) => method === 'PUT')
+  await until('a second probe', () => clerk.put('a', 'x').then(() => leader.got.length > 2))
+  assert.is(puts().length, 1)
+  assert.is(follower.got[1].headers['idempotency-key'], puts()[0].headers['idempotency-key'])
+  isCut = false
+  await until('a direct put', () => clerk.put('a', 'x').then(() => puts().length > 1), 3_000)
+})
+
+test('a long request outlasts its probes at a slow node, and ends early at a silent one', async () => {
+  const connections = keep(new Connections({ perNode: 1 }))
+  const took = async ({ url }) => {
+    const startedAt = performance.now()
+    const request = { method: 'POST', path: '/long', headers: {} }
+    const answer = await connections.exchange(url, request, { timeoutMs: 800, probeMs: 100 })
+    assert.equal([answer.reason, answer.isDefinite], ['timeout', false])
+    return performance.now() - startedAt
+  }
+  assert.ok((await took(await node(({ method }) => (method === 'GET' ? OK : 'silence')))) >= 800)
+  assert.ok((await took(await node(() => 'silence'))) < 400)
+})
+
+test('concurrent calls that miss one shardmaster all move on to the next', async () => {
+  const [silent, other] = [await node(() => 'silence'), await node(() => configOf(1, [0], {}))]
+  const shardmasters = [silent.url, other.url]
+  const client = keep(new ShardmasterClient({ shardmasters, token: 't', timeoutMs: 1_500 }))
+  await Promise.all([client.query(), client.query()])
+  assert.is(other.got.length, 2)
+})
+
+test('a restore lets a follower forward once the leader has not responded', async () => {
+  const leader = await node(() => 'reset')
+  const loaded = configOf(1, [0], {})
+  const follower = await node(({ headers }) =>
+    headers['shardglass-direct'] === '0' ? loaded : REDIRECT,
+  )
+  const calls = keep(new AdminCalls({ token: 't', timeoutMs: 1_000 }))
+  const post = () => calls.post([leader.url, follower.url], () => jsonPost('/v1/restore', {}))
+  await post()
+  await post()
+  assert.equal([leader.got.length, follower.got.length], [2, 3])
+})
+
+test('a backup calls the leader through a follower, and tries it again only in a survey', async () => {
+  const [calls, state] = [[], { now: 0, isCut: true }]
+  const call = async ({ url, relayTo }) => {
+    calls.push(url + (relayTo ?? ''))
+    if (url === 'a' && state.isCut) return { type: 'silent', cause: 'timeout' }
+    return url === 'a' || relayTo === 0 ? { type: 'tracked' } : { type: 'redirect', leader: 0 }
+  }
+  const group = new Group(1, { call, now: () => state.now })
+  group.learn(['a', 'b', 'c'], true)
+  await group.callAny({ op: 'track' }, 100)
+  Object.assign(state, { now: 60_000, isCut: false })
+  await group.callLeader({ op: 'fence' }, 100)
+  await group.callAny({ op: 'track' }, 100)
+  assert.equal(calls, ['a', 'b', 'b0', 'b0', 'a'])
+})
+
+test.run()
