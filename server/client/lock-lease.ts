@@ -118,6 +118,16 @@ export class HeldLock {
     return this.released
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release()
+  }
+
+  /** Leaves the renewals and the release to another process: a node's HTTP client. */
+  detach(): void {
+    this.ended.abort()
+    void this.dequeue()
+  }
+
   private async delete(): Promise<void> {
     const { store, leased, isHeld } = this
     this.ended.abort()

@@ -3,19 +3,36 @@
 // known to be unresponsive.
 
 import { shardOf } from '../shardmaster/config.ts'
-import type { Clerk } from './clerk.ts'
 import { failure } from './connections.ts'
 import { type ListedKey, type ListSources, listKeys, queryOf } from './list.ts'
 import { keyBytes } from './operation.ts'
 import { errorOf, readProblem, ShardglassError } from './problem.ts'
+import type { CallOptions } from './retry.ts'
 import type { Router, Target } from './router.ts'
 import { type KeyEvent, watchKeys } from './watch-keys.ts'
 
+type Creation = CallOptions & {
+  readonly ttlMs: number
+  readonly condition?: { readonly ifAbsent: true }
+}
+type IfVersion = CallOptions & { readonly condition: { readonly ifVersion: number } }
+
+/** Implemented on a Clerk below, and on a node's gateway in http/locks/. */
 export type LockStore = {
-  readonly clerk: Pick<Clerk, 'put' | 'touch' | 'delete'>
+  readonly clerk: {
+    put(key: string, value: string, options: Creation): Promise<{ readonly version: number }>
+    touch(key: string, ttlMs: number, options: IfVersion): Promise<boolean>
+    delete(key: string, options: IfVersion): Promise<boolean>
+  }
+  /** Overrides how long a call may take to finish its requests once its wait is over. */
+  readonly graceMs?: number
   /** The keys with this prefix in the lock's shard. */
   list(prefix: string, signal: AbortSignal): AsyncIterable<ListedKey>
   watch(key: string, signal: AbortSignal): AsyncIterable<KeyEvent>
+}
+
+export type RoutedLockStore = LockStore & {
+  listValues(prefix: string, options: CallOptions): AsyncIterable<ListedKey>
 }
 
 /**
@@ -29,7 +46,7 @@ export function lockStore(
   clerk: LockStore['clerk'],
   router: Router,
   sources: ListSources,
-): LockStore {
+): RoutedLockStore {
   let target: Target | null = null
   let shard: number | null = null
   let lookups = 0
@@ -73,6 +90,12 @@ export function lockStore(
     async *list(prefix, signal) {
       shard ??= await findShard(signal)
       yield* listKeys({ prefix, shard, signal }, routed)
+    },
+    async *listValues(prefix, options) {
+      shard ??= await findShard(options.signal ?? new AbortController().signal).catch(() => null)
+      // If the lookup failed, a list of all shards finds the same keys, and has its own retries.
+      const where = shard === null ? { prefix } : { prefix, shard }
+      yield* listKeys({ ...options, ...where, values: true }, routed)
     },
     watch: (key, signal) => watchKeys({ key, signal }, routed),
   }

@@ -49,7 +49,7 @@ const ENTRY_TTL_MS_MIN = 2_000
 const ENTRY_TTL_MS_MAX = 10_000
 const BACKOFF_MS_MAX = 400
 /** The value that a waiter writes to its entry when it gives up. */
-const CANCELLED = '(cancelled)'
+export const CANCELLED = '(cancelled)'
 
 export class LockWaiter {
   /** Whether the waiter is known to be waiting for other clients, as opposed to the cluster. */

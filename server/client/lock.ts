@@ -8,6 +8,7 @@ import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { CALL_OPTIONS, checkArgument, checkOptions, isText } from './arguments.ts'
 import { isTtl } from './build-operation.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
+import type { HeldLock } from './lock-lease.ts'
 import type { LockStore } from './lock-store.ts'
 import { LockWaiter } from './lock-waiter.ts'
 import { keyBytes } from './operation.ts'
@@ -40,10 +41,15 @@ export type Lock = {
   readonly remainingMs: number
   /** Stops the renewals and deletes the lock's key. Safe to call more than once. */
   release(): Promise<void>
+  /** Releases the lock at the end of the block of an `await using` declaration. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
+/** The `timeout` of a call that was waiting for other clients, as opposed to the cluster. */
+export class LockHeldError extends ShardglassError {}
+
 const OPTIONS = new Map([...CALL_OPTIONS, ['ttlMs', isTtl], ['value', isText]])
-const TTL_MS = 10_000
+export const LOCK_TTL_MS = 10_000
 /**
  * After its deadline or an abort, a call has this long to finish its request and delete what it
  * wrote.
@@ -62,12 +68,12 @@ export async function takeLock(
   store: LockStore,
   name: string,
   options: LockOptions,
-): Promise<Lock> {
+): Promise<HeldLock> {
   checkArgument('name', name, isText)
   checkOptions(options, OPTIONS)
   keyBytes(name)
-  const { ttlMs = TTL_MS, value = randomUUID(), signal } = options
-  const deadline = new LockDeadline(options)
+  const { ttlMs = LOCK_TTL_MS, value = randomUUID(), signal } = options
+  const deadline = new LockDeadline(options, store.graceMs ?? GRACE_MS)
   const waiter = new LockWaiter(store, { name, value, ttlMs, ...deadline.signals })
   const mayQueue = !deadline.signals.waiting.aborted
   const arrival = mayQueue ? inCallOrder(store.clerk, name, () => waiter.arrive()) : waiter.arrive()
@@ -103,7 +109,8 @@ function notAcquired({ isContended, lastError }: LockWaiter, isAborted: boolean)
     ? 'another client holds the lock or is ahead in its queue'
     : 'the cluster did not respond in time'
   const detail = `the lock was not acquired: ${lastError?.detail ?? reason}`
-  return new ShardglassError({ code: 'timeout', detail, outcome, cause: lastError ?? undefined })
+  const Failure = isContended && lastError === null ? LockHeldError : ShardglassError
+  return new Failure({ code: 'timeout', detail, outcome, cause: lastError ?? undefined })
 }
 
 /**
@@ -115,6 +122,7 @@ class LockDeadline {
   private readonly wanted = new AbortController()
   private readonly writing = new AbortController()
   private readonly signal: AbortSignal | undefined
+  private readonly graceMs: number
   private timer: NodeJS.Timeout | undefined
   readonly signals = {
     waiting: this.waiting.signal,
@@ -124,7 +132,8 @@ class LockDeadline {
   /** Resolves when the grace period is over. */
   readonly over: Promise<null>
 
-  constructor({ timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions) {
+  constructor({ timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions, graceMs: number) {
+    this.graceMs = graceMs
     this.signal = signal
     this.over = new Promise(resolve => {
       this.waiting.signal.addEventListener('abort', () => this.startGrace(() => resolve(null)))
@@ -148,7 +157,7 @@ class LockDeadline {
       setTimeout(() => this.writing.abort(), CLEANUP_MS).unref()
       // Defer the end of the call, so that an aborted read can first record why it was failing.
       setImmediate(onOver)
-    }, GRACE_MS)
+    }, this.graceMs)
   }
 
   private readonly onAbort = (): void => {

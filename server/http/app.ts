@@ -51,7 +51,7 @@ export type HttpApp = {
   readonly shared: ExchangeShared
   /** Serves the requests that Node's parser has read. */
   readonly listener: RequestListener
-  /** Ends the event streams, which would keep a closing server waiting. */
+  /** Ends the event streams and waiting requests, which would keep a closing server open. */
   endStreams(): void
   /** Null if the app does its own routing, as the dashboard does. Disables the fast path. */
   readonly router: Router | null
@@ -126,6 +126,7 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
   const endStreams = (): void => {
     shared.isClosing = true
     for (const stream of shared.traffic.streams) stream.abort()
+    for (const wait of shared.traffic.waits) wait.abort()
   }
   return { routes, shared, listener, endStreams, router: { find, serve } }
 }

@@ -57,6 +57,11 @@ const FAULT = problem('internal', "an unexpected error; see the node's log", {
   outcome: 'unknown',
 })
 
+const CLOSING = problem('not-ready', 'the node is shutting down: repeat the request at another')
+const REVOKED = problem('unauthorized', 'the token was revoked or changed during the wait', {
+  headers: ['WWW-Authenticate', 'Bearer realm="shardglass", error="invalid_token"'],
+})
+
 export abstract class Exchange implements Caller {
   abstract readonly remoteAddress: string
   abstract readonly connection: object | null
@@ -137,6 +142,39 @@ export abstract class Exchange implements Caller {
       this.route?.problemResponse?.(reported, this) ?? problemResponse(reported, this.mayChange)
     )
   }
+
+  /**
+   * Runs a handler that may wait for long. Its signal is aborted when the client disconnects, the
+   * token is revoked or the server closes. None of these is a failure of the cluster, so metrics
+   * count no response then.
+   */
+  async wait(
+    work: (signal: AbortSignal) => Promise<HttpResponse | Problem>,
+  ): Promise<HttpResponse | Problem> {
+    const { auth, traffic, isClosing } = this.shared
+    const control = new AbortController()
+    const { signal } = control
+    const unsubscribe = auth.onChange(() => {
+      if (!this.isStillGranted()) control.abort(REVOKED)
+    })
+    traffic.waits.add(control)
+    this.onDisconnect(() => control.abort())
+    if (isClosing) control.abort()
+    try {
+      const result = signal.aborted ? CLOSING : await work(signal)
+      if (!this.isStillGranted()) control.abort(REVOKED)
+      if (!signal.aborted) return result
+      this.abandon()
+      const outcome = 'code' in result ? result.outcome : 'unknown'
+      return { ...(signal.reason === REVOKED ? REVOKED : CLOSING), outcome }
+    } finally {
+      unsubscribe()
+      traffic.waits.delete(control)
+    }
+  }
+
+  /** Calls the listener if the client disconnects before the response, or has done so already. */
+  protected onDisconnect(_listener: () => void): void {}
 
   /** Runs a handler's callback, and turns an exception into a 500 response. */
   guard(work: () => void): void {
@@ -224,7 +262,7 @@ export abstract class Exchange implements Caller {
     this.releaseBody()
   }
 
-  /** Ends the exchange without a response: the client disconnected while sending the body. */
+  /** Ends the exchange without counting a response, as when the client has disconnected. */
   protected abandon(): void {
     if (this.isCounted) this.shared.traffic.ended += 1
     this.isCounted = false

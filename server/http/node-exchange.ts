@@ -71,6 +71,14 @@ export class NodeExchange extends Exchange {
     })
   }
 
+  protected override onDisconnect(listener: () => void): void {
+    const { incoming, outgoing } = this
+    if (incoming.socket.destroyed) return listener()
+    outgoing.once('close', () => {
+      if (!outgoing.writableEnded) listener()
+    })
+  }
+
   protected send(response: HttpResponse): void {
     const { outgoing } = this
     const { status, body } = response

@@ -17,6 +17,8 @@ export const REQUEST_OPS = [
     'config',
     'history',
     'watch',
+    'wait',
+    'lock',
     'join',
     'leave',
     'move',
@@ -30,6 +32,14 @@ export const REQUEST_OPS = [
   ] as const),
 ] as const
 export type RequestOp = (typeof REQUEST_OPS)[number]
+
+/**
+ * Whether an operation has a latency histogram. Watches, waits and locks last as long as their
+ * clients want, and `other` mixes unrelated requests.
+ */
+export function isTimed(op: string): boolean {
+  return !['watch', 'wait', 'lock', 'other'].includes(op)
+}
 
 /** The operations of a batch. JSON batches also have `cas`: a put with an expected version. */
 export const BATCH_OPS = OPERATION_NAMES.flatMap(op =>
@@ -102,6 +112,8 @@ export class Traffic {
   readonly streams = new Set<AbortController>()
   /** The subset of `streams` opened by the cluster's own processes. */
   readonly internalStreams = new Set<AbortController>()
+  /** Requests that wait for a change or a lock. Aborting a controller ends its wait. */
+  readonly waits = new Set<AbortController>()
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
   readonly watches = new Set<{ backlog(): WatchBacklog }>()

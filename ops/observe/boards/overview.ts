@@ -101,7 +101,7 @@ const requests: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Requests in flight',
-    description: 'Requests awaiting a response. Long-lived event streams are shown separately.',
+    description: 'Requests awaiting a response. Event streams and long waits are shown separately.',
     unit: 'count',
     width: 8,
     page: '/',
@@ -111,6 +111,10 @@ const requests: readonly Panel[] = [
       {
         expr: sumBy('role, group', selected('request_streams')),
         legend: 'streams of {{role}} {{group}}',
+      },
+      {
+        expr: sumBy('role, group', selected('requests_waiting')),
+        legend: 'waits at {{role}} {{group}}',
       },
     ],
   },

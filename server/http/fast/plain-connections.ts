@@ -117,6 +117,8 @@ class PlainConnection implements PlainChannel {
     const { router } = this.options
     const route = router.find(exchange)
     if (route?.isHot !== true) return this.handToNode(bytes)
+    // A waiting request must notice a disconnect, which only Node's exchange reports.
+    if (exchange.search.includes('wait=')) return this.handToNode(bytes)
     this.isBusy = true
     this.head = exchange.head
     latestHead = exchange.head

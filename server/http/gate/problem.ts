@@ -14,6 +14,7 @@ const TITLES = {
   'method-not-allowed': [405, 'The method is not allowed here'],
   'request-timeout': [408, 'The request did not arrive in time'],
   conflict: [409, 'The change conflicts with the current state'],
+  'lock-held': [409, 'Another client holds the lock'],
   // Not 5xx, which clients retry, nor 404 or 410, which they take for an absent key.
   'shard-lost': [409, "The shard's data was lost"],
   'session-expired': [410, 'The result for this Idempotency-Key has expired'],

@@ -10,6 +10,7 @@ import {
 import { OPERATION_NAMES, OPERATIONS } from '../../base/operations.ts'
 import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/wire/batch-form.ts'
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
+import { waitParameter } from '../watch/wait.ts'
 
 const ROUTING = [
   header('Shardglass-Direct', '1: do not forward; a 421 response names the right node', {
@@ -105,12 +106,13 @@ export const GET_DOC: OperationDoc = {
       schema: { type: 'string', enum: ['linearizable', 'stale'] },
     },
     header('If-None-Match', 'a version in quotes: 304 when the key still has it'),
+    waitParameter('for a version other than that in If-None-Match ("0": absent)'),
     ...ROUTING,
   ],
   responses: {
     200: { description: 'the raw value', headers: ETAG, content: BYTES },
     304: { description: 'unchanged' },
-    404: { description: 'no-such-key' },
+    404: { description: 'no-such-key; with wait, its ETag is "0"' },
   },
 }
 

@@ -22,6 +22,7 @@ import {
 } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
+import { lockRoutes } from '../locks/lock-routes.ts'
 import type { OperationDoc, Route } from '../route.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
@@ -30,17 +31,21 @@ import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from '.
 import { listRoute } from './kv-list.ts'
 import { countRun, isFailed, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
 import { restoreRoute } from './kv-restore.ts'
-import { watchRoutes } from './kv-watch.ts'
+import { WaitingReads } from './kv-wait.ts'
+import { Watches, watchRoutes } from './kv-watch.ts'
 import { bodyBytesOf, expiryOf, writeOf } from './single-write.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
+  const watches = new Watches(options)
+  const waitingReads = new WaitingReads(options, watches)
   return [
-    ...OPERATION_NAMES.flatMap(op => routesOf(options, op)),
+    ...OPERATION_NAMES.flatMap(op => routesOf(options, op, waitingReads)),
     atomicRoute(options),
     batchRoute(options),
     listRoute(options),
     restoreRoute(options),
-    ...watchRoutes(options),
+    ...watchRoutes(watches),
+    ...lockRoutes(options, watches),
     backupRoute(options),
   ]
 }
@@ -55,7 +60,7 @@ const DOCS: Readonly<Record<OperationName, OperationDoc>> = {
 }
 
 function queryParametersOf(op: OperationName): readonly string[] {
-  if (op === 'get') return ['consistency']
+  if (op === 'get') return ['consistency', 'wait']
   const { ttl, takesKeepTtl } = OPERATIONS[op]
   return [...(ttl === 'none' ? [] : ['ttl']), ...(takesKeepTtl ? ['keepTtl'] : [])]
 }
@@ -63,12 +68,16 @@ function queryParametersOf(op: OperationName): readonly string[] {
 /**
  * Returns an operation's two routes: with the key in the path, and as `?key=`, which fits any key.
  */
-function routesOf(options: KvRoutesOptions, op: OperationName): readonly Route[] {
+function routesOf(
+  options: KvRoutesOptions,
+  op: OperationName,
+  waitingReads: WaitingReads,
+): readonly Route[] {
   const { path: base, method, role } = OPERATIONS[op]
   const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
   const parameters = queryParametersOf(op)
   const prefix = `${base}/`
-  const handle = (exchange: Exchange, key: ByteString | Problem): Problem | null => {
+  const handle = (exchange: Exchange, key: ByteString | Problem): ReturnType<Route['handle']> => {
     if (typeof key !== 'string') return key
     const { grant } = exchange
     const denied = grant === null ? null : keyProblem(grant, key)
@@ -76,7 +85,8 @@ function routesOf(options: KvRoutesOptions, op: OperationName): readonly Route[]
     const routing = routingOf(exchange)
     if (isProblem(routing)) return routing
     const keyCall = { options, exchange, key, routing }
-    return op === 'get' ? startRead(keyCall) : startWrite(keyCall, op)
+    if (op !== 'get') return startWrite(keyCall, op)
+    return exchange.query.has('wait') ? waitingReads.handle(keyCall) : startRead(keyCall)
   }
   return [
     {

@@ -1,12 +1,13 @@
-// The OpenAPI description of `/v1/watch`.
+// The OpenAPI descriptions of `/v1/watch` and `/v1/changes`.
 
 import type { OperationDoc } from '../route.ts'
 import { RESET_DETAILS } from '../watch/reset.ts'
 import { PING_PARAMETER } from '../watch/ticks.ts'
+import { waitParameter } from '../watch/wait.ts'
 
 const STRING = { type: 'string' } as const
 
-const PARAMETERS = [
+const SELECTION = [
   { name: 'prefix', in: 'query', description: 'watch the keys with this prefix', schema: STRING },
   { name: 'key', in: 'query', description: 'watch this key instead of a prefix', schema: STRING },
   {
@@ -15,6 +16,17 @@ const PARAMETERS = [
     description: 'false: send only changes, never the existing keys',
     schema: { type: 'boolean', default: true },
   },
+] as const
+const AFTER = {
+  name: 'after',
+  in: 'query',
+  description: 'the cursor to resume from',
+  schema: STRING,
+}
+const CURSOR_BODY = { required: true, content: { 'text/plain': { schema: STRING } } }
+
+const PARAMETERS = [
+  ...SELECTION,
   {
     name: 'Last-Event-ID',
     in: 'header',
@@ -40,10 +52,7 @@ export const WATCH_DOC: OperationDoc = {
     '- `current` `{}`: the watch has caught up.',
     '- `stalled` `{ detail }`: some watched keys are unavailable, until the next `current`.',
   ].join('\n'),
-  parameters: [
-    ...PARAMETERS,
-    { name: 'after', in: 'query', description: 'the cursor to resume from', schema: STRING },
-  ],
+  parameters: [...PARAMETERS, AFTER],
   responses: RESPONSES,
 }
 
@@ -52,6 +61,54 @@ export const RESUME_DOC: OperationDoc = {
   summary: 'Resume a watch whose cursor is too long for a URL or a header',
   description: 'The body is the cursor. The response is that of GET /v1/watch.',
   parameters: PARAMETERS,
-  requestBody: { required: true, content: { 'text/plain': { schema: STRING } } },
+  requestBody: CURSOR_BODY,
   responses: RESPONSES,
+}
+
+const BASE64 = { type: 'object', required: ['base64'], properties: { base64: STRING } }
+const CHANGE = {
+  type: 'object',
+  required: ['key', 'version'],
+  properties: {
+    key: STRING,
+    version: { type: 'integer' },
+    value: { description: 'base64 if not UTF-8; absent if deleted', oneOf: [STRING, BASE64] },
+    deleted: { type: 'boolean' },
+    expired: { type: 'boolean', description: 'the key was deleted because its TTL ran out' },
+  },
+}
+const PAGE = {
+  type: 'object',
+  required: ['reset', 'changes', 'cursor', 'current'],
+  properties: {
+    reset: { type: 'boolean', description: 'discard what you know: the existing keys follow' },
+    reason: { ...STRING, description: `of a reset: ${Object.keys(RESET_DETAILS).join(', ')}` },
+    changes: { type: 'array', items: CHANGE },
+    cursor: { ...STRING, description: 'the `after` of the next request, at any node' },
+    current: { type: 'boolean', description: 'false: more keys or changes are outstanding' },
+  },
+}
+const PAGE_PARAMETERS = [...SELECTION, waitParameter('for a change')]
+
+export const CHANGES_DOC: OperationDoc = {
+  operationId: 'changes',
+  summary: 'Read the changes since a cursor, or wait for the next one',
+  description:
+    'Without a cursor, the existing keys come first. The changes of each key arrive in order and exactly once, or else `reset` is true.',
+  parameters: [...PAGE_PARAMETERS, AFTER],
+  responses: {
+    200: {
+      description: 'the changes; none if the wait ran out',
+      content: { 'application/json': { schema: PAGE } },
+    },
+  },
+}
+
+export const RESUME_CHANGES_DOC: OperationDoc = {
+  ...CHANGES_DOC,
+  operationId: 'resume-changes',
+  summary: 'Read the changes since a cursor that is too long for a URL',
+  description: 'The body is the cursor. The response is that of GET /v1/changes.',
+  parameters: PAGE_PARAMETERS,
+  requestBody: CURSOR_BODY,
 }

@@ -1,24 +1,27 @@
 // `/v1/watch`: one key or all keys with a prefix, followed by their changes, as server-sent events.
-// POST takes the cursor as its body: with thousands of shards, a cursor may not fit in a URL or a
-// header.
+// `/v1/changes` has the same content as pages of JSON. POST takes the cursor as its body: with
+// thousands of shards, a cursor may not fit in a URL or a header.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS, WATCH_SHARDS_MAX } from '../../base/limits.ts'
-import { machineProblem } from '../../base/machine-problem.ts'
+import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
-import { WATCHERS_MAX } from '../gate/bounds.ts'
+import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { contentHeaders, type Route } from '../route.ts'
+import { readChanges } from '../watch/change-page.ts'
 import { ClusterFeed } from '../watch/cluster-feed.ts'
 import { CURSOR_BYTES_MAX, clusterTag, parseCursor, START } from '../watch/cursor.ts'
 import { keyEvents, type Watched, type WatchSources } from '../watch/key-events.ts'
+import { KeyListener } from '../watch/key-listener.ts'
+import { lingering } from '../watch/linger.ts'
 import { Permits, permitsByNumber } from '../watch/permits.ts'
 import { pingFor, TICK_MS } from '../watch/ticks.ts'
+import { feedProblem, waitMsOf } from '../watch/wait.ts'
 import { type Page, rangeOf, readPage } from './key-pages.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
-import { RESUME_DOC, WATCH_DOC } from './kv-watch-docs.ts'
+import { CHANGES_DOC, RESUME_CHANGES_DOC, RESUME_DOC, WATCH_DOC } from './kv-watch-docs.ts'
 
 const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Buffering', 'no']
 /** How many pages of listings may be in memory at once. Each has a few MiB. */
@@ -31,31 +34,45 @@ const KEY_READS_MAX = 16
 /** From this cluster version on, every node accepts cursors that name cluster and epoch. */
 const CURSOR_CLUSTER_VERSION = 3
 
-export function watchRoutes(options: KvRoutesOptions): readonly Route[] {
-  const watches = new Watches(options)
-  const get = (exchange: Exchange): HttpResponse | Problem =>
-    watches.open(exchange, exchange.query.get('after') ?? '')
-  const post = (exchange: Exchange): null => {
-    exchange.readBody(CURSOR_BYTES_MAX, body => {
-      exchange.respond(isProblem(body) ? body : watches.open(exchange, body.toString().trim()))
-    })
-    return null
-  }
-  const route = { path: '/v1/watch', op: 'watch', role: 'reader', scope: 'key' } as const
+type Result = HttpResponse | Problem
+type Handler = (exchange: Exchange, cursor: string) => Result | Promise<Result>
+
+export function watchRoutes(watches: Watches): readonly Route[] {
+  const open: Handler = (exchange, cursor) => watches.open(exchange, cursor)
+  const poll: Handler = (exchange, cursor) => watches.poll(exchange, cursor)
   const query = ['prefix', 'key', 'list']
+  const stream = { path: '/v1/watch', op: 'watch', role: 'reader', scope: 'key' } as const
+  const pages = { ...stream, path: '/v1/changes', op: 'wait' } as const
   return [
-    { ...route, method: 'GET', query: [...query, 'after'], doc: WATCH_DOC, handle: get },
-    { ...route, method: 'POST', query, doc: RESUME_DOC, handle: post },
+    { ...stream, doc: WATCH_DOC, ...cursorInQuery(query, open) },
+    { ...stream, doc: RESUME_DOC, ...cursorInBody(query, open) },
+    { ...pages, doc: CHANGES_DOC, ...cursorInQuery([...query, 'wait'], poll) },
+    { ...pages, doc: RESUME_CHANGES_DOC, ...cursorInBody([...query, 'wait'], poll) },
   ]
 }
 
-/** State shared by all watches of one node. */
-class Watches {
+function cursorInQuery(query: readonly string[], handler: Handler) {
+  const handle = (exchange: Exchange) => handler(exchange, exchange.query.get('after') ?? '')
+  return { method: 'GET', query: [...query, 'after'], handle } as const
+}
+
+function cursorInBody(query: readonly string[], handler: Handler) {
+  const handle = async (exchange: Exchange): Promise<Result> => {
+    const body = await new Promise<Buffer | Problem>(done =>
+      exchange.readBody(CURSOR_BYTES_MAX, done),
+    )
+    return isProblem(body) ? body : handler(exchange, body.toString().trim())
+  }
+  return { method: 'POST', query, handle } as const
+}
+
+/** State shared by all watches and waiting requests of one node. */
+export class Watches {
   private readonly options: KvRoutesOptions
   private readonly feed: ClusterFeed
   private readonly pagePermits = new Permits(PAGES_MAX)
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
-  private count = 0
+  private readonly linger: () => void
   private name: string | null = null
   private clusterVersion = 0
   private versionReadAt = Number.NEGATIVE_INFINITY
@@ -63,25 +80,34 @@ class Watches {
   constructor(options: KvRoutesOptions) {
     this.options = options
     this.feed = new ClusterFeed(options)
+    this.linger = lingering(this.feed, options.traffic)
   }
 
   open(exchange: Exchange, cursor: string): HttpResponse | Problem {
     const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
-    if (this.count >= WATCHERS_MAX) {
-      return problem('overloaded', `this node already serves ${WATCHERS_MAX} watches`)
-    }
-    const events = (signal: AbortSignal) => this.events(watched, signal)
+    const sources = { ...this.sourcesOf(watched), open: this.options.traffic.watches }
+    const events = (signal: AbortSignal) => keyEvents(sources, watched, signal)
     return { status: 200, headers: STREAM_HEADERS, body: { events } }
   }
 
-  private async *events(watched: Watched, signal: AbortSignal): AsyncGenerator<string> {
-    this.count += 1
-    try {
-      yield* keyEvents(this.sourcesOf(watched), watched, signal)
-    } finally {
-      this.count -= 1
-    }
+  poll(exchange: Exchange, cursor: string): Problem | Promise<Result> {
+    const waitMs = waitMsOf(exchange)
+    if (typeof waitMs !== 'number') return waitMs
+    const routing = routingOf(exchange)
+    if (isProblem(routing)) return routing
+    const watched = watchedBy(this.options, exchange, cursor)
+    if (isProblem(watched)) return watched
+    return exchange.wait(signal => {
+      this.linger()
+      return readChanges(this.sourcesOf(watched), watched, { ...routing, waitMs, signal })
+    })
+  }
+
+  /** The caller must close the listener. */
+  listen(key: ByteString, signal: AbortSignal): KeyListener {
+    if (!signal.aborted) this.linger()
+    return new KeyListener(this.feed, key, this.options.describe(key).shard, signal)
   }
 
   private sourcesOf({ prefix, isExact }: Watched): WatchSources {
@@ -96,7 +122,6 @@ class Watches {
       page: after => (isExact ? pageOfKey : pageOfPrefix)(options, prefix, after),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
       hasOldNodes: () => this.hasOldNodes(),
-      open: options.traffic.watches,
       onReset: reason => watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1),
     }
   }
@@ -129,14 +154,8 @@ function watchedBy(
     return problem('bad-request', 'list must be true or false')
   const ping = pingFor(exchange)
   if (typeof ping !== 'string') return ping
-  const { shards, gids } = options.cluster()
-  if (gids.length === 0) {
-    return problem('no-group', machineProblem(options.status()) ?? 'no group has joined')
-  }
-  if (shards > WATCH_SHARDS_MAX) {
-    const detail = `watches support up to ${WATCH_SHARDS_MAX} shards, and this cluster has ${shards}`
-    return problem('bad-request', detail)
-  }
+  const rejection = feedProblem(options)
+  if (rejection !== null) return rejection
   const given = exchange.header('last-event-id') || cursor || START
   const after = parseCursor(given)
   if (given !== START && after === null) {

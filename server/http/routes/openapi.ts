@@ -103,7 +103,11 @@ function sampleOf({ method, path, query = [], role, doc }: Route): string {
     words.push(`--data-binary '${isJson ? JSON.stringify(example) : example}'`)
   }
   const requiredParameters = (doc.parameters ?? []).filter(({ required }) => required === true)
-  const queryPairs = requiredParameters.map(({ name, example }) => `${name}=${example}`)
+  const queryPairs: string[] = []
+  for (const { name, in: where, example } of requiredParameters) {
+    if (where === 'header') words.push(`-H '${name}: ${example}'`)
+    else queryPairs.push(`${name}=${example}`)
+  }
   if (query.includes('key')) queryPairs.unshift(`key=${IN_PATH.key}`)
   words.push(`"$NODE${place}${queryPairs.length > 0 ? `?${queryPairs.join('&')}` : ''}"`)
   return words.join(' ')

@@ -41,6 +41,8 @@ export type Watched = {
   readonly hasListing: boolean
   /** The text to send with every tick (ticks.ts); '' if the client wants no pings. */
   readonly ping: string
+  /** When an idle watch must send `current` with a fresh cursor, in ms of `performance.now()`. */
+  readonly currentAt?: number
 }
 
 /**
@@ -49,6 +51,8 @@ export type Watched = {
 const CUT_OFF_MS = 10_000
 /** `stalled` is repeated at this interval, in ticks. */
 const STALLED_TICKS = 5
+/** The shortest idle wait, so that a watch that cannot be current at `currentAt` does not spin. */
+const OVERDUE_MS = 20
 
 /** Yields the watch's server-sent events until the signal is aborted. */
 export function keyEvents(
@@ -151,8 +155,10 @@ class Watch {
     cursorNow: () => CursorAt,
   ): AsyncGenerator<string> {
     const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
+    const { currentAt = Number.POSITIVE_INFINITY } = this.watched
     for (;;) {
-      if (!this.isCurrentDue || !subscription.isLive) await subscription.waitForChanges(heartbeatMs)
+      const idleMs = Math.min(heartbeatMs, Math.max(OVERDUE_MS, currentAt - performance.now()))
+      if (!this.isCurrentDue || !subscription.isLive) await subscription.waitForChanges(idleMs)
       const changes = subscription.take()
       const cursor = cursorNow()(null)
       // An idle watch gets `current` too, or its cursor would expire.

@@ -1,6 +1,13 @@
 // Metrics of the requests to a node's HTTP API, and their outcomes.
 
-import { BATCH_OPS, FAILURES, GROUP_OPS, REQUEST_OPS, RESPONSE_CODES } from '../../http/traffic.ts'
+import {
+  BATCH_OPS,
+  FAILURES,
+  GROUP_OPS,
+  isTimed,
+  REQUEST_OPS,
+  RESPONSE_CODES,
+} from '../../http/traffic.ts'
 import {
   counter,
   GROUPS,
@@ -29,7 +36,7 @@ const ON_MASTERS = [
   'abandon',
 ]
 
-const TIMED = REQUEST_OPS.filter(op => op !== 'watch' && op !== 'other')
+const TIMED = REQUEST_OPS.filter(isTimed)
 
 export const REQUEST_FAMILIES = {
   requests_total: withZeros(
@@ -48,7 +55,8 @@ export const REQUEST_FAMILIES = {
       op: TIMED,
     }),
   ),
-  requests_in_flight: gauge(NODES, 'Requests in flight, excluding event streams'),
+  requests_in_flight: gauge(NODES, 'Requests in flight, excluding event streams and waits'),
+  requests_waiting: gauge(NODES, 'Requests that wait for a change or a lock'),
   request_streams: gauge(NODES, 'Open key and configuration watches'),
   request_bytes_total: counter(NODES, 'Bytes of request and response bodies', {
     direction: ['in', 'out'],

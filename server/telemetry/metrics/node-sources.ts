@@ -2,6 +2,7 @@
 
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import { EAGER_HISTOGRAM_NAMES } from '../../base/operations.ts'
+import { isTimed } from '../../http/traffic.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
 import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
@@ -25,7 +26,8 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
         if (isWanted && isTimed(op)) yield { labels: { op }, histogram, traceOf }
       }
     },
-    requests_in_flight: () => traffic.begun - traffic.ended,
+    requests_in_flight: () => traffic.begun - traffic.ended - traffic.waits.size,
+    requests_waiting: () => traffic.waits.size,
     request_streams: () => traffic.streams.size - traffic.internalStreams.size,
     request_bytes_total: () =>
       by('direction', [
@@ -36,14 +38,6 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
 }
 
 const EAGER_OPS: ReadonlySet<string> = new Set(EAGER_HISTOGRAM_NAMES)
-
-/**
- * Whether an operation has a latency histogram. A watch lasts as long as its client wants, and
- * `other` mixes unrelated requests.
- */
-export function isTimed(op: string): boolean {
-  return op !== 'watch' && op !== 'other'
-}
 
 export function* outcomes(
   answered: Iterable<{ readonly op: string; readonly code: string; readonly count: number }>,

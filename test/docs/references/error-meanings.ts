@@ -11,6 +11,7 @@ export const HTTP_MEANINGS = {
   'request-timeout': 'The request arrived too slowly. Retry.',
   conflict:
     '`add` met a value that is not an integer within ±(2^53 − 1), a change contradicts the configuration, or the operation needs a newer cluster version (see `shardctl upgrade`).',
+  'lock-held': 'The `wait` for a [lock](../develop/locks.md#take-a-lock-over-http) ran out.',
   'shard-lost':
     "The key's shard, or a shard that a list covers, lost its data in a disaster. Retrying does not help until an operator [reopens it](../on-call/recovery.md#reopen-lost-shards).",
   'session-expired':

@@ -46,7 +46,12 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
 
   submit(request: ShardkvRequest, done: (reply: ShardkvReply) => void): void {
     this.asked.push(request.type)
-    if (request.type === 'changes') return
+    if (request.type === 'changes') {
+      // Reports the shards' positions, but never a change.
+      const served = Array.from({ length: 16 }, (_, shard) => ({ shard, version: this.version }))
+      if (!request.isPatient) done({ type: 'changes', served, changes: [] })
+      return
+    }
     if (request.type === 'backup') return done({ type: 'backup', result: { type: 'gap' } })
     if (request.type === 'restore') return done({ type: 'olderRules' })
     if (request.type === 'list') return done(this.list(request))

@@ -48,7 +48,7 @@ async function tryAll(node: KvNode | ShardmasterNode): Promise<readonly string[]
   await withServer(node.app, async ({ port }) => {
     const env = { ...process.env, TOKEN: TOKENS.admin, NODE: `http://127.0.0.1:${port}` }
     for (const [method, operation] of operations as [string, Operation][]) {
-      if (method === 'head' || /^watch-/.test(String(operation.operationId))) continue
+      if (method === 'head' || /^(resume-)?watch-/.test(String(operation.operationId))) continue
       const source = operation['x-codeSamples'][0]?.source ?? ''
       const command = source.replace('curl ', "curl -s -w '\\n%{http_code}' ")
       const { stdout } = await run('sh', ['-c', command], { env })

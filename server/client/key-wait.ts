@@ -1,0 +1,55 @@
+// Waits until a key has another version. It uses a watch rather than a waiting GET: a watch's pings
+// reveal a frozen node within seconds, and nodes of earlier releases serve it too.
+
+import { clearTimeout, setTimeout } from 'node:timers'
+import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
+import { CALL_OPTIONS, checkArgument, checkOptions, isCount, isMs } from './arguments.ts'
+import type { Clerk } from './clerk.ts'
+import { TIMER_MS_MAX } from './deadline-list.ts'
+import type { CallOptions } from './retry.ts'
+import type { Entry } from './unwrap-result.ts'
+import type { KeyEvent } from './watch-keys.ts'
+
+/** `timeoutMs` applies to each read of the key, not to the wait. */
+export type WaitOptions = CallOptions & {
+  /** After this long the call resolves to the unchanged entry. Default: no limit. */
+  readonly waitMs?: number
+}
+
+const OPTIONS = new Map([...CALL_OPTIONS, ['waitMs', isMs]])
+
+export async function waitForChange(
+  clerk: Pick<Clerk, 'get' | 'watch'>,
+  key: string,
+  version: number | null,
+  options: WaitOptions,
+): Promise<Entry | null> {
+  if (version !== null) checkArgument('version', version, isCount)
+  checkOptions(options, OPTIONS)
+  const { waitMs = Number.POSITIVE_INFINITY, ...call } = options
+  const known = version ?? 0
+  const control = new AbortController()
+  const { signal } = control
+  const end = (): void => control.abort()
+  const timer = waitMs > 0 && waitMs <= TIMER_MS_MAX ? setTimeout(end, waitMs) : undefined
+  if (call.signal) addAbortListener(call.signal, end)
+  try {
+    for (;;) {
+      const entry = await clerk.get(key, call)
+      if ((entry?.version ?? 0) !== known || waitMs <= 0 || signal.aborted) return entry
+      await untilOther(clerk.watch({ key, signal }), known)
+    }
+  } finally {
+    clearTimeout(timer)
+    if (call.signal) removeAbortListener(call.signal, end)
+  }
+}
+
+/** Returns when the watch shows a version other than `known`, or ends. */
+async function untilOther(events: AsyncIterable<KeyEvent>, known: number): Promise<void> {
+  let version = 0
+  for await (const event of events) {
+    if (event.type !== 'current') version = event.type === 'put' ? event.version : 0
+    if (event.type !== 'reset' && version !== known) return
+  }
+}

@@ -1,0 +1,182 @@
+// `/v1/locks/NAME`: acquire (POST), renew (PUT), release (DELETE) and inspect (GET) a lock. A held
+// lock is only a key, so any node serves each step.
+
+import { isUtf8 } from 'node:buffer'
+import { randomUUID } from 'node:crypto'
+import { type ByteString, textOf } from '../../base/bytes.ts'
+import { LOCK_TTL_MS, LockHeldError } from '../../client/lock.ts'
+import { LABEL_BYTES_MAX, type LockClient, readLock, requestTag } from '../../client/lock-info.ts'
+import { stopwatch } from '../../client/lock-lease.ts'
+import { ShardglassError } from '../../client/problem.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
+import { keyProblem } from '../gate/auth.ts'
+import { encodingProblem, exactNumber, routingOf, sessionOf } from '../gate/headers.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { checkedKey, keyInPath } from '../gate/target.ts'
+import { jsonResponse, type Route } from '../route.ts'
+import type { KvRoutesOptions } from '../routes/kv-replies.ts'
+import type { Watches } from '../routes/kv-watch.ts'
+import { expiryOf } from '../routes/single-write.ts'
+import { feedProblem, waitMsOf } from '../watch/wait.ts'
+import { type AcquireRequest, Acquisition, type Lease } from './acquisition.ts'
+import { GatewayKeys } from './gateway-keys.ts'
+import { LOCK_DOCS } from './lock-docs.ts'
+import { LockWatches } from './lock-watches.ts'
+
+type Result = HttpResponse | Problem
+type LockCall = { readonly exchange: Exchange; readonly name: string; readonly keys: GatewayKeys }
+type Handler = (call: LockCall) => Promise<Result>
+
+const PATH = '/v1/locks'
+/** Acquires of one lock in progress at one node. Each reads the whole queue, and renews an entry. */
+const ACQUIRES_MAX = 1_000
+/** Accepts the weak tag of a compressing proxy, and the bare number from the response's body. */
+const TOKEN_TAG = /^(?:W\/)?("?)([1-9]\d{0,15})\1$/
+
+export function lockRoutes(options: KvRoutesOptions, watches: Watches): readonly Route[] {
+  const locks = new Locks(options, new LockWatches(watches))
+  return [
+    ...routesOf(options, 'POST', ['ttl', 'wait'], call => locks.acquire(call)),
+    ...routesOf(options, 'PUT', ['ttl'], renew),
+    ...routesOf(options, 'DELETE', [], call => locks.release(call)),
+    ...routesOf(options, 'GET', [], inspect),
+  ]
+}
+
+/** Returns a method's two routes: with the name in the path, and as `?key=`, which fits any name. */
+function routesOf(
+  options: KvRoutesOptions,
+  method: Route['method'],
+  query: readonly string[],
+  handler: Handler,
+): readonly Route[] {
+  const handle = (exchange: Exchange, key: ByteString | Problem): Problem | Promise<Result> => {
+    if (typeof key !== 'string') return key
+    const denied = exchange.grant === null ? null : keyProblem(exchange.grant, key)
+    const routing = denied ?? routingOf(exchange)
+    if (isProblem(routing)) return routing
+    const keys = new GatewayKeys(options, routing)
+    return handler({ exchange, name: textOf(key), keys }).catch(problemOf)
+  }
+  const inPath = (exchange: Exchange) => handle(exchange, keyInPath(exchange.path, `${PATH}/`))
+  const inQuery = (exchange: Exchange) => {
+    const key = exchange.query.get('key')
+    if (key !== undefined) return handle(exchange, checkedKey(key))
+    return problem('bad-request', `name the lock: ${PATH}/NAME, or ?key=NAME`)
+  }
+  const role = method === 'GET' ? 'reader' : 'writer'
+  const common = { method, role, op: 'lock', scope: 'key', doc: LOCK_DOCS[method] } as const
+  return [
+    { ...common, path: `${PATH}/{key}`, query, handle: inPath },
+    { ...common, path: PATH, query: ['key', ...query], handle: inQuery },
+  ]
+}
+
+class Locks {
+  private readonly options: KvRoutesOptions
+  private readonly watches: LockWatches
+  /** name → the number of acquires in progress. */
+  private readonly acquires = new Map<string, number>()
+
+  constructor(options: KvRoutesOptions, watches: LockWatches) {
+    this.options = options
+    this.watches = watches
+  }
+
+  async acquire({ exchange, name, keys }: LockCall): Promise<Result> {
+    const request = await acquireRequestOf(exchange, name)
+    if (isProblem(request)) return request
+    const rejection = request.waitMs > 0 ? feedProblem(this.options) : null
+    if (rejection !== null) return rejection
+    try {
+      if (this.count(name, 1) > ACQUIRES_MAX) {
+        return problem('overloaded', `${ACQUIRES_MAX} requests wait for this lock at this node`)
+      }
+      const acquisition = new Acquisition(keys, this.watches, request)
+      return await exchange.wait(signal => acquisition.run(signal).then(leaseResponse, problemOf))
+    } finally {
+      this.count(name, -1)
+    }
+  }
+
+  /** Succeeds also if the lock is already gone, so that a retry gets the same response. */
+  async release({ exchange, name, keys }: LockCall): Promise<Result> {
+    const version = fencingTokenOf(exchange)
+    if (typeof version !== 'number') return version
+    await this.watches.handOver(keys, name, version)
+    return { status: 204, headers: [], body: null }
+  }
+
+  private count(name: string, change: number): number {
+    const count = (this.acquires.get(name) ?? 0) + change
+    if (count === 0) this.acquires.delete(name)
+    else this.acquires.set(name, count)
+    return count
+  }
+}
+
+/** Ignores an Idempotency-Key: a stored result would say nothing about the present. */
+async function renew({ exchange, name, keys }: LockCall): Promise<Result> {
+  const version = fencingTokenOf(exchange)
+  if (typeof version !== 'number') return version
+  const expiry = expiryOf(exchange, 'touch')
+  if (isProblem(expiry)) return expiry
+  const { ttlMs } = expiry
+  // A default could silently shorten the TTL with which the lock was acquired.
+  if (ttlMs === undefined) return problem('bad-request', 'a renewal needs ?ttl=')
+  const sinceSent = stopwatch()
+  if (!(await keys.renew(name, version, ttlMs))) {
+    return problem('condition-failed', 'the lock is lost: it has expired or was released')
+  }
+  const remainingMs = ttlMs - sinceSent()
+  if (remainingMs > 0) return leaseResponse({ version, remainingMs })
+  return problem('timeout', 'the renewal took longer than the TTL', { outcome: 'unknown' })
+}
+
+async function inspect({ name, keys }: LockCall): Promise<Result> {
+  const { holder, waiters, waiting } = await readLock(name, {
+    get: () => keys.get(name),
+    list: prefix => keys.list({ name, prefix }, true),
+  })
+  const shown = ({ ttlMs, ...fields }: LockClient) => ({ ...fields, ttl: ttlMs && ttlMs / 1000 })
+  return jsonResponse({ holder: holder && shown(holder), waiters: waiters.map(shown), waiting })
+}
+
+async function acquireRequestOf(
+  exchange: Exchange,
+  name: string,
+): Promise<AcquireRequest | Problem> {
+  if (exchange.header('if-match') !== undefined) {
+    return problem('bad-request', 'POST acquires a lock and takes no If-Match: renew with PUT')
+  }
+  const waitMs = waitMsOf(exchange)
+  if (typeof waitMs !== 'number') return waitMs
+  const expiry = encodingProblem(exchange) ?? expiryOf(exchange, 'put')
+  if (isProblem(expiry)) return expiry
+  const id = sessionOf(exchange)
+  if (id !== null && isProblem(id)) return id
+  const body = await new Promise<Buffer | Problem>(done => exchange.readBody(LABEL_BYTES_MAX, done))
+  if (isProblem(body)) return body
+  if (!isUtf8(body)) return problem('bad-request', "the body, the holder's label, must be UTF-8")
+  const tag = id === null ? '' : requestTag(`${id.client}/${id.number}${id.label ?? ''}`)
+  const value = body.toString() + tag || randomUUID()
+  return { name, value, ttlMs: expiry.ttlMs ?? LOCK_TTL_MS, waitMs, isRetryable: id !== null }
+}
+
+function fencingTokenOf(exchange: Exchange): number | Problem {
+  const version = exactNumber(TOKEN_TAG.exec(exchange.header('if-match') ?? '')?.[2])
+  const detail = 'If-Match must be the ETag with which POST granted the lock, such as "7"'
+  return version ?? problem('bad-request', detail)
+}
+
+function leaseResponse({ version, remainingMs }: Lease): HttpResponse {
+  return jsonResponse({ version, ttl: Math.floor(remainingMs) / 1000 }, ['ETag', `"${version}"`])
+}
+
+function problemOf(error: unknown): Problem {
+  if (!(error instanceof ShardglassError)) throw error
+  const { cause, detail, outcome } = error
+  if (error instanceof LockHeldError) return problem('lock-held', detail)
+  if (cause instanceof Object && isProblem(cause)) return { ...cause, outcome }
+  return problem('timeout', detail, { outcome })
+}

@@ -1,0 +1,106 @@
+// `GET /v1/kv/KEY?wait=`: a conditional read that stays open until the key has another version.
+// The feed only says when to read. Every response, also a 304, is that of a linearizable read.
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { ByteString } from '../../base/bytes.ts'
+import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
+import type { RoutingOptions } from '../gate/headers.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { feedProblem, waitMsOf } from '../watch/wait.ts'
+import { countRun, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
+import type { Watches } from './kv-watch.ts'
+
+type Result = HttpResponse | Problem
+type Read = {
+  readonly exchange: Exchange
+  readonly key: ByteString
+  readonly routing: RoutingOptions
+}
+
+const TAGS = /^(?:\*|(?:W\/)?"(?:0|[1-9]\d*)"(?:\s*,\s*(?:W\/)?"(?:0|[1-9]\d*)")*)?$/
+const ABSENT_TAG = '"0"'
+
+export class WaitingReads {
+  private readonly options: KvRoutesOptions
+  private readonly watches: Watches
+  /** Reads that have not been sent yet. All requests that one change wakes share one. */
+  private readonly unsent = new Map<string, Promise<KeyReply | null>>()
+
+  constructor(options: KvRoutesOptions, watches: Watches) {
+    this.options = options
+    this.watches = watches
+  }
+
+  handle(read: Read): Problem | Promise<Result> {
+    const { exchange } = read
+    exchange.op = 'wait'
+    const waitMs = waitMsOf(exchange)
+    if (typeof waitMs !== 'number') return waitMs
+    if ((exchange.query.get('consistency') ?? 'linearizable') !== 'linearizable') {
+      return problem('bad-request', 'a read with wait is linearizable: leave out consistency')
+    }
+    const known = exchange.header('if-none-match') ?? ''
+    // A malformed tag never matches, so the client's loop would spin.
+    if (!TAGS.test(known)) {
+      const detail = 'If-None-Match must be a version in quotes, such as "7", or "0" for absent'
+      return problem('bad-request', detail)
+    }
+    if (waitMs === 0 || known === '') return this.respond(read)
+    return feedProblem(this.options) ?? exchange.wait(signal => this.wait(read, waitMs, signal))
+  }
+
+  private async wait(read: Read, waitMs: number, signal: AbortSignal): Promise<Result> {
+    const listener = this.watches.listen(read.key, signal)
+    let isOver = false
+    const timer = setTimeout(() => {
+      isOver = true
+      listener.interrupt()
+    }, waitMs)
+    try {
+      for (;;) {
+        const result = await this.respond(read)
+        if (isOver || isProblem(result) || result.status !== 304) return result
+        await listener.next()
+        if (signal.aborted) return result
+      }
+    } finally {
+      clearTimeout(timer)
+      listener.close()
+    }
+  }
+
+  /** Like an ordinary read, except that an absent key has a tag too. */
+  private async respond(read: Read): Promise<Result> {
+    const { exchange, key, routing } = read
+    const reply = await this.get(read)
+    const location = this.options.describe(key)
+    const context = { request: getOf(key), isRead: true, location, trace: [], ...routing }
+    const result = kvResponse(exchange, reply, true, context)
+    if (reply?.type !== 'noSuchKey') return result
+    const etag = ['ETag', ABSENT_TAG]
+    if (exchange.header('if-none-match')?.includes(ABSENT_TAG) === true) {
+      return { status: 304, common: location.withoutValue, headers: etag, body: null }
+    }
+    return { ...result, headers: [...result.headers, ...etag] }
+  }
+
+  private get({ key, routing }: Read): Promise<KeyReply | null> {
+    const { gateway, traffic, describe } = this.options
+    const id = JSON.stringify(routing) + key
+    const send = async (): Promise<KeyReply | null> => {
+      // A request that joined a read in flight could get a state from before its own start.
+      this.unsent.delete(id)
+      const reply = singleReply((await gateway.call(getOf(key), routing)).reply)
+      countRun(traffic, true, reply, describe(key).shard)
+      return reply
+    }
+    const reply = this.unsent.get(id) ?? nextTurn().then(send)
+    this.unsent.set(id, reply)
+    return reply
+  }
+}
+
+function getOf(key: ByteString) {
+  return { type: 'get', key, consistency: 'linearizable' } as const
+}
