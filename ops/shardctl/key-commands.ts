@@ -8,7 +8,7 @@ import { exportDirectory } from './export-directory.ts'
 import { addImportCommand } from './import-command.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
-import { lock } from './lock.ts'
+import { lock, lockInfo } from './lock.ts'
 import { addBackupCheck, addRestoreCommand } from './restore-command.ts'
 import { type Run, type Session, UsageError } from './session.ts'
 import { watch } from './watch.ts'
@@ -28,6 +28,11 @@ function addSingleKeyCommands(program: Command, run: Run): void {
     .description('print the value of a key as raw bytes')
     .option('--stale', 'read from any replica, without a quorum')
     .option('--ttl', 'print the remaining TTL in seconds, or none, in place of the value')
+    .option('--wait <time>', 'first wait up to this long for the key to change')
+    .option(
+      '--known-version <n>',
+      'with --wait: the version to wait out; 0: absent; default: the current',
+    )
     .action(run(keys.get))
 
   withConditions(program.command('put <key> <value>').description('set a key'))
@@ -75,6 +80,11 @@ function addCoordinationCommands(program: Command, run: Run): void {
         lock(session, name, command, flags),
       ),
     )
+
+  program
+    .command('lock-info <name>')
+    .description('print the holder of a lock and its waiters')
+    .action(run((session, name: string) => lockInfo(session, name)))
 }
 
 function addListCommands(program: Command, run: Run): void {

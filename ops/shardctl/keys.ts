@@ -4,7 +4,12 @@ import { isUtf8 } from 'node:buffer'
 import { fstatSync } from 'node:fs'
 import { SECOND } from '../../server/base/duration.ts'
 import { VALUE_BYTES_MAX } from '../../server/base/limits.ts'
-import { type PutOptions, ShardglassError, type WriteCondition } from '../../server/client/clerk.ts'
+import {
+  type Entry,
+  type PutOptions,
+  ShardglassError,
+  type WriteCondition,
+} from '../../server/client/clerk.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type ConditionFlags = {
@@ -13,13 +18,42 @@ export type ConditionFlags = {
   readonly ifPresent?: boolean
 }
 
-export type GetFlags = { readonly stale?: boolean; readonly ttl?: boolean }
+export type GetFlags = {
+  readonly stale?: boolean
+  readonly ttl?: boolean
+  readonly wait?: string
+  readonly knownVersion?: string
+}
 export type WriteFlags = ConditionFlags & { readonly ttl?: string; readonly keepTtl?: boolean }
 
 /** Prints a key's value as raw bytes; on a terminal, a newline follows. */
 export async function get(session: Session, key: string, flags: GetFlags): Promise<number> {
+  if (flags.wait !== undefined)
+    return getChanged(session, key, ttlMsOf(flags.wait, '--wait'), flags)
+  if (flags.knownVersion !== undefined) throw new UsageError('--known-version needs --wait')
   const consistency = flags.stale === true ? 'stale' : 'linearizable'
-  const entry = await session.clerk.get(key, { consistency })
+  return printEntry(session, key, await session.clerk.get(key, { consistency }), flags)
+}
+
+async function getChanged(
+  session: Session,
+  key: string,
+  waitMs: number,
+  flags: GetFlags,
+): Promise<number> {
+  if (flags.stale === true) throw new UsageError('--stale and --wait exclude each other')
+  const known =
+    flags.knownVersion === undefined
+      ? ((await session.clerk.get(key))?.version ?? 0)
+      : wholeNumber(flags.knownVersion, '--known-version')
+  const entry = await session.clerk.waitForChange(key, known, { waitMs })
+  if ((entry?.version ?? 0) !== known) return printEntry(session, key, entry, flags)
+  if (session.isJson) show(session, { key, version: known, changed: false }, '')
+  else say('shardctl: the key has not changed')
+  return CODE.unavailable
+}
+
+function printEntry(session: Session, key: string, entry: Entry | null, flags: GetFlags): number {
   if (entry === null) return absent(session, key)
   const { value, version, ttlMs } = entry
   const ttl = ttlMs === undefined ? undefined : ttlMs / 1000

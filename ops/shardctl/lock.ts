@@ -1,11 +1,13 @@
 // `shardctl lock`: runs a command while holding a lock. If the lock is lost or shardctl is told to
-// stop, the command and its children are stopped before the lock is released.
+// stop, the command and its children are stopped before the lock is released. `lock-info` shows who
+// holds a lock.
 
 import { hostname } from 'node:os'
-import type { Lock } from '../../server/client/clerk.ts'
+import type { Lock, LockClient } from '../../server/client/clerk.ts'
+import { escaped } from '../../server/process/log.ts'
 import { exitCodeOfSignal, Job } from './job.ts'
 import { ttlMsOf } from './keys.ts'
-import { CODE, type Session, say, UsageError } from './session.ts'
+import { CODE, type Session, say, show, UsageError } from './session.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 /**
@@ -62,4 +64,17 @@ async function supervise(job: Job, held: Lock, interrupt: AbortSignal): Promise<
   const code = await job.exited
   job.disown()
   return isLost && code === CODE.ok ? CODE.unavailable : code
+}
+
+export async function lockInfo(session: Session, name: string): Promise<number> {
+  const { holder, waiters, waiting } = await session.clerk.lockInfo(name)
+  const jsonOf = ({ ttlMs, ...fields }: LockClient) => ({ ...fields, ttl: ttlMs && ttlMs / 1000 })
+  const labelOf = ({ value }: LockClient): string => escaped(value) || '(no label)'
+  const lines = [
+    holder === null ? 'free' : `held by ${labelOf(holder)}, fencing token ${holder.version}`,
+    ...waiters.map((waiter, index) => `waiter ${index + 1} of ${waiting}: ${labelOf(waiter)}`),
+  ]
+  const json = { holder: holder && jsonOf(holder), waiters: waiters.map(jsonOf), waiting }
+  show(session, json, lines.join('\n'))
+  return CODE.ok
 }

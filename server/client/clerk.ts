@@ -27,6 +27,7 @@ import { type AccessOptions, accessOf } from './client-access.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
+import { type WaitOptions, waitForChange } from './key-wait.ts'
 import {
   type CountOptions,
   countKeys,
@@ -36,6 +37,7 @@ import {
   listKeys,
 } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
+import { type LockInfo, lockInfo } from './lock-info.ts'
 import { lockStore } from './lock-store.ts'
 import { NODE_CONNECTIONS } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
@@ -67,8 +69,10 @@ export type {
 } from './atomic.ts'
 export type { ConfigView, PlanView } from './config-decode.ts'
 export { type DeletePrefixOptions, PartialDeleteError } from './delete-prefix.ts'
+export type { WaitOptions } from './key-wait.ts'
 export type { CountOptions, ListedKey, ListOptions } from './list.ts'
 export type { Lock, LockOptions } from './lock.ts'
+export type { LockClient, LockInfo } from './lock-info.ts'
 export type { Operation, Result, WriteCondition } from './operation.ts'
 export { type Outcome, ShardglassError } from './problem.ts'
 export type { CallOptions } from './retry.ts'
@@ -243,6 +247,11 @@ export class Clerk {
     return takeLock(lockStore(name, this, this.router, this.sources()), name, options)
   }
 
+  /** Reads who holds the lock `name`, and who waits for it. `timeoutMs` applies to each request. */
+  lockInfo(name: string, options: CallOptions = NO_OPTIONS): Promise<LockInfo> {
+    return lockInfo(this, lockStore(name, this, this.router, this.sources()), name, options)
+  }
+
   /**
    * Replaces the value with the decimal FNV-1a 32 hash of the previous value followed by `value`.
    * Resolves to the previous value, which is empty if the key was absent.
@@ -340,6 +349,18 @@ export class Clerk {
    */
   watch(options: KeyWatchOptions = NO_OPTIONS): AsyncGenerator<KeyEvent> {
     return watchKeys(options, this.sources())
+  }
+
+  /**
+   * Waits until the key no longer has `version` (null or 0: absent), and resolves to its latest
+   * state, as `get` does. Versions in between may be skipped.
+   */
+  waitForChange(
+    key: string,
+    version: number | null,
+    options: WaitOptions = NO_OPTIONS,
+  ): Promise<Entry | null> {
+    return waitForChange(this, key, version, options)
   }
 
   private sources(): ListSources {

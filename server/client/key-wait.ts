@@ -4,11 +4,10 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { CALL_OPTIONS, checkArgument, checkOptions, isCount, isMs } from './arguments.ts'
-import type { Clerk } from './clerk.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import type { CallOptions } from './retry.ts'
 import type { Entry } from './unwrap-result.ts'
-import type { KeyEvent } from './watch-keys.ts'
+import type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
 /** `timeoutMs` applies to each read of the key, not to the wait. */
 export type WaitOptions = CallOptions & {
@@ -16,10 +15,15 @@ export type WaitOptions = CallOptions & {
   readonly waitMs?: number
 }
 
+type KeyReader = {
+  get(key: string, options: CallOptions): Promise<Entry | null>
+  watch(options: KeyWatchOptions): AsyncIterable<KeyEvent>
+}
+
 const OPTIONS = new Map([...CALL_OPTIONS, ['waitMs', isMs]])
 
 export async function waitForChange(
-  clerk: Pick<Clerk, 'get' | 'watch'>,
+  clerk: KeyReader,
   key: string,
   version: number | null,
   options: WaitOptions,

@@ -2,7 +2,6 @@
 
 import { createHash } from 'node:crypto'
 import { CALL_OPTIONS, checkArgument, checkOptions, isText } from './arguments.ts'
-import type { Clerk } from './clerk.ts'
 import type { ListedKey } from './list.ts'
 import { isEntryKey, queuePrefix } from './lock-keys.ts'
 import type { RoutedLockStore } from './lock-store.ts'
@@ -45,7 +44,7 @@ export function requestTag(requestId: string): string {
 }
 
 export async function lockInfo(
-  clerk: Pick<Clerk, 'get'>,
+  clerk: { get(key: string, options: CallOptions): Promise<Entry | null> },
   store: RoutedLockStore,
   name: string,
   options: CallOptions,
