@@ -12,10 +12,17 @@ export type Entry<Claim> = {
   overtaken: number
 }
 
+/**
+ * Waiting entries are served by priority, in this order. `optimistic` entries are served newest
+ * first: only one of them can commit, and the newest is the least likely to have outdated reads.
+ */
+export type Priority = 'urgent' | 'ordinary' | 'optimistic'
+
 type Queue<Claim> = {
   owner: Entry<Claim> | null
   readonly urgent: Set<Entry<Claim>>
   readonly ordinary: Set<Entry<Claim>>
+  readonly optimistic: Entry<Claim>[]
 }
 
 /** An entry that was overtaken this often becomes urgent itself, so that it cannot starve. */
@@ -37,15 +44,18 @@ export class KeyQueues<Claim> {
   /** The key's owner, or else the entry that is next. */
   first(key: ByteString): Entry<Claim> | undefined {
     const queue = this.queues.get(key)
-    return queue && (queue.owner ?? firstOf(queue.urgent) ?? firstOf(queue.ordinary))
+    if (queue === undefined) return undefined
+    return (
+      queue.owner ?? firstOf(queue.urgent) ?? firstOf(queue.ordinary) ?? queue.optimistic.at(-1)
+    )
   }
 
-  /** Queues the entry. An urgent one goes ahead of all ordinary ones that are still waiting. */
-  join(entry: Entry<Claim>, isUrgent: boolean): void {
+  join(entry: Entry<Claim>, priority: Priority): void {
     entry.state = 'waiting'
     for (const key of entry.keys) {
       const queue = this.queueOf(key)
-      queue[isUrgent ? 'urgent' : 'ordinary'].add(entry)
+      if (priority === 'optimistic') queue.optimistic.push(entry)
+      else queue[priority].add(entry)
     }
   }
 
@@ -68,6 +78,7 @@ export class KeyQueues<Claim> {
       if (queue.owner === entry) queue.owner = null
       queue.urgent.delete(entry)
       queue.ordinary.delete(entry)
+      removeFrom(queue.optimistic, entry)
       if (this.first(key) === undefined) this.queues.delete(key)
       this.onChanged(key)
     }
@@ -77,14 +88,24 @@ export class KeyQueues<Claim> {
     entry.overtaken += 1
     if (entry.overtaken < OVERTAKEN_MAX) return
     this.leave(entry)
-    this.join(entry, true)
+    this.join(entry, 'urgent')
   }
 
   private queueOf(key: ByteString): Queue<Claim> {
-    const queue = this.queues.get(key) ?? { owner: null, urgent: new Set(), ordinary: new Set() }
+    const queue = this.queues.get(key) ?? {
+      owner: null,
+      urgent: new Set(),
+      ordinary: new Set(),
+      optimistic: [],
+    }
     this.queues.set(key, queue)
     return queue
   }
+}
+
+function removeFrom<T>(list: T[], element: T): void {
+  const index = list.indexOf(element)
+  if (index !== -1) list.splice(index, 1)
 }
 
 function firstOf<T>(set: ReadonlySet<T>): T | undefined {

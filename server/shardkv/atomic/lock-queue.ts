@@ -1,10 +1,11 @@
 // The order in which transactions get their locks. A claim is a transaction's place in the queues of
 // its keys (key-queues.ts), from its reservation or first attempt until its command is applied.
-// Each key is first come, first served, with two exceptions from cluster version 4 on:
+// Each key is first come, first served, with these exceptions from cluster version 4 on:
 //
 // - A transaction that already holds other keys goes first. Otherwise those keys would stay blocked
 //   for the length of a whole queue, and commits would fall as clients are added.
 // - A doomed transaction, one whose check will fail, is proposed out of turn, since it takes no lock.
+// - A precheck (precheck.ts) comes last, since it claims its keys against the lock order.
 //
 // Claims exist only in the leader's memory, and commands never look at them. Losing one can delay
 // or abort a transaction, but isolation rests on the locks in the log alone.
@@ -16,7 +17,7 @@ import type { Condition, Item } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { Forecast } from './forecast.ts'
-import { type Entry, KeyQueues } from './key-queues.ts'
+import { type Entry, KeyQueues, type Priority } from './key-queues.ts'
 import type { LockTable } from './lock-table.ts'
 import {
   type AnyTask,
@@ -238,8 +239,7 @@ export class LockQueue {
       if (!isServed(this.state.shard(part.shard))) return true
       // A retry must not queue behind transactions that wait for its own locks.
       if (this.isLockedBy(claim.txn, part, context)) return true
-      const isUrgent = context.rules.current.wakesWaiters && (index > 0 || hasLocks(claim))
-      if (part.state === 'outside') this.queues.join(part, isUrgent)
+      if (part.state === 'outside') this.queues.join(part, priorityOf(claim, index, context))
       const isFree = (key: ByteString) =>
         this.queues.first(key) === part && this.forecast.lockOn(part.shard, key, context) === null
       if (!part.keys.every(isFree)) return false
@@ -345,10 +345,13 @@ function hasCondition({ condition }: Item): boolean {
   return condition.type !== 'none'
 }
 
-function hasLocks({ waiter }: Claim): boolean {
-  const task = waiter?.task
-  if (task?.type === 'decide') return task.others.length > 0
-  return task?.type === 'hold' && task.hasLocks === true
+/** The priority with which the claim queues for its part number `index`. */
+function priorityOf({ waiter }: Claim, index: number, { rules }: Context): Priority {
+  if (waiter === null || !rules.current.wakesWaiters) return 'ordinary'
+  const { task } = waiter
+  if (task.type === 'precheck') return 'optimistic'
+  const hasLocks = task.type === 'decide' ? task.others.length > 0 : task.hasLocks === true
+  return hasLocks || index > 0 ? 'urgent' : 'ordinary'
 }
 
 /** A transaction's tasks in one shard share a claim, so its name omits the task's type. */

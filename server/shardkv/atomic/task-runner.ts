@@ -93,7 +93,8 @@ export class TaskRunner {
     }
     if (isTooNew(task, context)) return BUSY
     if (needsKeys(task)) return this.admit({ task, requester }, context)
-    if (task.type === 'decide') this.queue.withdraw(task) // an abort needs no keys
+    // An abort needs no keys. Its `finish` may have overtaken the `withdraw`.
+    if (task.type === 'decide' || task.type === 'finish') this.queue.withdraw(task)
     this.propose(task, requester, this.effectsOf(task, context), context)
     return null
   }

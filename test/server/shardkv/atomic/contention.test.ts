@@ -150,6 +150,28 @@ test('of the transactions that change one version, only the first locks a partic
   assert.is(sent('hold').length, 1)
 })
 
+test('a reservation passes to the newest transaction, whose reads are the freshest', () => {
+  const world = cluster()
+  begin(world, 1, 'doomed', put('d', 1), put('e', STALE))
+  for (const key of 'fg') begin(world, 1, key, put('d', 1), put(key, 1))
+  world.settle()
+  assert.equal(commitsIn(world), ['g'])
+})
+
+test('an aborted waiter gets no lock, even if its withdrawal is late', () => {
+  const world = cluster()
+  const finish = lock(world, 2, put('g'))
+  const id = begin(world, 1, 'waiter', put('d', 1), put('g'))
+  world.settle()
+  begin(world, 1, 'writer', put('d'))
+  world.settle([1])
+  assert.is(world.drop(({ message }) => message.task?.type === 'withdraw').length, 1)
+  world.settle()
+  finish()
+  world.settle()
+  assert.equal([world.said(id), world.read(2, 'g')], ['checkFailed', 'ok(old)'])
+})
+
 test('transactions that only check the same key prepare side by side', () => {
   const world = cluster()
   for (const key of 'efg') begin(world, 1, key, check('d', 1), put(key))
@@ -250,9 +272,9 @@ test('a transaction that holds locks goes ahead of those that hold none', () => 
 test('urgent entries cannot starve the next ordinary one', () => {
   const queues = new KeyQueues(() => undefined)
   const entry = claim => ({ claim, keys: ['k'], state: 'outside', overtaken: 0 })
-  queues.join(entry('ordinary'), false)
+  queues.join(entry('ordinary'), 'ordinary')
   const order = Array.from({ length: 20 }, () => {
-    queues.join(entry('urgent'), true)
+    queues.join(entry('urgent'), 'urgent')
     const first = queues.first('k')
     queues.own(first)
     queues.leave(first)
