@@ -45,6 +45,23 @@ export const LIST_KEYS_MAX = 1_000
 export const DELETE_KEYS_MAX = 10_000
 /** Bytes that one group returns per page. The last value may exceed it. */
 export const LIST_BYTES_MAX = 1024 * 1024
+/** Keys in one snapshot read, which a node assembles in memory. A backup has no such limit. */
+export const SNAPSHOT_KEYS_MAX = 10_000
+/** The size of a snapshot read's keys, and of the values that it returns. */
+export const SNAPSHOT_BYTES_MAX = 8 * 1024 * 1024
+/** Snapshot reads in flight on one node or leader. A leader tests each write against all of them. */
+export const SNAPSHOT_READS_MAX = 256
+/** The keys and values that all snapshot reads of one node may hold. */
+export const SNAPSHOT_NODE_BYTES_MAX = 128 * 1024 * 1024
+/** How long writers wait for a snapshot read whose node has died, on a fast network. */
+export const SNAPSHOT_PAUSE_MS = 100
+/** The same on slow disks or links. Participants abort a transaction that stalls for 750 ms. */
+export const SNAPSHOT_PAUSE_MS_MAX = 700
+/**
+ * The values that a transaction may read beside its writes; each get has an equal share. They are
+ * stored in the client's session, so that a retry returns them unchanged.
+ */
+export const ATOMIC_READ_BYTES_MAX = VALUE_BYTES_MAX
 /**
  * A group that has polled the shardmasters within this time is taken to have a working majority,
  * even if one of its replicas reports otherwise.

@@ -108,6 +108,8 @@ export type Rules = {
   readonly wakesWaiters: boolean
   /** A touch does not wait for a transaction that only checks its key. */
   readonly touchPassesChecks: boolean
+  /** Leaders serve snapshot reads (shardkv/snapshot/), and a transaction may contain a get. */
+  readonly readsAtOnce: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
   /** Beyond this many retired machines, the registry forgets the oldest. */
@@ -158,6 +160,7 @@ const VERSION_0 = {
   resultsHaveTtl: false,
   wakesWaiters: false,
   touchPassesChecks: false,
+  readsAtOnce: false,
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
@@ -206,6 +209,7 @@ const VERSION_4 = {
   resultsHaveTtl: true,
   wakesWaiters: true,
   touchPassesChecks: true,
+  readsAtOnce: true,
   machinesMax: 1_000,
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,

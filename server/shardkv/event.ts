@@ -180,6 +180,8 @@ export type ShardkvEvent =
     } & AtomicStep)
   /** A participant has released its locks. `isDone`: the transaction committed. */
   | ({ readonly type: 'atomicFinished'; readonly isDone: boolean } & AtomicStep)
+  /** A snapshot read's pause has ended after `micros`. It had held back this many `writes`. */
+  | { readonly type: 'writesPaused'; readonly micros: number; readonly writes: number }
   /** Keys were deleted because their TTL ran out. */
   | { readonly type: 'keysExpired'; readonly shard: number; readonly count: number }
 

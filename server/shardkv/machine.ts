@@ -44,6 +44,8 @@ import { OpenSessions } from './sessions/open-sessions.ts'
 import { SessionExpiry } from './sessions/session-expiry.ts'
 import type { ShardkvSettings } from './settings.ts'
 import { isStranded } from './shard.ts'
+import { SnapshotViews } from './snapshot/views.ts'
+import { WritePauses } from './snapshot/write-pauses.ts'
 import { GroupState } from './state.ts'
 import { type ShardkvStatus, statusOf } from './status.ts'
 import { Feeds } from './watch/feeds.ts'
@@ -62,6 +64,14 @@ const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCo
   'lapse',
   'task',
   'forget',
+])
+
+/** Commands that may replace the data of a served shard without reporting each key. */
+const REPLACES_DATA: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand['type']>([
+  'recovery',
+  'rebase',
+  'restore',
+  'discardRestore',
 ])
 
 export type ShardkvMachineOptions = {
@@ -93,6 +103,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly requests: Requests
   private readonly recent: RecentChanges
   private readonly backups: Backups
+  private readonly pauses = new WritePauses()
+  private readonly views: SnapshotViews
   private readonly feeds: Feeds
   private readonly writes: Writes
   private readonly sessionExpiry: SessionExpiry
@@ -120,14 +132,15 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.destination = new HandoffDestination(this.state, this.arrivals, this.source.throttle)
     this.sessionExpiry = new SessionExpiry(this.state)
     this.backups = new Backups(this.state, this.configs)
-    this.recent = new RecentChanges(this.state.journal)
+    this.held = new LockTable(this.state)
+    this.views = new SnapshotViews(this.state, this.held, this.pauses)
+    this.recent = new RecentChanges(this.state.journal, this.views)
     this.feeds = new Feeds(this.state, this.recent)
     const { state, sessions, changes, loads, recent, feeds, configs, source } = this
     this.reconciler = new Reconciler(state, configs)
     this.locator = new Locator(state, configs)
-    this.held = new LockTable(state)
-    const { held } = this
-    this.dueKeys = new DueKeys(state, { recent, changes, held })
+    const { held, pauses, views } = this
+    this.dueKeys = new DueKeys(state, { recent, changes, held, pauses })
     const { dueKeys } = this
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
@@ -135,10 +148,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.lockWaits = new LockWaits(held)
     this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)
     this.tasks = new TaskDispatcher(state, this.runner)
-    const transactions = new Transactions({ state, held, tasks: this.tasks })
+    const transactions = new Transactions({ state, held, pauses, tasks: this.tasks })
     this.transactions = transactions
     this.requests = new Requests({
-      ...{ state, sessions, loads, feeds, configs, source, held, transactions },
+      ...{ state, sessions, loads, feeds, configs, source, held, transactions, pauses, views },
       waits: this.lockWaits,
       loader: this.loader,
       backups: this.backups,
@@ -150,7 +163,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private listComponents(): readonly Component[] {
     const { state, sessions, changes, held, backups, reporter, configs, source, destination } = this
     const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
-    const { tasks, transactions, requests, feeds } = this
+    const { tasks, transactions, requests, feeds, pauses, views } = this
     return [
       { load: store => state.load(store), onApplied: context => this.noteSettled(context) },
       { load: () => sessions.clear() },
@@ -161,6 +174,17 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         reset: context => backups.onLeadership(context),
         tick: context => backups.tick(context),
         wakeAt: () => backups.wakeAt,
+      },
+      {
+        load: () => views.clear(),
+        reset: () => views.clear(),
+        tick: context => views.tick(context),
+        wakeAt: () => views.wakeAt,
+      },
+      {
+        afterReset: context => pauses.endAll(context),
+        tick: context => pauses.tick(context),
+        wakeAt: () => pauses.wakeAt,
       },
       { tick: context => reporter.tick(context), wakeAt: () => reporter.wakeAt },
       { tick: context => configs.missing.tick(context), wakeAt: () => configs.missing.wakeAt },
@@ -276,6 +300,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.backups.changedAt = applied.slot
     // The other commands may read, change or delete sessions in the store.
     if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)
+    if (REPLACES_DATA.has(command.type)) this.views.clear()
     switch (command.type) {
       case 'write':
         return this.writes.run(command, applied, transaction, context)
@@ -329,11 +354,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return null
       case 'task': {
         const { task, time } = command
-        this.runner.note(
-          task,
-          this.applier.apply(task, time, { applied, transaction }, context),
-          context,
-        )
+        const result = this.applier.apply(task, time, { applied, transaction }, context)
+        this.runner.note(task, result, context)
+        this.views.onTask(task, result)
         return null
       }
       case 'forget':

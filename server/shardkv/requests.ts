@@ -25,6 +25,7 @@ import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
   fingerprintOf,
+  hasGet,
   isRead,
   isSupported,
   isTouch,
@@ -44,6 +45,9 @@ import type { RestoreLoader } from './restore/loader.ts'
 import { labelledOf, unlabelled } from './sessions/labelled-requests.ts'
 import type { OpenSessions } from './sessions/open-sessions.ts'
 import { isFrozenForHandoff, isServed } from './shard.ts'
+import { isSnapshotRequest, type SnapshotRequest } from './snapshot/protocol.ts'
+import type { SnapshotViews } from './snapshot/views.ts'
+import type { WritePauses } from './snapshot/write-pauses.ts'
 import type { GroupState } from './state.ts'
 import type { Feeds } from './watch/feeds.ts'
 import { type Command, encodeCommand } from './wire/command.ts'
@@ -63,6 +67,8 @@ type Dependencies = {
   readonly held: LockTable
   readonly waits: LockWaits
   readonly transactions: Transactions
+  readonly views: SnapshotViews
+  readonly pauses: WritePauses
 }
 
 export class Requests {
@@ -94,6 +100,7 @@ export class Requests {
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     source.throttle.onRequest(context.now.micros)
     if (request.type === 'list') return this.onList(id, request, context)
+    if (request.type === 'snapshot') return this.onSnapshot(id, request, context)
     if (request.type === 'gets' || request.type === 'writes') {
       return this.onMany(id, request, context)
     }
@@ -164,7 +171,22 @@ export class Requests {
     context.reply(id, onlyLeaderKnows ? notLeader(context) : refusal)
   }
 
+  private onSnapshot(id: number, request: SnapshotRequest, context: Context): void {
+    if (context.rules.current.readsAtOnce) this.dependencies.views.onRequest(id, request, context)
+    else context.reply(id, this.versionLag.refusal(context))
+  }
+
+  /** A write waits for snapshot reads first, so that it does not lose its turn at a lock. */
   private submitWrite(id: number, request: WritingRequest, context: Context): Taken {
+    const { pauses } = this.dependencies
+    if (pauses.isIdle) return this.submitUnpaused(id, request, context)
+    const writes = request.type === 'writes' ? request.writes : [request]
+    const resume = (later: Context) =>
+      rejectUnlessTaken(id, this.submitUnpaused(id, request, later), later)
+    return pauses.holds(writes, resume) ? 'taken' : this.submitUnpaused(id, request, context)
+  }
+
+  private submitUnpaused(id: number, request: WritingRequest, context: Context): Taken {
     const mayBeLocked = this.dependencies.state.inTransactions.size > 0 && context.isLeader
     if (mayBeLocked && this.waitsForLocks(id, request, context)) return 'taken'
     return this.propose(id, request, context)
@@ -187,9 +209,7 @@ export class Requests {
       const isReleased = !locks.some(lock => this.dependencies.held.has(lock, later.store))
       const mayWait = isFirst && isReleased && later.isLeader && later.rules.current.wakesWaiters
       if (mayWait && this.waitsForLocks(id, request, later, false)) return
-      const taken = this.propose(id, request, later)
-      if (taken === 'taken') return
-      later.reply(id, taken === 'overloaded' ? { type: taken } : notLeader(later))
+      rejectUnlessTaken(id, this.propose(id, request, later), later)
     }
     const locks = this.locksOn(request, context)
     const isBatch = request.type === 'writes'
@@ -346,6 +366,7 @@ export class Requests {
         replies: splitByKey(writing).map(one => this.replyWhenFull(one, context)),
       }
     }
+    if (isSnapshotRequest(request)) return this.dependencies.views.run(request, context)
     assert(isRead(request), 'only reads wait for a confirmation')
     return this.reads.read(request, context)
   }
@@ -363,6 +384,7 @@ function isEachSupported(many: MultiKeyRequest, { rules }: Context): boolean {
 
 function isTransactionSupported(request: AtomicRequest, { rules: { current } }: Context): boolean {
   if (!current.touchesInTransactions && request.items.some(isTouch)) return false
+  if (!current.readsAtOnce && request.items.some(hasGet)) return false
   const hasTransactions = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
   return (
     hasTransactions &&
@@ -373,6 +395,11 @@ function isTransactionSupported(request: AtomicRequest, { rules: { current } }: 
 function hasTtl(request: WritingRequest): boolean {
   const writes = request.type === 'write' ? [request] : request.writes
   return writes.some(({ write }) => ttlOf(write) > 0)
+}
+
+function rejectUnlessTaken(id: number, taken: Taken, context: Context): void {
+  if (taken === 'taken') return
+  context.reply(id, taken === 'overloaded' ? { type: taken } : notLeader(context))
 }
 
 function notLeader({ leader }: Context): GroupReply {

@@ -62,6 +62,8 @@ export class GroupState {
   readonly rebase: Rebase
   /** The last applied slot. */
   slot = 0
+  /** Rises whenever the set of served shards, or of lost ones, changes. Not replicated. */
+  servedChanges = 0
   /** Shards that have become served here, and whose TTL index the leader has not scanned yet. */
   readonly newlyServed = new Set<number>()
   /** Shards with locks or decisions of unfinished transactions. */
@@ -168,6 +170,8 @@ export class GroupState {
     const before = this.shard(shard)
     const isMovedAgain = before.config !== state.config
     if (isServed(state) && !isServed(before)) this.newlyServed.add(shard)
+    const isServedAlike = isServed(state) === isServed(before) && state.isLost === before.isLost
+    if (!isServedAlike) this.servedChanges += 1
     if (state.transactionEntries > 0) this.inTransactions.add(shard)
     else this.inTransactions.delete(shard)
     this.shards.set(shard, state)

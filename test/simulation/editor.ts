@@ -8,7 +8,7 @@ import type { Random } from '../support/random.ts'
 import type { Clerk, Ended } from './clerk.ts'
 import type { World } from './world.ts'
 
-const KEYS = ['a/e', 'c/e', 'e/e', 'g/e', 'i/e', 'k/e'] as const
+export const KEYS = ['a/e', 'c/e', 'e/e', 'g/e', 'i/e', 'k/e'] as const
 const AT_ONCE_MAX = 3
 /** Keys of one editor, those that it creates included: each makes every move longer. */
 const KEYS_MAX = 16

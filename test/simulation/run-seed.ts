@@ -4,10 +4,11 @@
 import { checkHistory } from '../lab/history/checker.ts'
 import type { Operation } from '../lab/history/history.ts'
 import { findAnomalyWithScans, type ScanRecord } from '../lab/history/scans.ts'
+import { findMalformedSnapshot, withSnapshotGets, withSnapshots } from '../lab/history/snapshots.ts'
 import type { TransactionRecord } from '../lab/history/transactions.ts'
 import { Random } from '../support/random.ts'
 import { Admin } from './admin.ts'
-import { Bank } from './bank.ts'
+import { ACCOUNTS, Bank, SUM } from './bank.ts'
 import { Clerk, randomAction } from './clerk.ts'
 import { Cluster } from './cluster.ts'
 import { Contenders, contendedKeys } from './contenders.ts'
@@ -17,6 +18,7 @@ import { Healing } from './healing.ts'
 import { inject } from './inject.ts'
 import { CALM } from './network.ts'
 import type { RunOptions } from './options.ts'
+import { SnapshotReads } from './snapshot-reads.ts'
 import { Violation } from './world.ts'
 
 export type RunResult = {
@@ -96,7 +98,8 @@ export class Run {
   private readonly admin: Admin | null
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
-  private readonly counters: (Counters | Contenders)[]
+  private readonly counters: (Counters | Contenders | SnapshotReads)[]
+  private readonly snapshots: SnapshotReads | null
   readonly transactions: TransactionRecord[] = []
   private readonly scans: ScanRecord[] = []
   private readonly healing: Healing
@@ -119,6 +122,10 @@ export class Run {
     this.editors = numbers.map(number => this.newEditor(`editor${number}`))
     this.counters = options.hasCounters ? [this.newCounters('counters')] : []
     if (options.hasContenders) this.counters.push(this.newContenders())
+    this.snapshots = options.isSingle
+      ? null
+      : new SnapshotReads(this.cluster, new Random(seed, 'snapshots'))
+    if (this.snapshots !== null) this.counters.push(this.snapshots)
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
 
@@ -311,8 +318,12 @@ export class Run {
     const isEqual = () => this.healing.areEqual()
     this.must(world.runWhile(isEqual, world.now + EQUAL_WITHIN), 'I12: equal replicas')
     this.mustBeLinearizable()
-    const anomaly = findAnomalyWithScans(this.transactions, this.scans)
+    const snapshots = this.snapshots?.records ?? []
+    const anomaly =
+      findAnomalyWithScans(withSnapshots(this.transactions, snapshots), this.scans) ??
+      findMalformedSnapshot(snapshots, { keys: ACCOUNTS, sum: SUM })
     if (anomaly !== null) throw new Violation(`I9: transactions fit no order: ${anomaly}`)
+    world.count('snapshot read: checked', snapshots.length)
   }
 
   /** Accounts are whole again, after all that has happened. */
@@ -379,7 +390,8 @@ export class Run {
   }
 
   private mustBeLinearizable(): void {
-    const verdict = checkHistory(this.history)
+    const snapshots = this.snapshots?.records ?? []
+    const verdict = checkHistory(withSnapshotGets(this.history, snapshots, this.options.keys))
     if (verdict.type === 'linearizable') return
     const text = `I9: key ${verdict.key} is ${verdict.type}: ${verdict.detail}`
     throw new Violation(text)

@@ -86,6 +86,7 @@ const WITH_SHARDS = [
   'session: retired',
   'shardCompared',
   'shardSwept',
+  'snapshot read: checked',
   'transaction: hold busy',
   'transaction: hold queued',
   'transaction: reserve busy',
@@ -94,6 +95,7 @@ const WITH_SHARDS = [
   'transaction: waits lost',
   'transaction: waits renewed',
   'transaction: withdraw finished',
+  'writesPaused',
 ] as const
 
 /** Of what must happen sometimes, the names that never did. */

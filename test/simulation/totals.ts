@@ -81,6 +81,7 @@ export function summary(totals: Totals, seconds: number, seedsNow = totals.seeds
   const [rarest, share] = shares[0] ?? ['', 0]
   const perSeed = (count: number) => Math.round((count / Math.max(1, seeds)) * 10) / 10
   const incidents = Object.keys(totals.counters).filter(name => name.startsWith('incident: '))
+  const snapshots = countOf(totals, 'snapshot read: checked')
   const hasOnlyIncidents =
     FAULT_TYPES.every(type => countOf(totals, `fault: ${type}`) === 0) && incidents.length > 0
   return [
@@ -90,6 +91,7 @@ export function summary(totals: Totals, seconds: number, seedsNow = totals.seeds
       : `${perSeed(faults)} faults per seed of ${shares.length} kinds; ` +
         `the rarest, ${rarest}, in ${Math.round(share * 100)} % of the seeds`,
     `${perSeed(reconfigurations(totals))} reconfigurations per seed`,
+    ...(snapshots > 0 ? [`${snapshots} snapshot reads checked`] : []),
     `${seconds.toFixed(1)} s: ${(seedsNow / seconds).toFixed(2)} seeds/s, ` +
       `${Math.round(events / cpuSeconds)} events/s and core, ` +
       `${hoursSimulated.toFixed(2)} hours simulated`,

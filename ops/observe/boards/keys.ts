@@ -136,6 +136,34 @@ export const TRANSACTIONS: Row = {
     },
     {
       kind: 'lines',
+      title: 'Snapshot read pauses',
+      description:
+        'A snapshot read pauses the writers of its keys only if they keep changing them.',
+      unit: 'perSecond',
+      width: 12,
+      page: '/shards',
+      queries: [
+        { expr: `sum(${rateOf('snapshot_read_pause_seconds_count')})`, legend: 'pauses' },
+        { expr: `sum(${rateOf('snapshot_read_delayed_writes_total')})`, legend: 'delayed writes' },
+      ],
+    },
+    {
+      kind: 'lines',
+      title: 'Snapshot read pause time, p99',
+      description: 'A pause ends with its read, or after 100 to 700 ms if the read stalls.',
+      unit: 'seconds',
+      width: 12,
+      page: '/shards',
+      queries: [
+        {
+          expr: quantileOf(0.99, 'snapshot_read_pause_seconds'),
+          legend: 'p99',
+          emptyWhile: 'no snapshot read meets a writer',
+        },
+      ],
+    },
+    {
+      kind: 'lines',
       title: 'Transaction aborts',
       description:
         'Clients retry failed checks. A timeout means that locks were not granted in time; abandoned, that the coordinator stalled or changed.',

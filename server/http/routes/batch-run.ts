@@ -227,6 +227,7 @@ export class BatchRun {
       reply?.type !== 'listed' &&
       reply?.type !== 'changes' &&
       reply?.type !== 'restoreStatus' &&
+      reply?.type !== 'snapshot' &&
       reply?.type !== 'backup'
     assert(isOfKeys, 'keys that are named are answered one by one')
     return { reply, isDefinite }

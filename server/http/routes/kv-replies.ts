@@ -369,6 +369,7 @@ function decideShardkvRetry(reply: ShardkvReply): RetryDecision {
     case 'changes':
     case 'restoreStatus':
     case 'backup':
+    case 'snapshot':
       return FINAL
     case 'restoring':
       return { type: 'rejected' }

@@ -48,8 +48,8 @@ export class ResultCollector {
   respond({ txn, parts, ids }: Committed, commit: Commit, context: Context): void {
     const results = [...decodeResults(commit.value)]
     const known = new Set(results.map(({ index }) => index))
-    const isMissing = ({ resultIndex }: Item) =>
-      resultIndex !== undefined && !known.has(resultIndex)
+    const isMissing = ({ resultIndex, get }: Item) =>
+      [resultIndex, get?.index].some(index => index !== undefined && !known.has(index))
     const missing = parts.filter(({ items }) => items.some(isMissing))
     if (missing.length === 0) {
       for (const id of ids) context.reply(id, commit)

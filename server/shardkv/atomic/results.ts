@@ -5,13 +5,13 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
 export type WriteResult = {
-  /** The item's `resultIndex`. */
+  /** The item's `resultIndex`, or the index of its get. */
   readonly index: number
   /** The version that the write took, or that a touch kept; 0 for a delete of an absent key. */
   readonly version: number
-  /** The value after an add, in digits; empty for other writes. */
+  /** The value after an add, in digits, or the value that a get found; empty for other writes. */
   readonly sum: Uint8Array
-  /** After an add on a key that expires: the remaining TTL. From cluster version 4 on. */
+  /** After an add or a get on a key that expires: the remaining TTL. From cluster version 4 on. */
   readonly ttlMs?: number
 }
 

@@ -366,6 +366,9 @@ export class TaskApplier {
       if (!isMet(condition, current) || (isTouch(item) && current === null)) {
         return { type: 'checkFailed', version: current?.version ?? 0, key, slot }
       }
+      if (item.get !== undefined && current !== null && current.size > item.get.bytesMax) {
+        return { type: 'checkFailed', version: current.version, key, slot }
+      }
       // Reject an add that would round the stored integer. `write` does not repeat this check,
       // because a lock taken before the upgrade to exact adds must still commit.
       const isRounded =
@@ -382,10 +385,22 @@ export class TaskApplier {
     return stored === undefined ? null : decodeVersioned(stored)
   }
 
-  /** Applies the item's write. Returns its result if the item requests one, and else nothing. */
+  /** Applies the item's write. Returns the results that the item requests. */
   private run(shard: number, item: Item, applying: Applying): readonly WriteResult[] {
+    const read = this.get(shard, item, applying)
     const written = this.write(shard, item, applying)
-    return item.resultIndex === undefined ? [] : [{ index: item.resultIndex, ...written }]
+    return item.resultIndex === undefined
+      ? read
+      : [...read, { index: item.resultIndex, ...written }]
+  }
+
+  private get(shard: number, { key, get }: Item, applying: Applying): readonly WriteResult[] {
+    if (get === undefined) return []
+    const found = this.valueOf(shard, key, applying.transaction)
+    if (found === null) return [{ index: get.index, ...UNWRITTEN }]
+    const result = { index: get.index, version: found.version, sum: found.value }
+    const ttlMs = Math.max(0, found.dueAt - this.dependencies.state.timeOf(shard))
+    return [found.dueAt === 0 ? result : { ...result, ttlMs }]
   }
 
   private write(

@@ -151,6 +151,8 @@ const OPS = namesByCode('transactionCode')
 /** Flags on an item's operation, from cluster version 3. Older releases fail to decode them. */
 const KEEPS_TTL = 8
 const HAS_RESULT = 16
+/** A flag on an item's condition, from cluster version 4. */
+const HAS_GET = 8
 
 export function fingerprintOfItems(items: readonly Item[]): number {
   return fnv1aBytes(writeItems(new ByteWriter(), items).done())
@@ -227,8 +229,9 @@ function readItems(reader: ByteReader): readonly Item[] {
 }
 
 /** Encodes one item. The operation's code is 0 for an item that only checks its key. */
-function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: Item): void {
-  writer.byteString(key).u8(CONDITIONS.indexOf(condition.type))
+function writeItem(writer: ByteWriter, { key, condition, write, resultIndex, get }: Item): void {
+  writer.byteString(key).u8(CONDITIONS.indexOf(condition.type) + (get === undefined ? 0 : HAS_GET))
+  if (get !== undefined) writer.uint(get.index).uint(get.bytesMax)
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
   if (write === null) return void writer.u8(0)
   const flags = (keepsTtl(write) ? KEEPS_TTL : 0) + (resultIndex === undefined ? 0 : HAS_RESULT)
@@ -239,13 +242,15 @@ function writeItem(writer: ByteWriter, { key, condition, write, resultIndex }: I
 
 function readItem(reader: ByteReader): Item {
   const key = reader.byteString()
-  const type = CONDITIONS[reader.u8()]
+  const kind = reader.u8()
+  const type = CONDITIONS[kind & ~HAS_GET]
+  const get = kind >= HAS_GET && { get: { index: reader.uint(), bytesMax: reader.uint() } }
   const version = reader.uint()
   const code = reader.u8()
   if (type === undefined) throw new DecodeError('condition')
   const condition = conditionOf(type, version)
-  if (code === 0) return { key, condition, write: null }
-  const item = { key, condition, write: readWrite(reader, code) }
+  if (code === 0) return { key, condition, write: null, ...get }
+  const item = { key, condition, write: readWrite(reader, code), ...get }
   return code >= HAS_RESULT ? { ...item, resultIndex: reader.uint() } : item
 }
 

@@ -24,6 +24,7 @@ import type { MachineContext } from '../../base/machine.ts'
 import { decisionRange, relativeDecisionKey, shardPrefix } from '../keyspace.ts'
 import type { AtomicRequest } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
+import type { WritePauses } from '../snapshot/write-pauses.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { RunReply, ShardkvReply } from '../wire/reply.ts'
@@ -61,6 +62,8 @@ type Transaction = {
   decision: Task | null
   /** A `decide` was submitted, so the transaction may commit even if it is taking locks again. */
   mayCommit?: true
+  /** The commit has waited for snapshot reads, which it does only once. */
+  wasPaused?: true
   /** The transaction is being aborted because a group's disks are full. */
   isDiskFull?: true
   /** Deadline of the current round of locks, µs. Progress extends it, up to `endsAt`. */
@@ -85,6 +88,7 @@ const FORGET_MICROS = 100 * MS
 export class Transactions {
   private readonly state: GroupState
   private readonly held: LockTable
+  private readonly pauses: WritePauses
   private readonly tasks: TaskDispatcher
   private readonly collector: ResultCollector
   private readonly active = new Map<string, Transaction>()
@@ -99,10 +103,12 @@ export class Transactions {
   constructor({
     state,
     held,
+    pauses,
     tasks,
-  }: { state: GroupState; held: LockTable; tasks: TaskDispatcher }) {
+  }: { state: GroupState; held: LockTable; pauses: WritePauses; tasks: TaskDispatcher }) {
     this.state = state
     this.held = held
+    this.pauses = pauses
     this.tasks = tasks
     this.collector = new ResultCollector(tasks)
   }
@@ -179,6 +185,7 @@ export class Transactions {
     if (failure === null && prepare.locked < others.length) {
       return prepare.run({ parts: others.slice(prepare.locked), waitsUntil, done }, context)
     }
+    if (failure === null && this.waitsForSnapshots(transaction)) return
     transaction.precheck.cancel()
     transaction.decision = {
       type: 'decide',
@@ -190,6 +197,18 @@ export class Transactions {
     }
     transaction.mayCommit = true
     this.tasks.submit(transaction.decision, done, context, failure === null ? { waitsUntil } : {})
+  }
+
+  /** Holds the commit back while a snapshot read pauses one of its keys, in whichever group. */
+  private waitsForSnapshots(transaction: Transaction): boolean {
+    if (this.pauses.isIdle || transaction.wasPaused) return false
+    transaction.wasPaused = true
+    const { txn, parts } = transaction
+    const items = parts.flatMap(part => part.items)
+    return this.pauses.holds(items, later => {
+      const isActive = this.active.get(`${txn.client}/${txn.number}`) === transaction
+      if (isActive && transaction.failure === null) this.advance(transaction, later)
+    })
   }
 
   /**

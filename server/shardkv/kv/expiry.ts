@@ -10,6 +10,7 @@ import type { LockTable } from '../atomic/lock-table.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
+import type { WritePauses } from '../snapshot/write-pauses.ts'
 import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
@@ -21,6 +22,7 @@ type Dependencies = {
   readonly recent: RecentChanges
   readonly changes: ChangeTracker
   readonly held: LockTable
+  readonly pauses: WritePauses
 }
 
 /** Shards with keys that are past their TTL, and by how much the oldest of those keys is. */
@@ -114,7 +116,11 @@ export class DueKeys {
     }
     this.proposedAt = micros
     const command = { type: 'lapse', time: now, shards: this.dueBy(now) } as const
-    this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
+    const propose = (later: Context) => {
+      this.isProposed = this.isLeading && later.propose(encodeCommand(command), null) === 'taken'
+    }
+    if (this.dependencies.pauses.holdsExpiry(propose)) this.isProposed = true
+    else propose(context)
   }
 
   /** The keys that are overdue. Empty on a follower, which does not measure the group's time. */

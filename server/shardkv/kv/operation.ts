@@ -19,6 +19,7 @@ import type { Rules } from '../../base/rules.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { BackupRequest } from '../backup/protocol.ts'
 import type { RestoreRequest } from '../restore/batch.ts'
+import type { SnapshotRequest } from '../snapshot/protocol.ts'
 import type { ListOrder } from './list-order.ts'
 
 const EMPTY = new Uint8Array(0)
@@ -147,6 +148,17 @@ export type Item = {
   readonly write: Extract<Write, { readonly op: TransactionalName }> | null
   /** If set, the response includes the write's result under this index: atomic/results.ts. */
   readonly resultIndex?: number
+  readonly get?: ItemGet
+}
+
+/**
+ * Returns the key as it was before the transaction's write, as the result `index`. A value of more
+ * than `bytesMax` fails like a check. Needs cluster version 4.
+ */
+export type ItemGet = { readonly index: number; readonly bytesMax: number }
+
+export function hasGet({ get }: Item): boolean {
+  return get !== undefined
 }
 
 export function isNewInVersion3({ write, resultIndex }: Item): boolean {
@@ -165,6 +177,7 @@ export type ShardkvRequest =
   | AtomicRequest
   | RestoreRequest
   | BackupRequest
+  | SnapshotRequest
 
 export function needsVersion3(request: ShardkvRequest): boolean {
   if (request.type === 'write') return keepsTtl(request.write)
@@ -173,8 +186,9 @@ export function needsVersion3(request: ShardkvRequest): boolean {
 }
 
 export function needsVersion4(request: ShardkvRequest): boolean {
+  if (request.type === 'snapshot') return true
   if (request.type === 'list') return request.isReverse === true || request.folders !== undefined
-  return request.type === 'atomic' && request.items.some(isTouch)
+  return request.type === 'atomic' && request.items.some(item => isTouch(item) || hasGet(item))
 }
 
 /** One single-key request for each key. */

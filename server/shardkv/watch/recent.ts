@@ -20,6 +20,8 @@ export type Change = {
   readonly isExpired?: boolean
 }
 
+type ChangeListener = { onChange(key: ByteString, isExpired: boolean): void }
+
 type AppliedChange = {
   readonly shard: number
   readonly key: ByteString
@@ -49,6 +51,8 @@ export class RecentChanges {
   hasNews = false
   /** The backup journal, which gets every change too. */
   readonly journal: Journal | null
+  /** The views of snapshot reads, which get the key of every change. */
+  private readonly views: ChangeListener | null
   /** shard → one run for each period in which the shard was served here, oldest first. */
   private readonly runs = new Map<number, Run[]>()
   /** The chunks, oldest first. A position is a chunk's number times CHUNK_BYTES, plus an offset. */
@@ -59,12 +63,14 @@ export class RecentChanges {
   private end = CHUNK_BYTES
   private bytes = 0
 
-  constructor(journal: Journal | null = null) {
+  constructor(journal: Journal | null = null, views: ChangeListener | null = null) {
     this.journal = journal
+    this.views = views
   }
 
   add({ shard, version, key, next, isExpired }: AppliedChange): void {
     this.journal?.onWrite(shard, key, version, next)
+    this.views?.onChange(key, isExpired)
     const size = next?.size ?? 0
     const position = this.allocate(HEAD_BYTES + key.length + size)
     const chunk = this.chunks.at(-1) ?? Buffer.alloc(0)

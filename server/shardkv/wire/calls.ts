@@ -37,6 +37,7 @@ import type { Folders } from '../kv/list-order.ts'
 import {
   type Condition,
   type Item,
+  type ItemGet,
   keepsTtl,
   type NumberedWrite,
   needsVersion3,
@@ -46,6 +47,7 @@ import {
 } from '../kv/operation.ts'
 import { restoreRequest, restoreStatus } from '../restore/batch.ts'
 import { labelledOf, unlabelled } from '../sessions/labelled-requests.ts'
+import { snapshotRequest, snapshotResult } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
 import { shardkvCallForm } from './call-form.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
@@ -125,7 +127,13 @@ const atomicWrite = union<NonNullable<Item['write']>, 'op'>('op', {
   add,
 })
 export const items = list(
-  object<Item>({ key, condition, write: nullable(atomicWrite), resultIndex: optional(uint) }),
+  object<Item>({
+    key,
+    condition,
+    write: nullable(atomicWrite),
+    resultIndex: optional(uint),
+    get: optional(object<ItemGet>({ index: uint, bytesMax: uint })),
+  }),
   ATOMIC_KEYS_MAX,
 )
 
@@ -157,7 +165,14 @@ function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | nul
 }
 
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
-  since4: ['list', 'changes', 'atomic', 'restore', 'backup'] satisfies ShardkvRequest['type'][],
+  since4: [
+    'list',
+    'changes',
+    'atomic',
+    'restore',
+    'backup',
+    'snapshot',
+  ] satisfies ShardkvRequest['type'][],
   forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
   refusalAt,
   form: shardkvCallForm,
@@ -187,6 +202,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
     backup: variant({ gid, step: backupStep }),
     atomic: variant({ session, items }),
     restore: restoreRequest,
+    snapshot: snapshotRequest,
     changes: variant({
       gid,
       after: list(pair(uint, uint), WATCH_SHARDS_MAX),
@@ -196,6 +212,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   reply: union<ShardkvReply, 'type'>('type', {
     ...keyReplies,
     backup: variant({ result: backupResult }),
+    snapshot: variant({ result: snapshotResult }),
     restoreStatus: variant({ status: restoreStatus }),
     each: variant({ replies: many(keyReply) }),
     listed: variant({

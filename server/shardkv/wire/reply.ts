@@ -14,6 +14,7 @@ import type { Rules } from '../../base/rules.ts'
 import type { ReplyCodec } from '../../replica/session.ts'
 import type { BackupReply } from '../backup/protocol.ts'
 import type { RestoreReply } from '../restore/batch.ts'
+import type { SnapshotReply } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
 
 /** Outcomes of a request that was run: these are kept in sessions. */
@@ -90,6 +91,7 @@ export type ShardkvReply =
   | KeyReply
   | RestoreReply
   | BackupReply
+  | SnapshotReply
   /**
    * The replies to a multi-key request, in order. A single rejection of all keys may come instead.
    */
@@ -136,6 +138,7 @@ export function singleReply(reply: ShardkvReply | null): KeyReply | null {
     reply?.type !== 'listed' &&
     reply?.type !== 'changes' &&
     reply?.type !== 'restoreStatus' &&
+    reply?.type !== 'snapshot' &&
     reply?.type !== 'backup'
   assert(isAlone, 'what is asked for alone is answered alone')
   return reply
@@ -144,7 +147,7 @@ export function singleReply(reply: ShardkvReply | null): KeyReply | null {
 /** The reply to a request on one key or on several. */
 export type KeysReply = Exclude<
   ShardkvReply,
-  { type: 'listed' | 'changes' | 'restoreStatus' | 'backup' }
+  { type: 'listed' | 'changes' | 'restoreStatus' | 'backup' | 'snapshot' }
 >
 
 /**

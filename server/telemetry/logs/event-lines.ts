@@ -62,6 +62,7 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Formatters): Line | nu
     case 'requestRepeated':
     case 'sessionsRetired':
     case 'keysExpired':
+    case 'writesPaused':
     case 'atomicDecided':
     case 'atomicBegun':
     case 'atomicHeld':

@@ -19,6 +19,7 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
     case 'keySampled':
     case 'keyConflicted':
     case 'lockWaited':
+    case 'writesPaused':
       return null
     case 'configHeard':
       return debug('received a configuration', { config: event.config })

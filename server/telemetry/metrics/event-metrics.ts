@@ -43,6 +43,7 @@ export class EventMetrics {
       case 'requestRepeated':
       case 'sessionsRetired':
       case 'keysExpired':
+      case 'writesPaused':
       case 'atomicDecided':
       case 'atomicBegun':
       case 'atomicHeld':

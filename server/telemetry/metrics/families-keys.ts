@@ -41,6 +41,15 @@ export const KEY_FAMILIES = {
   lock_wait_timeouts_total: counter(GROUPS, 'Lock waits that ended with the key still locked', {
     waiter: WAITERS,
   }),
+  snapshot_read_pause_seconds: histogram(
+    GROUPS,
+    LOCK_WAIT,
+    'Time for which a snapshot read held back the writers of its keys',
+  ),
+  snapshot_read_delayed_writes_total: counter(
+    GROUPS,
+    'Writes and commits that waited for a snapshot read, once per read',
+  ),
   transaction_aborts_total: counter(
     GROUPS,
     'Transactions that this replica aborted as leader, by reason',

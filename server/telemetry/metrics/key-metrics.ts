@@ -23,6 +23,8 @@ export class KeyMetrics {
   } as const
   readonly timeouts = { read: 0, write: 0, transaction: 0 }
   readonly aborts = new Map<AbortReason, number>()
+  readonly pauses = new Histogram(LOCK_WAIT)
+  pausedWrites = 0
 
   on(event: KeyEvent, micros: number): void {
     this.activity.on(event, micros)
@@ -30,6 +32,11 @@ export class KeyMetrics {
     if (event.type !== 'lockWaited') return
     this.waits[event.waiter].add((event.until - event.since) / 1e6)
     if (event.isTimedOut) this.timeouts[event.waiter] += 1
+  }
+
+  onPaused({ micros, writes }: { readonly micros: number; readonly writes: number }): void {
+    this.pauses.add(micros / 1e6)
+    this.pausedWrites += writes
   }
 
   onAborted(reason: AbortReason): void {
@@ -62,6 +69,8 @@ export function keySources(
     key_conflicts_total: () => keys.conflicts,
     lock_wait_seconds: () => histogramsBy('waiter', Object.entries(keys.waits)),
     lock_wait_timeouts_total: () => by('waiter', Object.entries(keys.timeouts)),
+    snapshot_read_pause_seconds: () => keys.pauses,
+    snapshot_read_delayed_writes_total: () => keys.pausedWrites,
     transaction_aborts_total: () => by('reason', keys.aborts),
     watches: () =>
       by(

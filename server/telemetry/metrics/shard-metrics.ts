@@ -106,6 +106,8 @@ export class ShardMetrics {
         this.atomic[event.outcome] += 1
         if (event.isLeader && event.reason !== undefined) this.byKey.onAborted(event.reason)
         return
+      case 'writesPaused':
+        return this.byKey.onPaused(event)
       case 'keysExpired':
         this.expired += event.count
         return

@@ -206,6 +206,7 @@ export class EventSpans {
       case 'requestRepeated':
       case 'sessionsRetired':
       case 'keysExpired':
+      case 'writesPaused':
       case 'stateDiffers':
       case 'rulesChanged':
       case 'copyDiffers':
