@@ -6,7 +6,7 @@
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { admitsTask, diskFullReply } from '../kv/admission.ts'
-import { isNewInVersion3, isTouch } from '../kv/operation.ts'
+import { hasGet, isNewInVersion3, isTouch } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -239,7 +239,7 @@ function isTooNew(task: Task, { rules }: Context): boolean {
   if (task.type === 'precheck') return !rules.current.wakesWaiters
   if (task.type !== 'hold' && task.type !== 'decide') return false
   if (!rules.current.touchesInTransactions && task.items.some(isTouch)) return true
-  return false
+  return !rules.current.readsAtOnce && task.items.some(hasGet)
 }
 
 function needsVersion3(task: Task): boolean {
