@@ -36,8 +36,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-decides-past-hold',
     file: HOLDS,
-    find: 'if (this.isBusy(txn, items, transaction)) return BUSY\n    }',
-    replace: '}',
+    find: 'if (isBusy && reason === null) return BUSY',
+    replace: '',
     by: by('does not commit over'),
   },
   {

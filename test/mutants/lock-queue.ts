@@ -78,15 +78,15 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'prepare-newcomer-overtakes',
     file: QUEUE,
-    find: 'first === claim && ',
+    find: 'this.queues.first(key) === part && ',
     replace: '',
     by: by('in order of arrival'),
   },
   {
     name: 'prepare-joins-all-shards-at-once',
     file: QUEUE,
-    find: 'if (index === claim.joined) this.join(claim, part)',
-    replace: 'for (const each of claim.parts) this.join(claim, each)',
+    find: 'this.queues.join(part, priorityOf(claim, index, context))',
+    replace: "for (const each of claim.parts) this.queues.join(each, 'urgent')",
     by: by('a decision that waits'),
   },
   {

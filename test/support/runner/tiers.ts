@@ -22,6 +22,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
   // One chaos run, and the longest randomized tests.
   ci: [
     '-chance.test',
+    '/hot-accounts.test',
     '/course/restarts.test',
     '/lmdb/stretches.test',
     '/chaos/kill-leader.test',
