@@ -6,6 +6,58 @@ const LISTS = 'test/server/http/routes/kv-list.test.ts'
 
 export const LIST_MUTANTS: readonly Mutant[] = [
   {
+    name: 'folder-read-key-by-key',
+    file: 'server/shardkv/kv/list-scan.ts',
+    find: 'lastFolder) return folder',
+    replace: 'lastFolder) continue',
+    by: { file: 'test/server/shardkv/kv/list.test.ts', test: 'beneath its folders' },
+  },
+  {
+    name: 'folder-ignores-its-locks',
+    file: 'server/shardkv/kv/list.ts',
+    find: 'listedAfter(range, ',
+    replace: 'listedAfter({ ...range, folders: undefined }, ',
+    by: { file: 'test/server/shardkv/atomic/locked-keys.test.ts', test: 'a page of folders wait' },
+  },
+  {
+    name: 'folder-dropped-with-moving-shard',
+    file: 'server/http/routes/key-pages.ts',
+    find: 'isFolder(one) || fresh',
+    replace: 'fresh',
+    by: { file: 'test/server/http/routes/kv-list.test.ts', test: 'a folder is kept' },
+  },
+  {
+    name: 'reverse-list-at-version-3',
+    file: 'server/shardkv/requests.ts',
+    find: 'if (isTooNew)',
+    replace: 'if (false)',
+    by: {
+      file: 'test/server/shardkv/atomic/locked-keys.test.ts',
+      test: 'refuses to list in reverse',
+    },
+  },
+  {
+    name: 'reverse-scan-misses-lowest-key',
+    file: 'server/storage/lmdb/tree-scan.ts',
+    find: 'inclusiveEnd: true',
+    replace: 'inclusiveEnd: false',
+    by: { file: 'test/server/storage/store.test.ts', test: 'a reverse range' },
+  },
+  {
+    name: 'delete-with-empty-prefix',
+    file: 'server/http/routes/kv-delete-prefix.ts',
+    find: "(exchange.query.get('prefix') ?? '') === ''",
+    replace: "!exchange.query.has('prefix')",
+    by: { file: 'test/server/http/routes/kv-delete-prefix.test.ts', test: 'a missing prefix' },
+  },
+  {
+    name: 'short-window-lasts-long',
+    file: 'server/shardkv/kv/expiry.ts',
+    find: 'PAUSE_MICROS = 10 *',
+    replace: 'PAUSE_MICROS = 250 *',
+    by: { file: 'test/server/shardkv/kv/expiry.test.ts', test: 'a window of 100 ms' },
+  },
+  {
     name: 'list-without-a-shard',
     file: 'server/http/routes/shard-lists.ts',
     find: 'while (!this.isCovered) {',

@@ -5,6 +5,7 @@ import {
   BATCH_REQUEST_BYTES_MAX,
   BATCH_REQUEST_OPS_MAX,
   CLIENT_OUTSTANDING_MAX,
+  DELETE_KEYS_MAX,
   LIST_KEYS_MAX,
 } from '../../base/limits.ts'
 import { OPERATION_NAMES, OPERATIONS } from '../../base/operations.ts'
@@ -72,7 +73,7 @@ const ETAG = {
   'Shardglass-Shard': { schema: { type: 'integer' } },
   'Shardglass-Group': { schema: { type: 'integer' } },
   'Shardglass-TTL': {
-    description: 'on a read: the remaining TTL in seconds, if the key expires',
+    description: 'on a read or an add: the remaining TTL in seconds, if the key expires',
     schema: { type: 'number' },
   },
   'Idempotent-Replayed': {
@@ -118,6 +119,13 @@ export const GET_DOC: OperationDoc = {
 
 export const LINES_TYPE = 'application/x-ndjson'
 
+const SKIP_LOST = {
+  name: 'skipLost',
+  in: 'query',
+  description: 'leave out shards whose data was lost; otherwise they cause 409 shard-lost',
+  schema: { type: 'string', enum: ['true', 'false'] },
+}
+
 export const LIST_DOC: OperationDoc = {
   operationId: 'list',
   summary: 'List or count keys in byte order',
@@ -129,7 +137,25 @@ export const LIST_DOC: OperationDoc = {
     { name: 'prefix', in: 'query', description: 'only keys with this prefix', schema: STRING },
     { name: 'from', in: 'query', description: 'lower bound, inclusive', schema: STRING },
     { name: 'to', in: 'query', description: 'upper bound, exclusive', schema: STRING },
-    { name: 'after', in: 'query', description: 'lower bound, exclusive', schema: STRING },
+    {
+      name: 'after',
+      in: 'query',
+      description: 'only what is listed after this key or folder',
+      schema: STRING,
+    },
+    {
+      name: 'reverse',
+      in: 'query',
+      description: 'list from the highest key down. Needs cluster version 4',
+      schema: { type: 'string', enum: ['true', 'false'] },
+    },
+    {
+      name: 'delimiter',
+      in: 'query',
+      description:
+        'list keys that contain this text after the prefix as folders, such as a/ for a/1 and a/2. Needs cluster version 4',
+      schema: STRING,
+    },
     {
       name: 'shard',
       in: 'query',
@@ -154,12 +180,7 @@ export const LIST_DOC: OperationDoc = {
         'return { count, next } in place of keys. Unless next is null, pass it as after= to count the rest',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
-    {
-      name: 'skipLost',
-      in: 'query',
-      description: 'leave out shards whose data was lost; otherwise they cause 409 shard-lost',
-      schema: { type: 'string', enum: ['true', 'false'] },
-    },
+    SKIP_LOST,
     ...ROUTING,
   ],
   responses: {
@@ -191,6 +212,28 @@ export const DELETE_DOC: OperationDoc = {
     404: { description: 'no-such-key' },
     412: { description: 'condition-failed' },
   },
+}
+
+export const DELETE_PREFIX_DOC: OperationDoc = {
+  operationId: 'deletePrefix',
+  summary: 'Delete the keys with a prefix',
+  description:
+    `One request deletes up to ${DELETE_KEYS_MAX} keys, for up to half of its timeout: repeat it with after= ` +
+    'until next is null. It is not atomic. After an error, deleted says how many keys are known to be gone. ' +
+    'A retry lists again, whatever its Idempotency-Key, and so also deletes keys that were written since.',
+  parameters: [
+    {
+      name: 'prefix',
+      in: 'query',
+      required: true,
+      schema: { ...STRING, minLength: 1 },
+      example: 'example/',
+    },
+    { name: 'after', in: 'query', description: 'next of the previous response', schema: STRING },
+    SKIP_LOST,
+    ...ROUTING,
+  ],
+  responses: { 200: { description: 'deleted up to next', ...jsonOf('Deleted') } },
 }
 
 export const PUTHASH_DOC: OperationDoc = {
@@ -241,7 +284,8 @@ export const ATOMIC_DOC: OperationDoc = {
   summary: `Run a transaction on up to ${ATOMIC_KEYS_MAX} keys, in any groups`,
   description:
     'If every check and condition holds (version 0: the key is absent), all ops are applied atomically; ' +
-    'otherwise none is. A retry with the same Idempotency-Key is applied once and gets the same response. ' +
+    'otherwise none is. A touch needs its key to exist, and cluster version 4. ' +
+    'A retry with the same Idempotency-Key is applied once and gets the same response. ' +
     `results: true returns new versions and sums, and needs cluster version 3. ${BODY_LIMIT}`,
   parameters: [...NUMBERING, ...ROUTING],
   requestBody: {

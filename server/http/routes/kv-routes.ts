@@ -27,6 +27,7 @@ import type { OperationDoc, Route } from '../route.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
+import { deletePrefixRoute } from './kv-delete-prefix.ts'
 import { ADD_DOC, DELETE_DOC, GET_DOC, PUT_DOC, PUTHASH_DOC, TOUCH_DOC } from './kv-docs.ts'
 import { listRoute } from './kv-list.ts'
 import { countRun, isFailed, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
@@ -43,6 +44,7 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
     atomicRoute(options),
     batchRoute(options),
     listRoute(options),
+    deletePrefixRoute(options),
     restoreRoute(options),
     ...watchRoutes(watches),
     ...lockRoutes(options, watches),

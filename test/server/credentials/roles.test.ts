@@ -25,7 +25,7 @@ const ACCESS = {
     'GET /v1/machines',
   ],
   'reader writer': [
-    ...['GET /v1/kv', 'GET /v1/kv/{key}', '/v1/keys', '/v1/watch', '/v1/batch', '/v1/atomic'],
+    ...['GET /v1/kv', 'GET /v1/kv/{key}', 'GET /v1/keys', '/v1/watch', '/v1/batch', '/v1/atomic'],
     ...['/v1/changes', 'GET /v1/locks', 'GET /v1/locks/{key}'],
     ...['/v1/top', '/v1/key-hash', '/v1/instances', '/v1/instances/{slot}'],
     ...['/v1/traces/{traceId}', '/v1/requests/{traceId}', '/v1/instances/{gid}/{slot}'],
@@ -34,6 +34,7 @@ const ACCESS = {
   ],
   writer: [
     ...['kv', 'puthash', 'touch', 'add', 'locks'].flatMap(op => [`/v1/${op}`, `/v1/${op}/{key}`]),
+    'DELETE /v1/keys',
     '/v1/traces',
   ],
   backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs', '/v1/tokens/export'],

@@ -1,0 +1,133 @@
+// `DELETE /v1/keys?prefix=`: lists the keys with a prefix and deletes them in batches, as the
+// Clerk's `deletePrefix` does. One request does a bounded share, and `next` says where to go on.
+
+import { textOf } from '../../base/bytes.ts'
+import { DELETE_KEYS_MAX, LIST_KEYS_MAX } from '../../base/limits.ts'
+import { listedAfter } from '../../shardkv/kv/list-order.ts'
+import type { ListedEntry } from '../../shardkv/wire/reply.ts'
+import type { Exchange, HttpResponse } from '../exchange.ts'
+import {
+  assignId,
+  NO_CONDITION,
+  type RoutingOptions,
+  routingOf,
+  TOO_MANY_WRITES,
+} from '../gate/headers.ts'
+import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { KEYLESS } from '../request-trace.ts'
+import { jsonResponse, type Route } from '../route.ts'
+import { BatchRun } from './batch-run.ts'
+import { type PageRequest, readPage } from './key-pages.ts'
+import { DELETE_PREFIX_DOC } from './kv-docs.ts'
+import type { KvRoutesOptions } from './kv-replies.ts'
+import { pageRequestOf } from './list-query.ts'
+
+/** Deletes in one batch. Other clients' writes queue behind each batch. */
+const BATCH_KEYS = 250
+const DELETE = { name: 'delete', write: { op: 'delete' }, condition: NO_CONDITION } as const
+
+export function deletePrefixRoute(options: KvRoutesOptions): Route {
+  return {
+    method: 'DELETE',
+    path: '/v1/keys',
+    role: 'writer',
+    scope: 'key',
+    query: ['prefix', 'after', 'skipLost'],
+    doc: DELETE_PREFIX_DOC,
+    handle: exchange => handleDelete(options, exchange),
+  }
+}
+
+async function handleDelete(
+  options: KvRoutesOptions,
+  exchange: Exchange,
+): Promise<HttpResponse | Problem> {
+  const request = scopeProblem(exchange) ?? pageRequestOf(exchange, LIST_KEYS_MAX)
+  if (isProblem(request)) return request
+  const routing = routingOf(exchange)
+  if (isProblem(routing)) return routing
+  const response = await new Deletion(options, routing).run(request)
+  const outcome = isProblem(response) ? response.code : 'ok'
+  const headers = exchange.traced(outcome !== 'ok', () => {
+    return { op: 'delete', outcome, ...KEYLESS, attempts: [], tries: 1 }
+  })
+  return { ...response, headers: [...response.headers, ...headers] }
+}
+
+/** Rejects a request that would delete more than its sender meant. */
+function scopeProblem(exchange: Exchange): Problem | null {
+  // Unlike a list, a delete does not fall back on the token's prefix.
+  if ((exchange.query.get('prefix') ?? '') === '') {
+    return problem('bad-request', 'a delete of many keys needs ?prefix=, which must not be empty')
+  }
+  const condition = exchange.header('if-match') ?? exchange.header('if-none-match')
+  if (condition === undefined) return null
+  return problem('bad-request', 'If-Match and If-None-Match apply to a single key')
+}
+
+class Deletion {
+  private readonly options: KvRoutesOptions
+  private readonly tokenName: RoutingOptions['tokenName']
+  private readonly deadlineAt: number
+  /** No further batch begins after half of the timeout, so that the last one has time to finish. */
+  private readonly stopsAt: number
+  private deleted = 0
+  /** Some delete may still take effect. */
+  private isUncertain = false
+
+  constructor(options: KvRoutesOptions, { deadlineMs, tokenName }: RoutingOptions) {
+    this.tokenName = tokenName
+    this.options = options
+    this.deadlineAt = performance.now() + deadlineMs
+    this.stopsAt = this.deadlineAt - deadlineMs / 2
+  }
+
+  async run(request: PageRequest): Promise<HttpResponse | Problem> {
+    let left = DELETE_KEYS_MAX
+    for (let range = request; ; ) {
+      const page = await readPage(this.options, range, this.deadlineAt)
+      if (isProblem(page)) return this.failed(page)
+      for (let at = 0; at < page.entries.length; at += BATCH_KEYS) {
+        const previous = page.entries[at - 1]
+        if (previous !== undefined && this.isLate) return this.response(previous.key)
+        const failure = await this.delete(page.entries.slice(at, at + BATCH_KEYS))
+        if (failure !== null) return this.failed(failure)
+      }
+      left -= page.entries.length
+      if (page.next === null || left === 0 || this.isLate) return this.response(page.next)
+      range = { ...listedAfter(request, page.next), limit: Math.min(left, request.limit) }
+    }
+  }
+
+  private get isLate(): boolean {
+    return performance.now() > this.stopsAt
+  }
+
+  /** Deletes the keys. Returns the first failure; a key that is already gone is none. */
+  private async delete(entries: readonly ListedEntry[]): Promise<Problem | null> {
+    const { options, deadlineAt, tokenName } = this
+    const assigned = assignId(options.numbering, null, entries.length)
+    if (assigned === null) return TOO_MANY_WRITES
+    const { session } = assigned
+    const settings = { isDirect: false, deadlineAt, session, hasKey: false, tokenName }
+    const batch = new BatchRun(options, settings)
+    await batch
+      .run(entries.map(({ key }) => ({ ...DELETE, key })))
+      .finally(() => assigned.release())
+    this.deleted += entries.length - batch.problems.length
+    this.isUncertain ||= batch.problems.some(({ outcome }) => outcome === 'unknown')
+    return batch.problems.find(({ code }) => code !== 'no-such-key') ?? null
+  }
+
+  private response(next: string | null): HttpResponse {
+    return jsonResponse({ deleted: this.deleted, next: next === null ? null : textOf(next) })
+  }
+
+  private failed(failure: Problem): Problem {
+    const { deleted, isUncertain } = this
+    const members = { ...failure.members, deleted }
+    if (deleted === 0 && !isUncertain) return { ...failure, members }
+    const detail = `${failure.detail}; at least ${deleted} keys are deleted, and the same request deletes the rest`
+    return { ...failure, detail, members, outcome: 'unknown' }
+  }
+}
