@@ -127,6 +127,7 @@ export class Attempts {
     if (isResult(answer)) {
       router.retryBudget.onSuccess()
       router.onServed(target, queue.servedAt)
+      router.onConfigSeen(queue.config, queue.servedAt)
       this.stalledShards.delete(target.shard)
       return { type: 'done', value: answer }
     }

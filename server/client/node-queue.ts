@@ -54,6 +54,8 @@ export type NodeQueueOptions = {
 export class NodeQueue {
   /** When the node last responded with something other than a 5xx, ms of `performance.now()`. */
   servedAt = 0
+  /** The configuration that the node's last response named; -1 if it named none. */
+  config = -1
   /** The number of such responses. */
   served = 0
   private readonly options: NodeQueueOptions
@@ -129,6 +131,7 @@ export class NodeQueue {
 
   private deliver(calls: readonly Call[], answer: Answer): void {
     const answers = answersTo(calls, answer)
+    if (answer.type === 'answer') this.config = Number(answer.headers['shardglass-config'] ?? -1)
     const status = answer.type === 'answer' ? answer.status : null
     if (status !== null && !answers.every(isUnavailable)) {
       this.servedAt = performance.now()

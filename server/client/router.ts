@@ -35,6 +35,8 @@ export type RetryHint =
  * clients at once, which must not flood the shardmasters.
  */
 const REFRESH_MS = 100
+/** The same interval while requests succeed, and so need no newer configuration yet. */
+const CATCH_UP_MS = 1_000
 /** The timeout of a fetch. Calls that wait for it then continue with the known configuration. */
 const REFRESH_TIMEOUT_MS = 2_000
 /**
@@ -171,6 +173,15 @@ export class Router {
     this.detours.onResponse(base)
     this.formerOwners.onServed(gid, atMs)
     this.sources.onServed(gid)
+  }
+
+  /**
+   * Fetches a newer configuration that a successful response has named. A client whose leaders are
+   * the last machines to be replaced would otherwise be left without any working address.
+   */
+  onConfigSeen(num: number, atMs: number): void {
+    if (this.shardmasters === null || !(num > (this.config?.num ?? num))) return
+    if (atMs >= this.refreshedAt + CATCH_UP_MS) void this.refresh()
   }
 
   /** The target for a transaction: the owner of the lowest shard among the keys. */

@@ -40,6 +40,21 @@ test('a Clerk writes through a follower, and returns to the leader once that res
   await until('a direct put', () => clerk.put('a', 'x').then(() => puts().length > 1), 3_000)
 })
 
+test('a Clerk whose requests all succeed learns new addresses before the old ones are gone', async () => {
+  const old = await node(() => ({ ...OK, headers: { ...OK.headers, 'shardglass-config': '2' } }))
+  const successor = await node(() => OK)
+  const master = await node((_, count) =>
+    configOf(count, [1], { 1: [(count > 1 ? successor : old).url] }),
+  )
+  const clerk = keep(new Clerk({ shardmasters: [master.url], token: 't' }))
+  await until(
+    'the new address',
+    () => clerk.put('a', 'x').then(() => successor.got.length > 0),
+    3_000,
+  )
+  assert.is(master.got.length, 2)
+})
+
 test('a long request outlasts its probes at a slow node, and ends early at a silent one', async () => {
   const connections = keep(new Connections({ perNode: 1 }))
   const took = async ({ url }) => {
