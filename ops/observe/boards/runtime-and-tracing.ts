@@ -223,6 +223,27 @@ const transport: readonly Panel[] = [
     alerts: ['ShardglassReplicaSilent'],
     queries: [{ expr: selected('transport_queue_bytes'), legend: WHO }],
   },
+  {
+    kind: 'lines',
+    title: 'Peers reached through a relay',
+    description:
+      'Normally 0. Above that, a direct link is broken, and the log of the node names the peer.',
+    unit: 'count',
+    width: 12,
+    page: '/charts',
+    alerts: ['ShardglassReplicaSilent'],
+    queries: [{ expr: selected('transport_relayed_peers'), legend: WHO }],
+  },
+  {
+    kind: 'lines',
+    title: 'Relayed traffic',
+    description: 'Bytes per second that a node carries between two others whose link is broken.',
+    unit: 'bytesPerSecond',
+    width: 12,
+    page: '/charts',
+    alerts: ['ShardglassReplicaSilent'],
+    queries: [{ expr: sumBy(BY_WHO, rateOf('transport_relayed_bytes_total')), legend: WHO }],
+  },
 ]
 
 const traces: readonly Panel[] = [

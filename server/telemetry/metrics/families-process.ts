@@ -49,6 +49,11 @@ export const PROCESS_FAMILIES = {
     'Round-trip time of pings and calls to a peer',
   ),
   transport_dials_total: counter(NODES, 'Connections opened to other nodes'),
+  transport_relayed_peers: gauge(
+    NODES,
+    'Peers reached through another node, because the direct link is broken',
+  ),
+  transport_relayed_bytes_total: counter(NODES, 'Bytes carried between two other nodes'),
   transport_failures_total: counter(
     NODES,
     'Failed deliveries to peers and rejected traffic from peers',

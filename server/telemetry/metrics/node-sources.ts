@@ -91,6 +91,8 @@ export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
       ]),
     transport_round_trip_seconds: () => numbers.roundTrips,
     transport_dials_total: () => transport.counters.dials,
+    transport_relayed_peers: () => transport.counters.relayedPeers,
+    transport_relayed_bytes_total: () => transport.counters.relayedBytes,
     transport_failures_total: () => by('reason', Object.entries(transport.counters.failures)),
     transport_queue_bytes: () =>
       transport.peers().reduce((sum, { queuedBytes }) => sum + queuedBytes, 0),
