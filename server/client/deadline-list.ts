@@ -58,6 +58,17 @@ export class DeadlineList {
     if (this.first === null) this.timer?.unref()
   }
 
+  /** Calls the current items now, as if their deadlines had passed. */
+  expireAll(): void {
+    const items: Timed[] = []
+    for (let item = this.first; item !== null; item = item.after) items.push(item)
+    for (const item of items) {
+      if (!item.isTimed) continue
+      this.remove(item)
+      item.onDeadline()
+    }
+  }
+
   /** Drops all items without calling them. */
   close(): void {
     this.first = null

@@ -57,6 +57,8 @@ const FAULT = problem('internal', "an unexpected error; see the node's log", {
   outcome: 'unknown',
 })
 
+/** How long an aborted wait may delay its response to clean up. A closing server waits 500 ms. */
+const CLEANUP_MS = 250
 const CLOSING = problem('not-ready', 'the node is shutting down: repeat the request at another')
 const REVOKED = problem('unauthorized', 'the token was revoked or changed during the wait', {
   headers: ['WWW-Authenticate', 'Bearer realm="shardglass", error="invalid_token"'],
@@ -161,7 +163,9 @@ export abstract class Exchange implements Caller {
     this.onDisconnect(() => control.abort())
     if (isClosing) control.abort()
     try {
-      const result = signal.aborted ? CLOSING : await work(signal)
+      const result = signal.aborted
+        ? CLOSING
+        : await Promise.race([work(signal), afterCleanup(signal)])
       if (!this.isStillGranted()) control.abort(REVOKED)
       if (!signal.aborted) return result
       this.abandon()
@@ -268,6 +272,13 @@ export abstract class Exchange implements Caller {
     this.isCounted = false
     this.releaseBody()
   }
+}
+
+function afterCleanup(signal: AbortSignal): Promise<Problem> {
+  const unfinished = { ...CLOSING, outcome: 'unknown' } as const
+  return new Promise(resolve => {
+    signal.addEventListener('abort', () => setTimeout(resolve, CLEANUP_MS, unfinished))
+  })
 }
 
 /** State shared by all exchanges of one app. */

@@ -137,7 +137,8 @@ export class HostedReplica<Request, Reply> {
   /** Disconnects from the peers and unlocks the data directory. */
   async close(): Promise<void> {
     this.transport.close()
-    this.deadlines.close()
+    // A request that merely lost its deadline would be retried forever.
+    this.deadlines.expireAll()
     this.disk?.close()
     await this.storage.release()
   }
