@@ -1,19 +1,20 @@
 // Locks on real nodes: beside an older Clerk, with a prefix token, under faults, and through `shardctl lock`.
 
 import { spawn, spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import * as overHttp from '../../docs/examples/http-lock.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
 
@@ -55,6 +56,28 @@ function freeze({ pid }) {
   const thaw = () => process.kill(pid, 'SIGCONT')
   cleanups.push(thaw)
   return thaw
+}
+
+/** A client of plain HTTP. It moves on to the last of its nodes once a request fails. */
+function httpClient(...nodes) {
+  let [{ url }] = nodes
+  async function send(method, path, more = {}) {
+    const headers = { authorization: `Bearer ${TOKEN}`, 'idempotency-key': randomUUID(), ...more }
+    for (; ; url = nodes.at(-1).url) {
+      const response = await fetch(`${url}/v1/${path}`, { method, headers }).catch(() => null)
+      if (response === null || response.status >= 500) continue
+      assert.ok(response.ok, `${method} ${path}: ${response.status}`)
+      return response
+    }
+  }
+  async function lock(name) {
+    const { version } = await (await send('POST', `locks/${name}?ttl=120&wait=1h`)).json()
+    return {
+      version,
+      release: () => send('DELETE', `locks/${name}`, { 'if-match': `"${version}"` }),
+    }
+  }
+  return { send, lock }
 }
 
 /** Lines the clients up behind a holder, runs `meanwhile`, and expects the lock to pass through them in order. */
@@ -110,59 +133,38 @@ test('Clerks of fa4d86b exclude and are excluded, and fencing tokens rise across
       await lock.release()
     }
   }
-  await Promise.all(
-    [OldClerk, Clerk, OldClerk, Clerk].map(kind => count(closing(new kind(options)))),
-  )
-  assert.is(String((await clerk.get('sum')).value), '20')
+  const { lock } = httpClient(cluster.node('kv2-0'))
+  const http = { lock, get: key => clerk.get(key), put: (key, value) => clerk.put(key, value) }
+  const clerks = [OldClerk, Clerk, OldClerk, Clerk].map(kind => closing(new kind(options)))
+  await Promise.all([...clerks, http].map(count))
+  assert.is(String((await clerk.get('sum')).value), '25')
 })
 
-/** The documented HTTP recipe, with `intercept` between it and a node that forwards its requests. */
-function httpLock(stem, intercept) {
-  const { fetch } = globalThis
-  globalThis.fetch = (url, request) => intercept(url, request, () => fetch(url, request))
-  cleanups.push(() => Object.assign(globalThis, { fetch }))
-  return { node: cluster.node('kv2-0').url, token: TOKEN, name: nameIn(1, stem), ttlSeconds: 120 }
-}
+test('Clerks of 78150234 share one order with HTTP clients', async () => {
+  const { Clerk: OldClerk } = await importRelease('78150234')
+  const old = closing(new OldClerk({ shardmasters: cluster.shardmasterUrls, token: TOKEN }))
+  const http = httpClient(cluster.node('kv2-0'))
+  await passThrough(nameIn(1, 'releases'), [old, http, old, http, http, clerk])
+})
 
-test('the HTTP recipe gets a lock that is released before its watch begins, or after', async () => {
-  for (const moment of ['before', 'after']) {
-    const holder = await clerk.lock(nameIn(1, moment), LONG)
-    const lock = httpLock(moment, async (url, _, send) => {
-      if (!url.includes(`/watch?key=${moment}`)) return send()
-      if (moment === 'before') await holder.release()
-      const response = await send()
-      const transform = (chunk, controller) => {
-        controller.enqueue(chunk)
-        if (Buffer.from(chunk).includes('current')) return holder.release()
-      }
-      return new Response(response.body.pipeThrough(new TransformStream({ transform })))
-    })
-    const etag = await overHttp.acquire(lock)
-    assert.is(etag, `"${(await clerk.get(lock.name)).version}"`)
-    assert.ok(Number(JSON.parse(etag)) > holder.version)
-    await overHttp.release(lock, etag)
-    assert.is(await overHttp.renew(lock, etag), false)
-    await cleanups.pop()()
+test('shardctl shows the holder and the queue, and waits for the next holder', async () => {
+  const shardctl = async (...args) => {
+    const { code, out } = await runShardctl(['--timeout', '60', ...args], cluster.shardctlEnv)
+    return `${code} ${out}`
   }
-})
-
-test('the HTTP recipe does not trust an acquire that is replayed after the key has gone', async () => {
-  const seen = []
-  let other = null
-  const lock = httpLock('replayed', async (url, { method }, send) => {
-    if (url.includes('/watch')) await other.release()
-    const response = await send()
-    if (method !== 'PUT' || response.status >= 500) return response
-    seen.push(`${response.status} ${response.headers.get('idempotent-replayed')}`)
-    if (other !== null) return response
-    // The response is lost, the key ends as by its TTL, and another client takes the lock.
-    await clerk.delete(lock.name)
-    other = await clerk.lock(lock.name, LONG)
-    return new Response(null, { status: 504 })
-  })
-  const etag = await overHttp.acquire(lock)
-  assert.equal([seen[1], seen[2].slice(0, 3), other.isHeld], ['204 true', '412', false])
-  assert.ok(Number(JSON.parse(etag)) > other.version)
+  const { version } = await clerk.put('shown', 'ada')
+  const waiter = clerk.lock('shown', { ...LONG, value: 'ben' })
+  await queued('shown', 1)
+  const changed = shardctl('get', 'shown', '--wait', '1h', '--known-version', String(version))
+  assert.is(
+    await shardctl('lock-info', 'shown'),
+    `0 held by ada, fencing token ${version}\nwaiter 1 of 1: ben\n`,
+  )
+  assert.is(await shardctl('get', 'shown', '--wait', '50ms'), '3 ')
+  await clerk.put('shown', 'cy')
+  assert.is(await changed, '0 cy')
+  await clerk.delete('shown')
+  await (await waiter).release()
 })
 
 test('the entries of dead waiters expire, and the queue moves on', async () => {
@@ -298,6 +300,39 @@ test('the command does not outlive a shardctl that is killed', async () => {
   await job.started()
   job.child.kill('SIGKILL')
   assert.not.match((await job.closed).output, 'survived')
+})
+
+test('when the leader is killed, its waiters queue again, never two hold the lock, and no wait misses a change', async () => {
+  const [name, key] = [nameIn(1, 'crash'), nameIn(1, 'setting')]
+  const leader = await cluster.leader(1)
+  const survivor = cluster.group(1).find(node => node.name !== leader.name)
+  const overHttp = () => [httpClient(leader, survivor), httpClient(survivor)]
+  const { cursor } = await (await httpClient(leader).send('GET', `changes?prefix=${key}`)).json()
+  const waits = overHttp().flatMap(({ send }) => [
+    send('GET', `kv/${key}?wait=1h`, { 'if-none-match': '"0"' }).then(one => one.text()),
+    send('GET', `changes?prefix=${key}&after=${cursor}&wait=1h`).then(
+      async one => (await one.json()).changes[0].value,
+    ),
+  ])
+  waits.push(clerk.waitForChange(key, null).then(({ value }) => String(value)))
+  const first = await clerk.lock(name, LONG)
+  const history = []
+  const clients = Array.from({ length: 8 }, () => [...overHttp(), clerk]).flat()
+  const turns = clients.map(async client => {
+    const lock = await client.lock(name, LONG)
+    if (history.push(lock.version) === 9) await cluster.kill(leader.name)
+    history.push((await clerk.get(name)).version)
+    await lock.release()
+  })
+  await queued(name, clients.length)
+  await Promise.all([first.release(), ...turns])
+  const versions = [...new Set(history)].sort((a, b) => a - b)
+  assert.equal(
+    history,
+    versions.flatMap(version => [version, version]),
+  )
+  await clerk.put(key, 'changed')
+  assert.equal(await Promise.all(waits), new Array(5).fill('changed'))
 })
 
 test.run()

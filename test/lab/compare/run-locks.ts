@@ -1,5 +1,6 @@
 // How long a crowd of waiters, each a client of its own, takes to pass through one lock: Shardglass beside etcd.
-// etcd is driven through its lock service at the leader, with leases granted beforehand.
+// etcd is driven through its lock service at the leader, with leases granted beforehand. Shardglass is driven
+// in the same way through /v1/locks, and by Clerks.
 
 import { tmpdir } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -30,6 +31,24 @@ async function shardglassClient({ clientUrls, token }: System): Promise<Client> 
   return {
     lock: () => clerk.lock(NAME).then(lock => () => lock.release()),
     close: () => clerk.close(),
+  }
+}
+
+async function httpClient(url: string, { token }: System): Promise<Client> {
+  async function send(method: string, query: string, more = {}): Promise<string | null> {
+    const headers = { authorization: `Bearer ${token}`, ...more }
+    const response = await fetch(`${url}/v1/locks/${NAME}${query}`, { method, headers })
+    const text = await response.text()
+    if (!response.ok) throw new Error(`${method}: ${text}`)
+    return response.headers.get('etag')
+  }
+  await send('GET', '')
+  return {
+    async lock() {
+      const etag = await send('POST', '?wait=1h')
+      return () => send('DELETE', '', { 'if-match': etag })
+    },
+    close: async () => undefined,
   }
 }
 
@@ -81,9 +100,11 @@ try {
   shardglass = system
   for (let round = 1; round <= Number(values.rounds); round++) {
     const ours = await secondsFor(() => shardglassClient(system))
+    const url = await system.leaderUrl()
+    const overHttp = await secondsFor(() => httpClient(url, system))
     const leader = await etcd.leaderUrl()
     const theirs = await secondsFor(() => etcdClient(leader))
-    console.log(`round ${round}: Shardglass ${ours} s, etcd ${theirs} s`)
+    console.log(`round ${round}: Clerks ${ours} s, HTTP ${overHttp} s, etcd ${theirs} s`)
   }
 } finally {
   await Promise.all([etcd.stop(), shardglass?.stop()])
