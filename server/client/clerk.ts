@@ -74,7 +74,7 @@ export type { CountOptions, ListedKey, ListOptions } from './list.ts'
 export type { Lock, LockOptions } from './lock.ts'
 export type { LockClient, LockInfo } from './lock-info.ts'
 export type { Operation, Result, WriteCondition } from './operation.ts'
-export { type Outcome, ShardglassError } from './problem.ts'
+export { type ErrorCode, hasCode, type Outcome, ShardglassError } from './problem.ts'
 export type { CallOptions } from './retry.ts'
 export {
   type ChangeOptions,

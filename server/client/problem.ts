@@ -2,12 +2,19 @@
 // whose body does not parse is judged by its status alone.
 
 import { isRecord } from '../base/json.ts'
+import type { ProblemCode } from '../base/problem-code.ts'
 
 /**
  * Whether a failed request had an effect. `not_applied`: certainly none. `unknown`: the request may
  * have been applied, or may still be.
  */
 export type Outcome = 'not_applied' | 'unknown'
+
+/** The codes that the library adds to those of the HTTP API. */
+type ClientCode = 'aborted' | 'bad-answer' | 'tls' | 'unreachable'
+
+/** The codes of docs/reference/error-codes.md. `http-502` and the like come from proxies. */
+export type ErrorCode = ProblemCode | ClientCode | `http-${number}`
 
 export type ShardglassErrorFields = {
   /**
@@ -24,8 +31,8 @@ export type ShardglassErrorFields = {
 /** A request that failed for good, after all retries that its deadline allowed. */
 export class ShardglassError extends Error {
   override readonly name = 'ShardglassError'
-  /** The kind of failure, such as `timeout` or `condition-failed`: docs/reference/error-codes.md. */
-  readonly code: string
+  /** The kind of failure. A newer node may send a code that this library does not know. */
+  readonly code: ErrorCode | (string & {})
   /** `unknown` if the request may have been applied, or may still be. */
   readonly outcome: Outcome
   /** The cause in words: the message without the code. */
@@ -48,6 +55,14 @@ export class ShardglassError extends Error {
     const { code, detail, status, cause } = this
     return new ShardglassError({ code, detail, status, cause, outcome: 'unknown' })
   }
+}
+
+/** Whether `error` is a ShardglassError with one of these codes, which the compiler checks. */
+export function hasCode<Code extends ErrorCode>(
+  error: unknown,
+  ...codes: readonly [Code, ...Code[]]
+): error is ShardglassError & { readonly code: Code } {
+  return error instanceof ShardglassError && codes.some(code => code === error.code)
 }
 
 /** The members of an error response that the client uses. */

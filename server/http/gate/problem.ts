@@ -3,6 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { unreachable } from '../../base/assert.ts'
+import type { ProblemCode } from '../../base/problem-code.ts'
 
 /** The HTTP status and the title of each error code. */
 const TITLES = {
@@ -39,9 +40,9 @@ const TITLES = {
   'no-room': [503, 'There is not enough free space'],
   timeout: [504, 'The deadline was exceeded'],
   'disk-full': [507, 'The disk is full'],
-} as const satisfies Readonly<Record<string, readonly [number, string]>>
+} as const satisfies Readonly<Record<ProblemCode, readonly [number, string]>>
 
-export type ProblemCode = keyof typeof TITLES
+export type { ProblemCode }
 export const PROBLEM_CODES: readonly string[] = Object.keys(TITLES)
 
 /** Whether a failed request took effect. */
