@@ -120,8 +120,8 @@ export const ATOMIC_MUTANTS: readonly Mutant[] = [
   {
     name: 'atomic-held-key-never-expires',
     file: 'server/shardkv/kv/expiry.ts',
-    find: 'this.note(shard, dueAt - state.timeOffset)',
-    replace: '',
+    find: 'this.note(shard, this.state.time.latest + LOCKED_RETRY_MS)',
+    replace: 'this.lockedDueAt.delete(shard)',
     by: by('a key whose TTL'),
   },
   {

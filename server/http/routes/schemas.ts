@@ -43,6 +43,7 @@ const OPTIONAL_PROBLEM_FIELDS = {
   },
   version: { ...natural, description: "the key's present version; 0: it is absent" },
   key: { ...text, description: 'in a transaction, the key whose condition failed' },
+  deleted: { ...natural, description: 'in a delete by prefix, the keys known to be gone' },
   latest: { ...natural, description: 'number of the latest configuration' },
   config: { ...natural, description: 'configuration in which another group serves the key' },
   gid: natural,
