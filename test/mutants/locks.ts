@@ -1,8 +1,10 @@
-// Planted bugs in locks: their queue, their cleanup and their lease.
+// Planted bugs in locks: their queue, their cleanup and their lease, and in requests that wait.
 
 import type { Mutant } from './mutant.ts'
 
 const file = 'test/server/client/lock.test.ts'
+const routes = 'test/server/http/locks/lock-routes.test.ts'
+const waits = 'test/server/http/watch/waiting.test.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
@@ -53,5 +55,26 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     find: 'Date.now() - wall',
     replace: '0',
     by: { file, test: 'a holder that was blocked' },
+  },
+  {
+    name: 'lock-retry-adopts-any-holder',
+    file: 'server/http/locks/acquisition.ts',
+    find: ' || holder.value.toString() !== value',
+    replace: '',
+    by: { file: routes, test: 'a retried acquire' },
+  },
+  {
+    name: 'lock-attempt-deletes-granted-lock',
+    file: 'server/http/locks/acquisition.ts',
+    find: 'key === request.name && request.isRetryable',
+    replace: 'false',
+    by: { file: routes, test: 'an attempt that ends during' },
+  },
+  {
+    name: 'wait-trusts-starting-feed',
+    file: 'server/http/watch/key-listener.ts',
+    find: 'this.isFed && !this.wasFed',
+    replace: 'false',
+    by: { file: waits, test: 'a key is read again' },
   },
 ]
