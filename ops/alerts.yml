@@ -396,7 +396,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassslowrequests"
       - alert: ShardglassOverloaded
         expr: |
-          sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1
+          sum by (cluster, role, group) (rate(shardglass_host_admission_refusals_total[1m])) > 1 or sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1
         for: 60s
         labels:
           severity: warning

@@ -91,7 +91,8 @@ export const CLIENT_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassOverloaded',
-    expr: 'sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1',
+    // The first part names the group that refuses, even if its clients call another group's nodes.
+    expr: 'sum by (cluster, role, group) (rate(shardglass_host_admission_refusals_total[1m])) > 1 or sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1',
     forSeconds: 60,
     kind: 'capacity',
     severity: 'warning',

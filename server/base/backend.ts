@@ -26,10 +26,10 @@ export interface Backend<Request, Reply> {
    */
   redirect?(request: Request): Reply | null
   /**
-   * Refuses the queued requests that have run out of time. A caller whose deadline has come calls
-   * this first, to get a definite refusal even if its timer fires before the next step.
+   * Whether admission has refused the request, and `done` is about to say so. A caller whose
+   * deadline has come should then wait for that, since the outcome is definite.
    */
-  refuseOverdue?(): void
+  isRefused?(request: Request): boolean
   /** Resolves when a planned change of leader has finished. Null if none is in progress. */
   readonly nextLeader?: Promise<void> | null
   status(): NodeStatus

@@ -159,6 +159,7 @@ class Change {
     body: Buffer,
     time: CallTime,
   ): Promise<Attempt<AtomicResult>> {
+    if (status < 500) this.sources.router.retryBudget.onSuccess()
     if (status === 200) return this.committed(target, body)
     const { numbering, router } = this.sources
     const problem = readProblem(status, body)
@@ -168,6 +169,8 @@ class Change {
     }
     const error = errorOf(problem, status, true)
     if (!RETRIED.has(status)) return { type: 'failed', error }
+    if (problem.retryAfterMs !== undefined)
+      return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
     if (code === 'given-up') {
       // The coordinator aborted the transaction for good, so a retry needs a new request number.
       numbering.release(this.numbers)

@@ -264,6 +264,6 @@ export class LockWaiter {
 function isOutage(error: unknown): error is ShardglassError {
   if (!(error instanceof ShardglassError) || error.code === 'aborted') return false
   const { code, status } = error
-  if (status === null) return ['timeout', 'unreachable', 'no-group'].includes(code)
+  if (status === null) return ['timeout', 'unreachable', 'no-group', 'overloaded'].includes(code)
   return status >= 500 || [408, 421, 429].includes(status)
 }

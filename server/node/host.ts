@@ -129,8 +129,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (this.requestsSinceStep === REQUESTS_PER_STEP_MAX) queueMicrotask(() => this.stepEarly())
   }
 
-  refuseOverdue(): void {
-    if (!this.isOver) this.admission?.refuseOverdue(this.options.clock.now().micros)
+  isRefused(request: Request): boolean {
+    return !this.isOver && this.admission?.isRefused(request) === true
   }
 
   /** Passes a request to the core. */

@@ -261,6 +261,7 @@ export class HostedReplica<Request, Reply> {
       name: this.parts.options.name,
       status: () => ({ ...host.status(), ...this.diskStatus() }),
       waiting: () => host.waiting,
+      admission: () => host.admissionStats(),
       counters: host.counters,
       transport,
       store,

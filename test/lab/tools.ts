@@ -77,6 +77,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   load: ['load/run-load.ts', 'generate load on a running cluster'],
   compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
   scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
+  overload: ['load/run-overload.ts', 'responses and elections at five times the capacity'],
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
   members: ['load/run-members.ts', 'latency while replicas are replaced'],
   prefix: ['load/run-prefix.ts', 'import, list, export and delete a large prefix'],

@@ -4,6 +4,7 @@
 
 import type {
   Address,
+  Backlog,
   Event,
   Input,
   Message,
@@ -76,6 +77,13 @@ export type NodeOptions<Request, Reply> = {
   readonly knows: number
 }
 
+/** Stands for the parts of the host that run around each step. */
+export type StepHooks<Reply> = {
+  before(): void
+  /** Returns the CPU time of the step, µs, after which its output leaves. */
+  after(output: Output<Reply>, backlog: Backlog): number
+}
+
 /** A node whatever its requests are. */
 export type AnyNode = Omit<SimulatedNode<never, unknown>, 'submit'>
 
@@ -99,6 +107,7 @@ export class SimulatedNode<Request, Reply> {
   knows: number
   /** How often it was started. */
   starts = 0
+  stepHooks: StepHooks<Reply> | null = null
   private readonly options: NodeOptions<Request, Reply>
   private core: Replica<Request, Reply> | null = null
   private inbox: Input<Request>[] = []
@@ -333,7 +342,8 @@ export class SimulatedNode<Request, Reply> {
     this.isStepDue = false
     if (world.now < this.pausedUntil) return this.scheduleStep()
     if (this.core === null) return
-    const isSingle = this.inbox.length > 1 && random.chance(0.2)
+    this.stepHooks?.before()
+    const isSingle = this.stepHooks === null && this.inbox.length > 1 && random.chance(0.2)
     const inputs = isSingle ? this.inbox.splice(0, 1) : this.inbox
     if (!isSingle) this.inbox = []
     const output = this.core.step(this.clock.now(), inputs)
@@ -342,6 +352,7 @@ export class SimulatedNode<Request, Reply> {
     for (const event of output.events) watcher.onEvent(this, event)
     watcher.onStep(this)
     if (this.inbox.length > 0) this.scheduleStep()
+    this.stall += this.stepHooks?.after(output, this.core.backlog()) ?? 0
     if (this.stall > 0) {
       this.pausedUntil = world.now + this.stall
       this.stall = 0

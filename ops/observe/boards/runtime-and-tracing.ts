@@ -67,6 +67,43 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
+    title: 'Admission queue',
+    description: 'Requests that wait because their leader is at its capacity.',
+    unit: 'count',
+    width: 8,
+    page: '/nodes',
+    alerts: ['ShardglassOverloaded'],
+    queries: [{ expr: selected('host_admission_queued_requests'), legend: WHO }],
+  },
+  {
+    kind: 'lines',
+    title: 'Admission wait',
+    description:
+      'Seconds of waiting per second: the mean number of waiting requests that were served later.',
+    unit: 'count',
+    width: 8,
+    page: '/nodes',
+    alerts: ['ShardglassOverloaded'],
+    queries: [{ expr: sumBy(BY_WHO, rateOf('host_admission_wait_seconds_total')), legend: WHO }],
+  },
+  {
+    kind: 'lines',
+    title: 'Admission refusals',
+    description:
+      'Attempts refused per second: on arrival (predicted), after waiting (expired), or at a size limit (full).',
+    unit: 'operationsPerSecond',
+    width: 8,
+    page: '/nodes',
+    alerts: ['ShardglassOverloaded'],
+    queries: [
+      {
+        expr: sumBy('role, group, reason', rateOf('host_admission_refusals_total')),
+        legend: '{{role}} {{group}} {{reason}}',
+      },
+    ],
+  },
+  {
+    kind: 'lines',
     title: 'CPU',
     description: 'Seconds of CPU per second, all threads of the process.',
     unit: 'ratio',

@@ -164,9 +164,11 @@ export class PlainExchange extends Exchange {
     this.end(response, length)
     const head = headOf(response, length, this.shared.isClosing)
     if (body === null) this.channel.sendSoon(head)
-    else if (typeof body === 'string' || length > PLAIN_TEXT_BYTES_MAX)
-      this.channel.send(head, body)
-    else this.channel.sendSoon(head + textOf(body))
+    else if (length > PLAIN_TEXT_BYTES_MAX) this.channel.send(head, body)
+    else if (typeof body !== 'string') this.channel.sendSoon(head + textOf(body))
+    // ASCII needs no encoding. That keeps the refusals of an overloaded node cheap.
+    else if (length === body.length) this.channel.sendSoon(head + body)
+    else this.channel.send(head, body)
   }
 }
 

@@ -2,7 +2,7 @@
 // round.ts chooses, and retries until a terminal reply. gateway.ts has the overview.
 
 import type { Unreachable } from '../../base/backend.ts'
-import { ATTEMPT_TIMEOUT_MS } from '../gate/bounds.ts'
+import { ATTEMPT_TIMEOUT_MS, LOCAL_CHECK_MS } from '../gate/bounds.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
 import { isUnreachable, PendingRequest } from './pending-request.ts'
 import { isTerminal, type RetryDecision } from './retry-decision.ts'
@@ -11,9 +11,13 @@ import { backoffMs, LocalCheck } from './waiting.ts'
 
 /** Stands in for the reply to a call that was abandoned, and that may still take effect. */
 const ABANDONED: Unreachable = { type: 'unreachable', isDefinite: false }
+/** The share of an attempt's time that the called replica gets. The rest is for the way and back. */
+const PEER_SHARE = 0.7
 
 export class Forwarder<Request, Reply extends { readonly type: string }> {
   private readonly context: Context<Request, Reply>
+  /** Replica of the local group → when it last served or shed a call. */
+  private readonly ledAt: number[] = []
 
   constructor(context: Context<Request, Reply>) {
     this.context = context
@@ -41,7 +45,7 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   private onLocalReply(pending: PendingRequest<Request, Reply>, reply: Reply): void {
     if (pending.isFinished) return
     const decision = this.context.rules.decide(reply)
-    if (isTerminal(decision)) return pending.finish(reply)
+    if (isTerminal(decision) || pending.awaitsRefusal) return pending.finish(reply)
     try {
       this.startRound(pending, reply, decision)
     } catch (error) {
@@ -92,7 +96,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   private onShed(pending: PendingRequest<Request, Reply>, rejection: Reply, afterMs: number): void {
     const { nowMs, random } = this.context
     const waitMs = Math.ceil(afterMs * (1 + random() / 2))
-    const hasTime = nowMs() + waitMs + ATTEMPT_TIMEOUT_MS <= pending.deadlineAt
+    const hasTime =
+      nowMs() + waitMs + Math.min(2 * afterMs, ATTEMPT_TIMEOUT_MS) <= pending.deadlineAt
     if (hasTime) setTimeout(() => this.retry(pending), waitMs)
     else if (pending.isWithoutEffect) pending.finish(rejection)
   }
@@ -107,7 +112,12 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     const now = nowMs()
     pending.beginAttempt(now)
     const timeoutMs = Math.max(1, Math.min(pending.deadlineAt - now, ATTEMPT_TIMEOUT_MS))
-    const call = peers.call(target, pending.request, timeoutMs, pending.requester(timeoutMs))
+    const call = peers.call(
+      target,
+      pending.request,
+      timeoutMs,
+      pending.requester(PEER_SHARE * timeoutMs),
+    )
     // The peer's reply and `checkLocally` race to end the call.
     let isEnded = false
     const end = (reply: Reply | Unreachable): void => {
@@ -147,6 +157,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     }
     const decision = rules.decide(reply)
     hints.onReply(visit.gid, decision)
+    if (visit.servers === null && (decision.type === 'final' || decision.type === 'shed'))
+      this.ledAt[replica] = this.context.nowMs()
     if (pending.isFinished) return
     if (decision.type !== 'leader') hints.setLeader(visit.gid, replica)
     if (isTerminal(decision)) return pending.finish(reply)
@@ -166,6 +178,10 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     end: (reply: Reply | Unreachable) => void,
   ): void {
     if (pending.isFinished) return end(ABANDONED)
+    // A leader that replies to other calls is only busy. Polling for each of its queued calls would
+    // take the time that this replica needs to vote.
+    const ledAt = this.ledAt[called]
+    if (ledAt !== undefined && this.context.nowMs() - ledAt < LOCAL_CHECK_MS) return
     pending.beginLocalCopy()
     this.context.backend.submit(pending.request, reply => {
       const decision = this.context.rules.decide(reply)

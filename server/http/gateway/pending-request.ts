@@ -28,6 +28,8 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   readonly isDirect: boolean
   /** The outcome has been reported. */
   isFinished = false
+  /** The deadline has passed, and the request ends with the local replica's pending refusal. */
+  awaitsRefusal = false
   /** The latest round of forwarding; null until the first. */
   round: Round | null = null
   /** How often the request has started again at the local replica. */
@@ -121,7 +123,8 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   }
 
   onDeadline(): void {
-    this.context.backend.refuseOverdue?.()
+    this.awaitsRefusal = this.context.backend.isRefused?.(this.request) === true
+    if (this.awaitsRefusal) return
     if (this.isInFlight) this.onAttemptLost()
     this.finish(this.isInFlight ? null : this.lastRejection)
   }

@@ -39,8 +39,16 @@ export function listRoute(options: KvRoutesOptions): Route {
       ...['limit', 'values', 'count', 'skipLost', 'reverse', 'delimiter'],
     ],
     doc: LIST_DOC,
-    handle: exchange => handleList(options, streams, exchange),
+    handle: exchange => handleList(forToken(options, exchange.grant?.name), streams, exchange),
   }
+}
+
+/** The options with a gateway that makes every call in this token's name, for admission. */
+function forToken(options: KvRoutesOptions, tokenName: string | undefined): KvRoutesOptions {
+  const { gateway } = options
+  const call: typeof gateway.call = (request, routing) =>
+    gateway.call(request, { ...routing, tokenName })
+  return { ...options, gateway: { ...gateway, call } }
 }
 
 async function handleList(

@@ -8,7 +8,7 @@ import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedReply } from '../../shardkv/wire/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
-import { KEY_LOCKED, type KvRoutesOptions, RESTORING } from './kv-replies.ts'
+import { KEY_LOCKED, type KvRoutesOptions, RESTORING, shedProblem } from './kv-replies.ts'
 
 type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
@@ -37,6 +37,8 @@ export class ShardLists {
   private needsUpgrade = false
   /** The error text for a group whose data is missing. */
   private missing: string | null = null
+  /** Set once a group's admission has refused the request. */
+  private retryAfterMs: number | undefined
   private endRound: () => void = () => undefined
 
   /** `deadlineAt` is in ms of `performance.now()`. */
@@ -59,6 +61,7 @@ export class ShardLists {
       // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
       if (this.needsUpgrade) return problem('conflict', NEEDS_UPGRADE)
+      if (this.retryAfterMs !== undefined) return shedProblem(this.retryAfterMs)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
       await this.round([
@@ -108,6 +111,7 @@ export class ShardLists {
     if (reply?.type === 'noGroup' && reply.missing !== undefined) {
       this.missing = missingDataText(reply.missing, reply.config === 0)
     }
+    if (reply?.type === 'overloaded') this.retryAfterMs ??= reply.retryAfterMs
     if (reply?.type === 'listed') this.take(gid, reply)
     if (this.isCovered || this.pending.size === 0) this.endRound()
   }

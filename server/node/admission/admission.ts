@@ -11,9 +11,9 @@
 
 import type { Requester } from '../../base/backend.ts'
 import type { Backlog } from '../../base/contract.ts'
-import { Fifo } from '../../base/fifo.ts'
 import { RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN } from '../../base/limits.ts'
 import { type Demand, FairQueue } from './fair-queue.ts'
+import { Refusals } from './refusals.ts'
 import { TransactionShares } from './transaction-shares.ts'
 import { Window } from './window.ts'
 
@@ -62,23 +62,22 @@ const SWEEP_MICROS = 10_000
 const STEP_SHARE = 1 / 4
 /** A flow that has overflowed is filled to this share of the allowed wait, as its speed varies. */
 const FILL_SHARE = 0.8
-/**
- * The cost that one step refuses ahead of time. A refusal takes nearly as much CPU as a put, and
- * many clients send again at once. With spare CPU the next step follows immediately; without, this
- * limit leaves most of each turn to the admitted requests.
- */
-const REFUSED_COST_PER_STEP = 32
 
 export class Admission<Request, Reply> {
   private readonly options: AdmissionOptions<Request, Reply>
   private readonly reads: Stage<Request, Reply> = { window: new Window(), queue: new FairQueue() }
   private readonly writes: Stage<Request, Reply> = { window: new Window(), queue: new FairQueue() }
   private readonly transactions = new TransactionShares()
-  /** Refused requests whose reply has not been sent. */
-  private readonly refusals = new Fifo<{ item: Waiting<Request, Reply>; reply: Reply }>()
+  private readonly refusals = new Refusals<Waiting<Request, Reply>, Reply>()
   private readonly refused = { predicted: 0, expired: 0, full: 0 }
   private waitedMicros = 0
   private sweepAt = 0
+  private stepStartedAt = 0
+  /** The time that the latest step spent on refusals, and on all else. */
+  private refusingMicros = 0
+  private lastStepMicros = 0
+  /** The total duration of the steps with admitted requests in the core. */
+  private busyMicros = 0
 
   constructor(options: AdmissionOptions<Request, Reply>) {
     this.options = options
@@ -127,33 +126,44 @@ export class Admission<Request, Reply> {
 
   /** Sends refusals, and starts the requests that the step at `now` has room for. */
   beforeStep(now: number): void {
+    this.refusingMicros = 0
     if (this.queued > 0) {
       this.refuseOverdue(now)
-      this.sendRefusals()
+      this.refusals.sendSome(this.lastStepMicros, this.options.nowMicros)
+      this.refusingMicros = this.options.nowMicros() - now
       this.startQueued(this.reads, now)
       this.startQueued(this.writes, now)
     }
-    this.reads.window.beforeStep(now)
-    this.writes.window.beforeStep(now)
+    this.stepStartedAt = now
+    this.reads.window.beforeStep(now, this.busyMicros)
+    this.writes.window.beforeStep(now, this.busyMicros)
   }
 
   afterStep(now: number, { readsSince, writesSince }: Backlog): void {
-    this.reads.window.afterStep(now, readsSince)
-    this.writes.window.afterStep(now, writesSince)
+    this.lastStepMicros = now - this.stepStartedAt - this.refusingMicros
+    this.busyMicros += now - this.stepStartedAt
+    this.reads.window.afterStep(now, this.busyMicros, readsSince)
+    this.writes.window.afterStep(now, this.busyMicros, writesSince)
+  }
+
+  /** Whether the request is refused, and a coming step will say so. */
+  isRefused(request: Request): boolean {
+    if (this.queued === 0) return false
+    this.refuseOverdue(this.options.nowMicros())
+    return this.refusals.has(request)
   }
 
   /** Refuses the requests that have run out of time. */
-  refuseOverdue(now: number): void {
+  private refuseOverdue(now: number): void {
     if (now < this.sweepAt) return
     this.sweepAt = now + SWEEP_MICROS
     for (const { queue, window } of [this.reads, this.writes]) {
       for (const item of queue.expire(now, one => isOverdue(one, window, now))) {
         this.refused.expired += 1
-        item.done(this.refusal(now - item.arrivedAt))
+        this.refusals.add(item, this.refusal(now - item.arrivedAt))
       }
     }
-    const due = this.refusals.extract(({ item }) => isOverdue(item, this.writes.window, now))
-    for (const { item, reply } of due) item.done(reply)
+    this.refusals.promote(item => isOverdue(item, this.writes.window, now))
   }
 
   /** Gives this reply to all requests that wait. */
@@ -161,14 +171,14 @@ export class Admission<Request, Reply> {
     const now = this.options.nowMicros()
     for (const { queue } of [this.reads, this.writes])
       for (const item of queue.expire(now, () => true)) item.done(reply)
-    for (const { item } of this.refusals.extract(() => true)) item.done(reply)
+    this.refusals.sendAll()
   }
 
   private enqueue({ queue, window }: Stage<Request, Reply>, item: Waiting<Request, Reply>): void {
     const wait = queue.predictWait(item)
     if (wait > FILL_SHARE * allowedWait(item, window)) {
       this.refused.predicted += 1
-      this.refusals.push({ item, reply: this.refusal(wait) })
+      this.refusals.add(item, this.refusal(wait))
     } else if (queue.isFullFor(item.tokenName)) this.refuseAsFull(item)
     else queue.push(item)
   }
@@ -200,16 +210,7 @@ export class Admission<Request, Reply> {
 
   private refuseAsFull(item: Waiting<Request, Reply>): void {
     this.refused.full += 1
-    this.refusals.push({ item, reply: this.options.policy.full })
-  }
-
-  private sendRefusals(): void {
-    for (let left = REFUSED_COST_PER_STEP; left > 0; ) {
-      const next = this.refusals.shift()
-      if (next === undefined) return
-      left -= next.item.cost
-      next.item.done(next.reply)
-    }
+    this.refusals.add(item, this.options.policy.full)
   }
 
   /** Suggests a retry when half of the backlog is gone, so that the core does not fall idle. */
@@ -230,7 +231,7 @@ function canStart<Request, Reply>({ queue, window }: Stage<Request, Reply>): boo
  * response: a request that starts too late takes capacity and still ends as `unknown`.
  */
 function allowedWait({ timeout }: Demand, { expectedMicros }: Window): number {
-  const reserve = timeout / 10 + 2 * expectedMicros + SWEEP_MICROS
+  const reserve = timeout / 10 + 1.5 * expectedMicros + SWEEP_MICROS
   return Math.max(timeout / 4, timeout - reserve)
 }
 

@@ -3,13 +3,12 @@
 //
 // The requests of one step form a cohort. If a cohort took `latency` with `load` in the core, the
 // core finishes load × target / latency within the target (Little's law), and that is the new size.
-// The target grows with the latency of an unloaded core, so a slow disk or a distant quorum keeps
-// its pipeline full. If the disk turns slow under load, the window shrinks to its minimum, measures
-// the unloaded latency there, and grows again.
+// The target grows with the time that an unloaded core spends waiting, so a slow disk or a distant
+// quorum keeps its pipeline full, while a slow CPU gets short steps. If the disk turns slow under
+// load, the window shrinks to its minimum, measures that wait there, and grows again.
 
 /** Sizes are in units of cost (`AdmissionPolicy.costOf`). The minimum is 128 small requests. */
 const SIZE_MIN = 256
-const SIZE_INITIAL = 1_024
 /** Enough to fill the Paxos pipeline, in commands and in bytes. */
 const SIZE_MAX = 16_384
 /** One measurement can multiply the load by at most this. */
@@ -21,6 +20,8 @@ const LOADED_FACTOR = 2.5
 
 type Cohort = {
   readonly startedAt: number
+  /** The total duration of all steps before `startedAt`. */
+  readonly busyMicros: number
   readonly cost: number
   /** The cost in the core when the cohort started, including its own. */
   readonly load: number
@@ -29,7 +30,7 @@ type Cohort = {
 }
 
 export class Window {
-  size = SIZE_INITIAL
+  size = SIZE_MIN
   /** How long a request that starts now is expected to take, µs. */
   expectedMicros = 0
   private expectedAt = 0
@@ -52,10 +53,10 @@ export class Window {
   }
 
   /** Starts a cohort with the requests that were added since the last step. */
-  beforeStep(now: number): void {
+  beforeStep(now: number, busyMicros: number): void {
     if (this.nextCost === 0) return
     const { nextCost: cost, load, isNextUnloaded: isUnloaded } = this
-    this.cohorts.push({ startedAt: now, cost, load, isUnloaded })
+    this.cohorts.push({ startedAt: now, busyMicros, cost, load, isUnloaded })
     this.nextCost = 0
   }
 
@@ -63,18 +64,20 @@ export class Window {
    * Ends the cohorts that are older than the core's backlog. Counting replies instead would let
    * requests that wait for a lock or another group fill the window of an idle core.
    */
-  afterStep(now: number, backlogSince: number): void {
+  afterStep(now: number, busyMicros: number, backlogSince: number): void {
     const { cohorts } = this
     for (let first = cohorts[0]; first && first.startedAt < backlogSince; first = cohorts[0]) {
       cohorts.shift()
       this.load -= first.cost
-      this.resize(first, Math.max(1, now - first.startedAt))
+      this.resize(first, Math.max(1, now - first.startedAt), busyMicros - first.busyMicros)
       this.updateExpected(first, now)
     }
   }
 
-  private resize({ load, isUnloaded }: Cohort, latency: number): void {
-    if (isUnloaded || latency < this.unloadedMicros) this.unloadedMicros = latency
+  private resize({ load, isUnloaded }: Cohort, latency: number, busy: number): void {
+    this.unloadedMicros = isUnloaded
+      ? Math.max(0, latency - busy)
+      : Math.min(this.unloadedMicros, latency)
     const target = QUEUEING_MICROS + LOADED_FACTOR * this.unloadedMicros
     const fitting = load * Math.min(GROWTH_MAX, target / latency)
     const size = latency > target ? Math.min(this.size, fitting) : Math.max(this.size, fitting)
@@ -86,6 +89,6 @@ export class Window {
     if (startedAt < this.expectedAt) return
     this.expectedAt = now
     const sample = Math.min(now - startedAt, 2 * this.expectedMicros + QUEUEING_MICROS)
-    this.expectedMicros = Math.max(sample, 0.9 * this.expectedMicros)
+    this.expectedMicros = Math.max(sample, 0.8 * this.expectedMicros)
   }
 }

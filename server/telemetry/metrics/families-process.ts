@@ -31,6 +31,13 @@ export const PROCESS_FAMILIES = {
     NODES,
     "Requests of clients and peers that wait for the replica's reply",
   ),
+  host_admission_queued_requests: gauge(NODES, 'Requests that wait for admission to the replica'),
+  host_admission_wait_seconds_total: counter(NODES, 'Time that admitted requests spent waiting'),
+  host_admission_refusals_total: counter(
+    NODES,
+    'Attempts refused as overloaded: on arrival (predicted), after waiting (expired), or at a size limit (full)',
+    { reason: ['predicted', 'expired', 'full'] },
+  ),
   transport_messages_total: counter(NODES, 'Messages between nodes', {
     type: MESSAGES,
     direction: ['sent', 'received'],

@@ -5,6 +5,7 @@ import type { NodeStatus } from '../../base/backend.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import type { Traffic } from '../../http/traffic.ts'
 import type { Transport } from '../../network/transport.ts'
+import type { AdmissionStats } from '../../node/admission/admission.ts'
 import type { HostCounters } from '../../node/host.ts'
 import type { DurableStore } from '../../storage/durable-store.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
@@ -41,6 +42,8 @@ export type NodeNumbers = {
   readonly status: () => NodeStatus
   /** Returns the number of requests that wait for the replica's reply. */
   readonly waiting: () => number
+  /** Null on a shardmaster, which admits every request. */
+  readonly admission?: () => AdmissionStats | null
   readonly counters: HostCounters
   readonly traffic: Traffic
   readonly events: EventMetrics

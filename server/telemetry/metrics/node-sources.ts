@@ -75,13 +75,19 @@ function ofDisk(value: number | undefined): readonly Sample[] {
   return value === undefined ? [] : [{ labels: {}, value }]
 }
 
+const NO_ADMISSION = { queued: 0, waitedMicros: 0, refused: { predicted: 0, expired: 0, full: 0 } }
+
 export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
   const { counters, transport, status, name } = numbers
+  const admission = () => numbers.admission?.() ?? NO_ADMISSION
   return {
     host_steps_total: () => counters.steps,
     host_inputs_total: () => counters.inputs,
     host_step_seconds_total: () => counters.stepMicros / 1e6,
     host_waiting_requests: () => numbers.waiting(),
+    host_admission_queued_requests: () => admission().queued,
+    host_admission_wait_seconds_total: () => admission().waitedMicros / 1e6,
+    host_admission_refusals_total: () => by('reason', Object.entries(admission().refused)),
     transport_messages_total: () => messages(transport.counters),
     transport_skipped_total: () => by('type', transport.counters.skipped),
     transport_bytes_total: () =>

@@ -30,7 +30,8 @@ export const HTTP_MEANINGS = {
   'no-group': "The key's shard is unavailable. Retry after `Retry-After`.",
   'shard-moving': "The key's shard is unavailable. Retry after `Retry-After`.",
   'not-ready': 'The node is starting, or its group is still adopting the cluster version. Retry.',
-  overloaded: 'A queue is full. Retry.',
+  overloaded:
+    'The request [could not be served before its deadline](../concepts/overload.md), or a queue is full. Retry after `Retry-After`. A Clerk also throws it for calls that wait too long in its own queue.',
   'key-locked': 'The key is [still locked](../develop/transactions.md#contention). Retry.',
   restoring: 'A [backup](../operate/backup.md) is being restored into the cluster. Retry.',
   'given-up': 'The transaction was aborted. Retry with a **new** `Idempotency-Key`.',

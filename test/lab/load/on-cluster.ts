@@ -12,10 +12,11 @@ export const GIVE_UP_MS = 30_000
 /** `folder` is there for as long as the cluster is. */
 export async function onCluster(
   measure: (cluster: ChaosCluster, folder: string) => Promise<void>,
+  sizes: readonly number[] = [3, 3, 3],
 ): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'shardglass-load-'))
   const room = { folder, id: String(process.pid), isOwn: false }
-  const cluster = await ChaosCluster.start({ room, layout: {}, sizes: [3, 3, 3], joining: [1] })
+  const cluster = await ChaosCluster.start({ room, layout: {}, sizes, joining: [1] })
   try {
     const masters = cluster.shardmasters(GIVE_UP_MS)
     const hasJoined = async () => Object.keys((await masters.query()).groups).length === 1

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net'
 const HEAD_END = '\r\n\r\n'
 const RECONNECT_MS = 20
 
-type Waiting = (status: number) => void
+type Waiting = (status: number, response: string) => void
 
 /** Status 0 stands for no answer. */
 export class Wire {
@@ -66,14 +66,15 @@ export class Wire {
     this.received = this.received === '' ? latin1(chunk) : this.received + latin1(chunk)
     const status = answerStatus(this.received)
     if (status === null) return
+    const response = this.received
     this.received = ''
-    this.settle(status)
+    this.settle(status, response)
   }
 
-  private settle(status: number): void {
+  private settle(status: number, response = ''): void {
     const { waiting } = this
     this.waiting = null
-    waiting?.(status)
+    waiting?.(status, response)
   }
 
   /** One timer that looks again: one for each request would cost more than the request. */
