@@ -9,19 +9,24 @@ import {
 } from '../base/operations.ts'
 import { ArgumentError, isCount, isObject, kindOf } from './arguments.ts'
 import { operationOfBatch } from './build-operation.ts'
+import { decodeValue } from './list.ts'
 import type { Operation, WriteCondition } from './operation.ts'
 import type { Check } from './transaction.ts'
 
-/** An operation that `Clerk.atomic` accepts: a put, a delete, a touch or an add. */
-export type AtomicOperation = Extract<Operation, { readonly op: TransactionalName }>
+/** An operation that `Clerk.atomic` accepts: a get, a put, a delete, a touch or an add. */
+export type AtomicOperation =
+  | { readonly op: 'get'; readonly key: string }
+  | Extract<Operation, { readonly op: TransactionalName }>
 
 export type OperationResult = {
   readonly key: string
-  /** The key's new version; 0 after a delete. */
+  /** The version that was written or read; 0 after a delete, and for an absent key. */
   readonly version: number
+  /** For a get: the value before the transaction's writes; null if the key was absent. */
+  readonly value?: Buffer | null
   /** For an add: the counter's new value. */
   readonly sum?: number
-  /** For an add on a key that expires: the remaining TTL. Needs cluster version 4. */
+  /** For a get or add on a key that expires: the remaining TTL. Needs cluster version 4. */
   readonly ttlMs?: number
   /** For a delete: whether the key existed. */
   readonly existed?: boolean
@@ -38,8 +43,13 @@ export function checkOf(given: Check): Check {
 /** Validates an operation and returns its JSON form. `JSON.stringify` drops undefined members. */
 export function jsonOf(given: AtomicOperation): Json & { readonly key: string } {
   const operation = operationOfBatch(given)
+  if (operation.op === 'get') {
+    if (operation.consistency === 'stale')
+      throw new ArgumentError('a get in a transaction cannot be stale')
+    return { op: 'get', key: operation.key }
+  }
   if (!isTransactional(operation)) {
-    const allowed = OPERATION_NAMES.filter(op => isTransactional({ op }))
+    const allowed = OPERATION_NAMES.filter(op => op === 'get' || isTransactional({ op }))
     throw new ArgumentError(`op in a transaction must be ${quotedChoices(allowed)}`)
   }
   const { op, key } = operation
@@ -67,9 +77,11 @@ export function resultsIn(body: Buffer): readonly OperationResult[] | null {
   try {
     const { results } = JSON.parse(body.toString())
     if (!Array.isArray(results)) return null
-    return results.map(({ ttl, ...result }) =>
-      ttl === undefined ? result : { ...result, ttlMs: Math.round(ttl * 1000) },
-    )
+    return results.map(({ ttl, value, ...result }) => ({
+      ...result,
+      ...(value !== undefined && { value: decodeValue(value) }),
+      ...(ttl !== undefined && { ttlMs: Math.round(ttl * 1000) }),
+    }))
   } catch {
     return null // not a JSON object: the caller reports it
   }

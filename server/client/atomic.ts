@@ -17,6 +17,7 @@ import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
 import { keyBytes } from './operation.ts'
 import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from './problem.ts'
+import { type Prefetched, ReadSet } from './read-set.ts'
 import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 import { type Check, Transaction } from './transaction.ts'
@@ -26,7 +27,7 @@ export type { AtomicOperation, Check, OperationResult, Transaction }
 export type AtomicOptions = CallOptions & {
   /**
    * Return the result of each operation. The call then waits until every group has applied its
-   * writes.
+   * writes. A get implies this option.
    */
   readonly results?: boolean
 }
@@ -88,7 +89,7 @@ export async function commitAtomic(
 
 type AtomicRequest = {
   readonly checks: readonly Check[]
-  readonly ops: readonly { readonly key: string }[]
+  readonly ops: readonly { readonly key: string; readonly op?: unknown }[]
   readonly results?: boolean
 }
 
@@ -99,6 +100,8 @@ class Change {
   private readonly keys: readonly ByteString[]
   private readonly signal: AbortSignal | undefined
   private readonly wantsResults: boolean
+  /** False for gets without writes, whose failure never leaves an outcome open. */
+  private readonly mayWrite: boolean
   private numbers: Numbers
   private timeouts = 0
 
@@ -107,7 +110,9 @@ class Change {
     this.body = JSON.stringify(payload)
     this.keys = [...payload.checks, ...payload.ops].map(({ key }) => keyBytes(key))
     this.signal = signal
-    this.wantsResults = payload.results === true
+    const gets = payload.ops.filter(({ op }) => op === 'get').length
+    this.mayWrite = gets === 0 || gets < payload.ops.length
+    this.wantsResults = payload.results === true || gets > 0
     this.numbers = sources.numbering.take(1)
   }
 
@@ -138,7 +143,7 @@ class Change {
     const probeMs = router.silenceMsFirst * 2 ** this.timeouts
     const answer = await connections.exchange(target.base, request, { timeoutMs, probeMs, signal })
     if (answer.type === 'answer') return this.interpret(target, answer.status, answer.body, time)
-    const error = failure(answer, true, target.base)
+    const error = failure(answer, this.mayWrite, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
     if (answer.reason === 'timeout') this.timeouts += 1
     router.suspect(target)
@@ -149,7 +154,7 @@ class Change {
   private committed({ base }: Target, body: Buffer): Attempt<AtomicResult> {
     if (!this.wantsResults) return { type: 'done', value: { isDone: true } }
     const results = resultsIn(body)
-    if (results === null) return { type: 'failed', error: notUnderstood(base, 200, true) }
+    if (results === null) return { type: 'failed', error: notUnderstood(base, 200, this.mayWrite) }
     return { type: 'done', value: { isDone: true, results } }
   }
 
@@ -167,7 +172,7 @@ class Change {
     if (status === 412 && key !== null && version !== null) {
       return { type: 'done', value: { isDone: false, key, version } }
     }
-    const error = errorOf(problem, status, true)
+    const error = errorOf(problem, status, this.mayWrite)
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (problem.retryAfterMs !== undefined)
       return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
@@ -216,6 +221,13 @@ export async function transact<T>(
     reads.add(read)
     return read.finally(() => reads.delete(read))
   }
+  const readSet = new ReadSet(async keys => {
+    const result = await commit(
+      [],
+      keys.map(key => ({ op: 'get', key })),
+    )
+    return (result.isDone && result.results) || []
+  })
   const workInTime = async (transaction: Transaction): Promise<T> => {
     const done = await time.during(Promise.all([work(transaction)]))
     if (done !== null) return done[0]
@@ -226,9 +238,17 @@ export async function transact<T>(
   }
   try {
     for (let tries = 0; time.hasTime(); tries++) {
-      const transaction = new Transaction({ get })
-      const result = await attemptOnce(transaction, workInTime, commit)
+      const prefetched = await readSet.prefetch()
+      const transaction = new Transaction({
+        get: async key => (prefetched.has(key) ? (prefetched.get(key) ?? null) : get(key)),
+      })
+      const result = await attemptOnce(
+        transaction,
+        workInTime,
+        unlessPrefetched(commit, prefetched),
+      )
       if (result.isDone) return result.value
+      readSet.onConflict(transaction)
       const pauseMs = backoffMs(tries, BACKOFF_MS_MAX)
       if (performance.now() + pauseMs >= retryUntil) {
         const detail = `every attempt conflicted on ${JSON.stringify(result.key)}`
@@ -246,6 +266,14 @@ type Commit = (
   checks: readonly Check[],
   operations: readonly AtomicOperation[],
 ) => Promise<AtomicResult>
+
+/** Skips the commit of a run that wrote nothing, and read all its keys at one instant. */
+function unlessPrefetched(commit: Commit, prefetched: Prefetched): Commit {
+  return async (checks, operations) => {
+    const isConsistent = operations.length === 0 && checks.every(({ key }) => prefetched.has(key))
+    return isConsistent ? { isDone: true } : commit(checks, operations)
+  }
+}
 
 /** Runs `work` once and commits its writes. On a conflict, returns the check that failed. */
 async function attemptOnce<T>(

@@ -2,6 +2,7 @@
 // can assemble a page from all groups.
 
 import { isRecord } from '../base/json.ts'
+import { SNAPSHOT_KEYS_MAX } from '../base/limits.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
 import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
@@ -24,6 +25,11 @@ export type ListOptions = CallOptions & {
    * equal up to the delimiter. Needs cluster version 4.
    */
   readonly delimiter?: string
+  /**
+   * `snapshot` reads the whole range at one instant. It fails with `too-large` beyond 10,000 keys
+   * or 8 MiB, and needs cluster version 4. By default each key is read at its own moment.
+   */
+  readonly consistency?: 'linearizable' | 'snapshot'
   /** Only keys of this shard. */
   readonly shard?: number
   /** The maximum number of keys. */
@@ -77,6 +83,8 @@ const NODE_TIMEOUT_MS_MAX = 30_000
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
+const isConsistency = (value: unknown) =>
+  value === 'linearizable' || value === 'snapshot' ? null : "'linearizable' or 'snapshot'"
 const COUNT_OPTIONS = new Map([
   ...CALL_OPTIONS,
   ['prefix', isText],
@@ -87,6 +95,7 @@ const COUNT_OPTIONS = new Map([
   ['delimiter', isText],
   ['shard', isCount],
   ['values', isFlag],
+  ['consistency', isConsistency],
   ['skipLost', isFlag],
 ])
 const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
@@ -100,7 +109,7 @@ export async function* listKeys(
   const { values = false, timeoutMs = sources.timeoutMs, signal } = options
   let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
   while (left > 0) {
-    const limit = Math.min(left, PAGE_KEYS)
+    const limit = Math.min(left, options.consistency === 'snapshot' ? SNAPSHOT_KEYS_MAX : PAGE_KEYS)
     const path = pagePath({ ...selectionOf(options, after), limit, values })
     const page = await fetchPage(
       { path, shard: options.shard },
@@ -144,7 +153,8 @@ export async function countKeys(options: CountOptions, sources: ListSources): Pr
 function selectionOf(options: CountOptions, after: string): Parameters<typeof pagePath>[0] {
   const { prefix = '', from = '', to = '', shard = '', delimiter = '' } = options
   const { skipLost = false, reverse = false } = options
-  return { prefix, from, to, after, shard, delimiter, skipLost, reverse }
+  const consistency = options.consistency === 'snapshot' ? 'snapshot' : ''
+  return { prefix, from, to, after, shard, delimiter, skipLost, reverse, consistency }
 }
 
 /** The path and query of a page. Parameters that are '' are omitted. */
@@ -161,6 +171,7 @@ export function pagePath({
   readonly limit?: number
   readonly values?: boolean
   readonly count?: true
+  readonly consistency?: 'snapshot' | ''
   readonly reverse?: boolean
   readonly delimiter?: string
   readonly skipLost?: boolean
@@ -275,7 +286,7 @@ export function decodeKey(one: unknown): ListedKey | null {
   return one.isFolder === true ? { ...key, isFolder: true } : key
 }
 
-function decodeValue(value: unknown): Buffer | null {
+export function decodeValue(value: unknown): Buffer | null {
   if (typeof value === 'string') return Buffer.from(value, 'utf8')
   return isRecord(value) ? Buffer.from(String(value.base64), 'base64') : null
 }

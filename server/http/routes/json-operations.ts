@@ -3,7 +3,7 @@
 
 import * as z from 'zod'
 import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/limits.ts'
-import type { OperationName, TransactionalName } from '../../base/operations.ts'
+import type { TransactionalName, WriteName } from '../../base/operations.ts'
 import type { Condition, Expiry, Write } from '../../shardkv/kv/operation.ts'
 import type { Exchange } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
@@ -45,6 +45,7 @@ const compatible = z.superRefine<Options>((options, context) => {
   }
 })
 
+const GET = z.strictObject({ op: z.literal('get'), key })
 const PUT = z.strictObject({ op: z.literal('put'), key, value, ttl, keepTtl, ...conditions })
 const DELETE = z.strictObject({ op: z.literal('delete'), key, ...conditions })
 const TOUCH = z.strictObject({ op: z.literal('touch'), key, ttl: seconds, ...conditions })
@@ -58,19 +59,19 @@ const ADD = z.strictObject({
 
 export const VERSIONED_KEY = z.strictObject({ key, version })
 
-const { put: FIRST_ATOMIC, ...OTHER_ATOMIC } = {
+const ATOMIC_WRITES = {
   put: PUT,
   delete: DELETE,
   touch: TOUCH,
   add: ADD,
 } satisfies Record<TransactionalName, z.ZodObject>
 
-export const ATOMIC_OPERATION = z
-  .discriminatedUnion('op', [FIRST_ATOMIC, ...Object.values(OTHER_ATOMIC)])
-  .check(compatible)
+export const ATOMIC_OPERATION = z.discriminatedUnion('op', [
+  GET,
+  ...Object.values(ATOMIC_WRITES).map(write => write.check(compatible)),
+])
 
-const { get: GET, ...BATCH_WRITES } = {
-  get: z.strictObject({ op: z.literal('get'), key }),
+const BATCH_WRITES = {
   put: PUT.check(compatible),
   puthash: z
     .strictObject({ op: z.literal('puthash'), key, value, ...conditions })
@@ -81,7 +82,7 @@ const { get: GET, ...BATCH_WRITES } = {
     .check(compatible),
   touch: TOUCH.check(compatible),
   add: ADD.check(compatible),
-} satisfies Record<OperationName | 'cas', z.ZodObject>
+} satisfies Record<WriteName | 'cas', z.ZodObject>
 
 export const BATCH_OPERATION = z.discriminatedUnion('op', [GET, ...Object.values(BATCH_WRITES)])
 

@@ -107,7 +107,7 @@ async function readRange(
     : lostProblem(lost)
 }
 
-function lostProblem(shards: readonly number[]): Problem {
+export function lostProblem(shards: readonly number[]): Problem {
   const more = shards.length > LOST_NAMED_MAX ? ` and ${shards.length - LOST_NAMED_MAX} more` : ''
   const named = `${shards.length === 1 ? 'shard' : 'shards'} ${shards.slice(0, LOST_NAMED_MAX).join(', ')}`
   const remedy =

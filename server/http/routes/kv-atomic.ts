@@ -1,35 +1,26 @@
 // `POST /v1/atomic`: a transaction on several keys, which may be in different groups.
 
-import * as z from 'zod'
-import { assert } from '../../base/assert.ts'
-import { textOf } from '../../base/bytes.ts'
-import { ATOMIC_KEYS_MAX, BATCH_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
-import { isTransactional } from '../../base/operations.ts'
+import { BATCH_REQUEST_BYTES_MAX } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { decodeResults } from '../../shardkv/atomic/results.ts'
-import { bytesOf, type Item } from '../../shardkv/kv/operation.ts'
+import type { Item } from '../../shardkv/kv/operation.ts'
 import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { type Grant, keyProblem, roleProblem } from '../gate/auth.ts'
 import {
   assignId,
-  NO_CONDITION,
   type RoutingOptions,
   routingOf,
   sessionOf,
   TOO_MANY_WRITES,
 } from '../gate/headers.ts'
-import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
-import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { jsonHeadersProblem, readBody } from '../gate/json.ts'
+import { isProblem, type Problem } from '../gate/problem.ts'
 import { type Attempt, KEYLESS } from '../request-trace.ts'
 import { jsonResponse, type Route } from '../route.ts'
-import {
-  ATOMIC_OPERATION,
-  conditionFor,
-  singleKeyHeaderProblem,
-  VERSIONED_KEY,
-  writeOf,
-} from './json-operations.ts'
+import { type AtomicBody, atomicBodyOf, resultsJson } from './atomic-body.ts'
+import { isSnapshotRead, oversizedGetProblem, readAtOnce } from './atomic-gets.ts'
+import { singleKeyHeaderProblem } from './json-operations.ts'
 import { ATOMIC_DOC } from './kv-docs.ts'
 import {
   countRun,
@@ -39,29 +30,25 @@ import {
   replyProblem,
   withReplayHeader,
 } from './kv-replies.ts'
+import type { SnapshotReads } from './snapshot-reads.ts'
 
-export const ATOMIC_SCHEMA = z.strictObject({
-  checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
-  ops: z.array(ATOMIC_OPERATION).max(ATOMIC_KEYS_MAX).default([]),
-  results: z.boolean().optional().describe('return the new version, and sum, of each operation'),
-})
-
-export function atomicRoute(options: KvRoutesOptions): Route {
+export function atomicRoute(options: KvRoutesOptions, snapshots: SnapshotReads): Route {
   return {
     method: 'POST',
     path: '/v1/atomic',
     op: 'atomic',
-    // A reader may run a transaction that only checks. The handler requires `writer` for writes.
+    // A reader may run gets and checks. The handler requires `writer` for writes.
     role: 'reader',
     scope: 'key',
     isHot: true,
     doc: ATOMIC_DOC,
-    handle: exchange => handleAtomic(options, exchange),
+    handle: exchange => handleAtomic(options, snapshots, exchange),
   }
 }
 
 async function handleAtomic(
   options: KvRoutesOptions,
+  snapshots: SnapshotReads,
   exchange: Exchange,
 ): Promise<HttpResponse | Problem> {
   const routing = singleKeyHeaderProblem(exchange) ?? routingOf(exchange)
@@ -69,12 +56,15 @@ async function handleAtomic(
   const named = sessionOf(exchange)
   if (named !== null && isProblem(named)) return named
   const body =
-    jsonHeadersProblem(exchange) ?? (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, bodyOf))
+    jsonHeadersProblem(exchange) ??
+    (await readBody(exchange, BATCH_REQUEST_BYTES_MAX, atomicBodyOf))
   if (isProblem(body)) return body
   const { items } = body
   const { grant } = exchange
   const denied = grant === null ? null : grantProblem(grant, items)
   if (denied !== null) return denied
+  if (isSnapshotRead(items))
+    return withTrace(exchange, await readAtOnce(options, snapshots, { items, routing }))
   // Ignore a reader's id: checks are safe to repeat, and a reader must not use up a writer's ids.
   const given = grant?.role === 'reader' ? null : named
   const deadlineAt = performance.now() + routing.deadlineMs
@@ -91,6 +81,15 @@ async function handleAtomic(
     }
     return responseOf(options, exchange, { submitted, ...body, isDirect: routing.isDirect })
   }
+}
+
+/** Adds the trace headers of a transaction that was run as a snapshot read. */
+function withTrace(exchange: Exchange, response: HttpResponse | Problem): HttpResponse | Problem {
+  const outcome = isProblem(response) ? response.code : 'ok'
+  const headers = exchange.traced(outcome !== 'ok' && outcome !== 'condition-failed', () => {
+    return { op: 'atomic', outcome, ...KEYLESS, attempts: [], tries: 1 }
+  })
+  return { ...response, headers: [...response.headers, ...headers] }
 }
 
 function grantProblem(grant: Grant, items: readonly Item[]): Problem | null {
@@ -132,7 +131,7 @@ async function call(
 function responseOf(
   { describe }: KvRoutesOptions,
   exchange: Exchange,
-  of: Body & { readonly submitted: Submitted; readonly isDirect: boolean },
+  of: AtomicBody & { readonly submitted: Submitted; readonly isDirect: boolean },
 ): HttpResponse | Problem {
   const { reply, isDefinite, session: atomic, attempts, tries } = of.submitted
   const coordinator = (): KeyLocation => {
@@ -148,70 +147,14 @@ function responseOf(
   })
   const headers = withReplayHeader(exchange, reply?.isReplayed, trace)
   if (reply?.type === 'ok') {
-    const results = of.wantsResults ? { results: resultsOf(of.items, reply.value) } : {}
+    const results = of.wantsResults
+      ? { results: resultsJson(of.items, decodeResults(reply.value)) }
+      : {}
     return jsonResponse({ outcome: 'applied', slot: reply.slot, ...results }, headers)
   }
   const location = coordinator()
-  const found = replyProblem(reply, isDefinite, { isRead: false, location, isDirect: of.isDirect })
+  const found =
+    oversizedGetProblem(of.items, reply) ??
+    replyProblem(reply, isDefinite, { isRead: false, location, isDirect: of.isDirect })
   return { ...found, headers: [...found.headers, ...headers] }
-}
-
-/** Returns the result of each item that writes, in the order of the body's `ops`. */
-function resultsOf(items: readonly Item[], encoded: Uint8Array): readonly object[] {
-  const results = new Map(decodeResults(encoded).map(result => [result.index, result]))
-  return items
-    .filter(({ write }) => write !== null)
-    .map((item, index) => {
-      const result = results.get(index)
-      assert(result !== undefined, 'a committed transaction has every result that it requested')
-      const { version, sum, ttlMs } = result
-      const key = textOf(item.key)
-      if (item.write?.op === 'delete') return { key, version: 0, existed: version > 0 }
-      if (item.write?.op !== 'add') return { key, version }
-      const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
-      return { key, version, sum: Number(Buffer.from(sum).toString()), ...ttl }
-    })
-}
-
-type Body = { readonly items: readonly Item[]; readonly wantsResults: boolean }
-
-function bodyOf(bytes: Buffer): Body | Problem {
-  const found = decodeJson(bytes, ATOMIC_SCHEMA)
-  if ('type' in found) return found
-  const items = itemsOf(found)
-  if (isProblem(items)) return items
-  if (found.results !== true) return { items, wantsResults: false }
-  const indexed = items.map((item, resultIndex) =>
-    item.write === null ? item : { ...item, resultIndex },
-  )
-  return { items: indexed, wantsResults: true }
-}
-
-/** Merges ops and checks into one item per key. The items of `ops` come first, in order. */
-function itemsOf(found: z.output<typeof ATOMIC_SCHEMA>): readonly Item[] | Problem {
-  const items = new Map<string, Item>()
-  for (const op of found.ops) {
-    const key = Buffer.from(op.key, 'utf8').toString('latin1')
-    const write = writeOf(op)
-    if (items.has(key)) return problem('bad-request', 'a key appears twice in ops')
-    assert(isTransactional(write), 'the schema admits only the operations of transactions')
-    items.set(key, { key, condition: conditionFor(op), write })
-  }
-  const checked = new Set<string>()
-  for (const check of found.checks) {
-    const key = Buffer.from(check.key, 'utf8').toString('latin1')
-    const { condition = NO_CONDITION, write = null } = items.get(key) ?? {}
-    if (checked.has(key) || condition !== NO_CONDITION) {
-      return problem('bad-request', 'a key appears twice with a version')
-    }
-    checked.add(key)
-    items.set(key, { key, condition: conditionFor(check), write })
-  }
-  for (const { write } of items.values()) {
-    if (write === null || bytesOf(write).length <= VALUE_BYTES_MAX) continue
-    return problem('too-large', `a value exceeds ${VALUE_BYTES_MAX} bytes`)
-  }
-  if (items.size === 0) return problem('bad-request', 'there is nothing to check or to change')
-  if (items.size <= ATOMIC_KEYS_MAX) return [...items.values()]
-  return problem('too-large', `a transaction is limited to ${ATOMIC_KEYS_MAX} keys`)
 }

@@ -7,6 +7,8 @@ import {
   CLIENT_OUTSTANDING_MAX,
   DELETE_KEYS_MAX,
   LIST_KEYS_MAX,
+  SNAPSHOT_BYTES_MAX,
+  SNAPSHOT_KEYS_MAX,
 } from '../../base/limits.ts'
 import { OPERATION_NAMES, OPERATIONS } from '../../base/operations.ts'
 import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/wire/batch-form.ts'
@@ -165,7 +167,16 @@ export const LIST_DOC: OperationDoc = {
     {
       name: 'limit',
       in: 'query',
-      schema: { type: 'integer', minimum: 1, maximum: LIST_KEYS_MAX, default: 100 },
+      description: `default 100, at most ${LIST_KEYS_MAX}; a snapshot returns all its keys by default`,
+      schema: { type: 'integer', minimum: 1, maximum: SNAPSHOT_KEYS_MAX },
+    },
+    {
+      name: 'consistency',
+      in: 'query',
+      description:
+        'snapshot reads the whole range at one instant, and needs cluster version 4. A range of more than ' +
+        `${SNAPSHOT_KEYS_MAX} keys or ${SNAPSHOT_BYTES_MAX >> 20} MiB causes 413 too-large`,
+      schema: { type: 'string', enum: ['linearizable', 'snapshot'] },
     },
     {
       name: 'values',
@@ -188,6 +199,7 @@ export const LIST_DOC: OperationDoc = {
       description: 'a page, a count, or a stream of lines',
       content: { ...jsonOfEither('Keys', 'Count').content, [LINES_TYPE]: { schema: STRING } },
     },
+    413: { description: 'too-large: the range exceeds a snapshot; use a backup' },
   },
 }
 
@@ -286,6 +298,8 @@ export const ATOMIC_DOC: OperationDoc = {
     'If every check and condition holds (version 0: the key is absent), all ops are applied atomically; ' +
     'otherwise none is. A touch needs its key to exist, and cluster version 4. ' +
     'A retry with the same Idempotency-Key is applied once and gets the same response. ' +
+    'A get returns its key as it was before the writes, and needs cluster version 4. Gets without writes ' +
+    'are read at one instant without locks, and anew on a retry. ' +
     `results: true returns new versions and sums, and needs cluster version 3. ${BODY_LIMIT}`,
   parameters: [...NUMBERING, ...ROUTING],
   requestBody: {

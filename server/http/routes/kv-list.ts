@@ -2,7 +2,7 @@
 // is one page, a stream of all keys as JSON lines, or a count.
 
 import { textOf } from '../../base/bytes.ts'
-import { LIST_KEYS_MAX } from '../../base/limits.ts'
+import { LIST_KEYS_MAX, SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
 import { isFolder, listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -16,6 +16,7 @@ import { shownValue } from './kv-batch.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
+import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** Reads the first page of a range. Each page gets the request's full timeout. */
 type Pages = (range: PageRequest) => Promise<Page | Problem>
@@ -26,7 +27,7 @@ const DEFAULT_LIMIT = 100
 const ACCEPTS_LINES = /\bapplication\/(?:x-ndjson|ndjson|jsonl)\b/i
 const LINES_HEADERS = [...contentHeaders(LINES_TYPE), 'X-Accel-Buffering', 'no']
 
-export function listRoute(options: KvRoutesOptions): Route {
+export function listRoute(options: KvRoutesOptions, snapshots: SnapshotReads): Route {
   const streams = { open: 0 }
   return {
     method: 'GET',
@@ -36,10 +37,11 @@ export function listRoute(options: KvRoutesOptions): Route {
     scope: 'key',
     query: [
       ...['prefix', 'from', 'to', 'after', 'shard'],
-      ...['limit', 'values', 'count', 'skipLost', 'reverse', 'delimiter'],
+      ...['limit', 'values', 'count', 'skipLost', 'reverse', 'delimiter', 'consistency'],
     ],
     doc: LIST_DOC,
-    handle: exchange => handleList(forToken(options, exchange.grant?.name), streams, exchange),
+    handle: exchange =>
+      handleList(forToken(options, exchange.grant?.name), { streams, snapshots }, exchange),
   }
 }
 
@@ -53,7 +55,7 @@ function forToken(options: KvRoutesOptions, tokenName: string | undefined): KvRo
 
 async function handleList(
   options: KvRoutesOptions,
-  streams: Streams,
+  { streams, snapshots }: { readonly streams: Streams; readonly snapshots: SnapshotReads },
   exchange: Exchange,
 ): Promise<HttpResponse | Problem> {
   const routing = routingOf(exchange)
@@ -68,10 +70,16 @@ async function handleList(
   const request = pageRequestOf(exchange, isLines ? LIST_KEYS_MAX : DEFAULT_LIMIT)
   if (isProblem(request)) return request
   const { deadlineMs } = routing
-  const pages: Pages = range => readPage(options, range, performance.now() + deadlineMs)
+  const isSnapshot = exchange.query.get('consistency') === 'snapshot'
+  const pages: Pages = range =>
+    isSnapshot
+      ? snapshots.page(range, routing)
+      : readPage(options, range, performance.now() + deadlineMs)
   let response: HttpResponse | Problem
   if (exchange.query.get('count') === 'true')
-    response = await countKeys(options, request, deadlineMs)
+    response = isSnapshot
+      ? await countAtOnce(pages, request)
+      : await countKeys(options, request, deadlineMs)
   else if (isLines && exchange.method === 'GET') response = await asLines(pages, request, streams)
   else response = await asPage(pages, request)
   const outcome = isProblem(response) ? response.code : 'ok'
@@ -129,6 +137,11 @@ function entryJson(entry: ListedEntry, { hasValues }: PageRequest): object {
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
   const fields = { key: textOf(key), version, ...ttl }
   return hasValues ? { ...fields, value: shownValue(value) } : fields
+}
+
+async function countAtOnce(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {
+  const page = await pages({ ...request, limit: SNAPSHOT_KEYS_MAX, hasValues: false })
+  return isProblem(page) ? page : jsonResponse({ count: page.entries.length, next: null })
 }
 
 /** Counts keys until half the deadline has passed. The client continues after `next`. */

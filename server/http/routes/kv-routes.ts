@@ -35,15 +35,17 @@ import { restoreRoute } from './kv-restore.ts'
 import { WaitingReads } from './kv-wait.ts'
 import { Watches, watchRoutes } from './kv-watch.ts'
 import { bodyBytesOf, expiryOf, writeOf } from './single-write.ts'
+import { SnapshotReads } from './snapshot-reads.ts'
 
 export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
+  const snapshots = new SnapshotReads(options)
   const watches = new Watches(options)
   const waitingReads = new WaitingReads(options, watches)
   return [
     ...OPERATION_NAMES.flatMap(op => routesOf(options, op, waitingReads)),
-    atomicRoute(options),
+    atomicRoute(options, snapshots),
     batchRoute(options),
-    listRoute(options),
+    listRoute(options, snapshots),
     deletePrefixRoute(options),
     restoreRoute(options),
     ...watchRoutes(watches),

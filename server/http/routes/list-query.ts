@@ -1,6 +1,6 @@
 // Reads the query of `/v1/keys`, and confines it to the prefix of the caller's token.
 
-import { LIST_KEYS_MAX } from '../../base/limits.ts'
+import { LIST_KEYS_MAX, SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
 import { listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
@@ -22,9 +22,14 @@ export function pageRequestOf(
     const checked = key === '' ? key : checkedKey(key)
     if (typeof checked !== 'string') return problem('bad-request', `${name}: ${checked.detail}`)
   }
-  const limit = Number(query.get('limit') ?? usualLimit)
-  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_KEYS_MAX) {
-    return problem('bad-request', `limit must be 1 to ${LIST_KEYS_MAX}`)
+  const consistency = query.get('consistency') ?? 'linearizable'
+  const isSnapshot = consistency === 'snapshot'
+  if (!isSnapshot && consistency !== 'linearizable')
+    return problem('bad-request', 'consistency must be linearizable or snapshot')
+  const limitMax = isSnapshot ? SNAPSHOT_KEYS_MAX : LIST_KEYS_MAX
+  const limit = Number(query.get('limit') ?? (isSnapshot ? limitMax : usualLimit))
+  if (!Number.isInteger(limit) || limit < 1 || limit > limitMax) {
+    return problem('bad-request', `limit must be 1 to ${limitMax}`)
   }
   for (const name of ['values', 'count', 'skipLost', 'reverse']) {
     if (/^(true|false)$/.test(query.get(name) ?? 'false')) continue

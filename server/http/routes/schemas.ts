@@ -2,7 +2,7 @@
 // validators.
 
 import * as z from 'zod'
-import { ATOMIC_SCHEMA } from './kv-atomic.ts'
+import { ATOMIC_SCHEMA } from './atomic-body.ts'
 import { BATCH_SCHEMA } from './kv-batch.ts'
 import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
 import { FINISH_SCHEMA } from './upgrade-routes.ts'
@@ -93,12 +93,16 @@ const RESULT = {
 const OPERATION_RESULT = object(
   {
     key: text,
-    version: { ...natural, description: 'the new version; 0 after a delete' },
+    version: { ...natural, description: 'the version written or read; 0: deleted or absent' },
+    value: {
+      description: 'of a get: base64 if not UTF-8, null if the key is absent',
+      oneOf: [text, object({ base64: text }), { type: 'null' }],
+    },
     sum: { type: 'integer', description: 'of an add' },
     ttl: RESULT.ttl,
     existed: { type: 'boolean', description: 'of a delete' },
   },
-  ['sum', 'ttl', 'existed'],
+  ['value', 'sum', 'ttl', 'existed'],
 )
 
 const DEFRAG = object(
@@ -231,7 +235,7 @@ export const SHARDKV_SCHEMAS = {
       results: {
         type: 'array',
         items: OPERATION_RESULT,
-        description: 'if requested; in the order of ops',
+        description: 'if requested, or if there is a get; in the order of ops',
       },
     },
     ['results'],

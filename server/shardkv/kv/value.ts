@@ -124,7 +124,7 @@ function countAll(fresh: ShardCounts, { shard, transaction }: WriteTarget): void
 /** An operation, and the location of its operand. */
 type WriteContent = Pick<LoggedWrite, 'op' | 'source' | 'start' | 'end' | 'keepsTtl'>
 
-export function isMet(condition: Condition, current: Versioned | null): boolean {
+export function isMet(condition: Condition, current: Pick<Versioned, 'version'> | null): boolean {
   switch (condition.type) {
     case 'none':
       return true
