@@ -8,7 +8,7 @@ import { escaped } from '../../server/process/log.ts'
 import { decodeBase64 } from './import-fields.ts'
 import { decoderFor } from './import-text.ts'
 import { parseJson, refuseRepeatedMembers } from './json-source.ts'
-import { readInput } from './keys.ts'
+import { jsonValue, readInput } from './keys.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 
 /** An operation in JSON form. Only the extra fields are checked here; the Clerk checks the rest. */
@@ -50,11 +50,21 @@ export async function atomic(
 }
 
 /** A result as the HTTP API has it, with the TTL in seconds. */
-function resultJson({ ttlMs, ...result }: OperationResult): object {
-  return ttlMs === undefined ? result : { ...result, ttl: ttlMs / 1000 }
+function resultJson({ ttlMs, value, ...result }: OperationResult): object {
+  const json = { ...result, value: value && shownValue(value) }
+  return ttlMs === undefined ? json : { ...json, ttl: ttlMs / 1000 }
 }
 
-function resultLine({ key, version, sum, existed }: OperationResult): string {
+function shownValue(value: Buffer): string | { base64: string } {
+  const json = jsonValue(value)
+  return 'value' in json ? json.value : json
+}
+
+function resultLine({ key, version, sum, existed, value }: OperationResult): string {
+  if (value === null) return `${escaped(key)}: absent`
+  if (value !== undefined) {
+    return escaped(`${key}: version ${version}, value ${JSON.stringify(shownValue(value))}`)
+  }
   if (existed !== undefined) return `${escaped(key)}: ${existed ? 'deleted' : 'was absent'}`
   return `${escaped(key)}: version ${version}${sum === undefined ? '' : `, sum ${sum}`}`
 }

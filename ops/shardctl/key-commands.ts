@@ -87,6 +87,8 @@ function addCoordinationCommands(program: Command, run: Run): void {
     .action(run((session, name: string) => lockInfo(session, name)))
 }
 
+const SNAPSHOT_HELP = 'read all keys at one instant; up to 10,000 keys and 8 MiB'
+
 function addListCommands(program: Command, run: Run): void {
   withRange(program.command('list [prefix]'))
     .description('list keys in byte order, optionally by prefix')
@@ -94,6 +96,7 @@ function addListCommands(program: Command, run: Run): void {
     .option('--delimiter <text>', 'list keys that contain this text after the prefix as folders')
     .option('--limit <n>', 'print at most this many keys and folders')
     .option('--count', 'print only the number of keys')
+    .option('--snapshot', SNAPSHOT_HELP)
     .action(
       run((session, prefix: string | undefined, flags: lists.ListFlags) =>
         lists.list(session, prefix, flags),
@@ -110,6 +113,7 @@ function addListCommands(program: Command, run: Run): void {
 
   withRange(program.command('export [prefix]'))
     .description('export keys and values as JSON lines')
+    .option('--snapshot', SNAPSHOT_HELP)
     .option('--dir <path>', 'read a stopped or quarantined data directory instead of the cluster')
     .action(
       run(

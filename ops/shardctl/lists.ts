@@ -1,6 +1,6 @@
 // shardctl's commands that read many keys: list and export.
 
-import type { ListedKey } from '../../server/client/clerk.ts'
+import type { ListedKey, ListOptions } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
 import { reserveOutput, syncOutput, writeOutput } from '../../server/process/standard-output.ts'
 import { jsonValue } from './keys.ts'
@@ -11,6 +11,7 @@ export type RangeFlags = {
   readonly from?: string
   readonly to?: string
   readonly skipLost?: boolean
+  readonly snapshot?: boolean
 }
 
 export type ListFlags = RangeFlags & {
@@ -28,7 +29,7 @@ export async function list(
   prefix: string | undefined,
   { count: isCounted, limit, ...range }: ListFlags,
 ): Promise<number> {
-  const options = { prefix: prefix ?? '', ...range }
+  const options = optionsOf(prefix, range)
   if (isCounted === true) {
     if (limit !== undefined) throw new UsageError('--count and --limit exclude each other')
     const count = await session.clerk.count(options)
@@ -53,8 +54,12 @@ export async function exportKeys(
   prefix: string | undefined,
   range: RangeFlags,
 ): Promise<number> {
-  await printExport(session.clerk.list({ prefix: prefix ?? '', ...range, values: true }))
+  await printExport(session.clerk.list({ ...optionsOf(prefix, range), values: true }))
   return CODE.ok
+}
+
+function optionsOf(prefix: string | undefined, { snapshot, ...range }: RangeFlags): ListOptions {
+  return { prefix: prefix ?? '', ...range, ...(snapshot && { consistency: 'snapshot' }) }
 }
 
 export type ExportedKey = Pick<ListedKey, 'key' | 'value' | 'ttlMs'>
