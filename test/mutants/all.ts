@@ -50,6 +50,7 @@ import { SHARD_MUTANTS } from './shards.ts'
 import { SHELL_MUTANTS } from './shell-and-storage.ts'
 import { SIMULATION_MUTANTS } from './simulation.ts'
 import { SLOW_DISK_MUTANTS } from './slow-disks.ts'
+import { SNAPSHOT_READ_MUTANTS } from './snapshot-reads.ts'
 import { SOCKET_MUTANTS } from './sockets.ts'
 import { STORE_MUTANTS } from './store.ts'
 import { STORE_COPY_MUTANTS } from './store-copy.ts'
@@ -103,6 +104,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...OUTCOME_MUTANTS,
   ...OUTPUT_MUTANTS,
   ...PLAIN_MUTANTS,
+  ...SNAPSHOT_READ_MUTANTS,
   ...SOCKET_MUTANTS,
   ...TLS_MUTANTS,
   ...ACCESS_MUTANTS,

@@ -1,6 +1,7 @@
 // A client that reads some keys in several shards, and changes some of them if none has changed meanwhile. What all
 // editors have read, listed, counted and written must fit one order (test/lab/history/transactions.ts).
 
+import { decodeResults } from '../../server/shardkv/atomic/results.ts'
 import type { Item } from '../../server/shardkv/kv/operation.ts'
 import type { ScanRecord } from '../lab/history/scans.ts'
 import type { TransactionRecord } from '../lab/history/transactions.ts'
@@ -58,6 +59,7 @@ export class Editor {
     if (random.chance(0.15) && this.keys.length < KEYS_MAX) return this.create(keys, scan)
     if (random.chance(0.15)) return this.put(keys[0] ?? '', goOn)
     if (random.chance(0.15)) return this.change([], keys, goOn)
+    if (random.chance(0.15)) return this.swap(keys, goOn)
     this.read(keys, [], reads => {
       const written = keys.filter(() => random.chance(0.6))
       this.change(reads, written, random.chance(0.4) ? scan : goOn)
@@ -151,6 +153,26 @@ export class Editor {
       world.count(`editor: ${outcome}`)
       note({ outcome, reads, writes })
       done(ended)
+    })
+  }
+
+  /** One transaction that gets all the keys, and writes the first. */
+  private swap(keys: readonly string[], done: () => void): void {
+    const { clerk, world } = this.options
+    const writes = [{ key: keys[0], version: null, value: this.value() }]
+    const items = keys.map((key, index) => ({
+      ...itemOf(key, [], writes),
+      get: { index, bytesMax: 100 },
+    }))
+    const note = this.begin()
+    clerk.change(items, ended => {
+      const results = ended?.type === 'ok' ? decodeResults(ended.value) : []
+      const reads = results.map(({ index, version, sum }) => {
+        return { key: keys[index], version, value: version === 0 ? null : `${Buffer.from(sum)}` }
+      })
+      world.count('editor: gets beside a write', reads.length)
+      note({ outcome: outcomeOf(ended), reads, writes })
+      done()
     })
   }
 

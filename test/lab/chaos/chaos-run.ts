@@ -6,7 +6,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Random } from '../history/random.ts'
 import { findAnomalyWithScans } from '../history/scans.ts'
-import { audit, keepAccounts } from './accounts.ts'
+import {
+  findMalformedSnapshot,
+  type SnapshotRecord,
+  withSnapshotGets,
+  withSnapshots,
+} from '../history/snapshots.ts'
+import { ACCOUNTS, audit, keepAccounts } from './accounts.ts'
 import { Arena } from './arena.ts'
 import { finalAudit } from './audit.ts'
 import { Backups } from './backups.ts'
@@ -19,6 +25,7 @@ import { ImpatientClients } from './impatient-clients.ts'
 import type { Room } from './isolation.ts'
 import { countMoves, moveShards } from './moves.ts'
 import { isGood, type RunResult } from './results.ts'
+import { takeSnapshots } from './snapshots.ts'
 import { compareReplicas, judgeHistory, readBack, settle } from './verdict.ts'
 import { Workload } from './workload.ts'
 
@@ -71,6 +78,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const editors = new Editors(cluster, seed)
   const impatient = new ImpatientClients(cluster, new Random(seed, 'impatient'))
   const backups = options.hasBackups ? new Backups(cluster, seed) : null
+  const snapshots: SnapshotRecord[] = []
   let failure: unknown = null
   const fail = (error: unknown): void => {
     failure ??= error
@@ -84,6 +92,12 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const [audits] = await Promise.all([
     keepAccounts(cluster.clerk(ACCOUNTS_MS), new Random(seed, 'accounts'), isOver).catch(fail),
     breakThings(arena, fault, isOver).catch(fail),
+    takeSnapshots(
+      cluster.clerk(ACCOUNTS_MS),
+      new Random(seed, 'snapshots'),
+      snapshots,
+      isOver,
+    ).catch(fail),
     impatient.run(isOver).catch(fail),
     backups?.run(isOver).catch(fail),
     moving.catch(fail),
@@ -102,6 +116,7 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   const checked = {
     transactions,
     scans: editors.scans.length,
+    snapshots: snapshots.length,
     audits: audits ?? 0,
     watched: editors.watched,
     ...(audited && { auditChecks: audited.checks }),
@@ -117,16 +132,19 @@ async function runOn(cluster: ChaosCluster, options: RunOptions): Promise<RunRes
   if (failure === null && cluster.endings.length > 0) failure = unexpected(cluster)
   if (fault.isUnfelt === true && workload.failed > 0) fail(`${workload.failed} requests failed`)
   if (failure !== null) return { ...base, verdict: 'broken', detail: String(failure) }
-  const anomaly = findAnomalyWithScans(editors.history, editors.scans)
+  const anomaly =
+    findAnomalyWithScans(withSnapshots(editors.history, snapshots), editors.scans) ??
+    findMalformedSnapshot(snapshots, { keys: ACCOUNTS, sum: 0 })
   if (anomaly !== null) return { ...base, verdict: 'illegal', detail: `transactions: ${anomaly}` }
-  const verdict = judgeHistory(workload.history)
+  const operations = withSnapshotGets(workload.history, snapshots)
+  const verdict = judgeHistory(operations)
   if (verdict.type === 'linearizable') {
     const torn = backups?.findAnomaly(workload.history, editors.history) ?? null
     if (torn !== null) return { ...base, verdict: 'illegal', detail: `backups: ${torn}` }
     return { ...base, verdict: 'linearizable' }
   }
   const file = join(tmpdir(), `chaos-history-${fault.name}-${seed}.json`)
-  writeFileSync(file, JSON.stringify(workload.history))
+  writeFileSync(file, JSON.stringify(operations))
   return { ...base, verdict: verdict.type, detail: `${verdict.key}: ${verdict.detail}; ${file}` }
 }
 

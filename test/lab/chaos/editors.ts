@@ -11,7 +11,7 @@ import { Watcher } from './watcher.ts'
 
 const EDITORS = 2
 const PREFIX = 'edited-'
-const KEYS = Array.from({ length: 6 }, (_, index) => PREFIX + index)
+export const KEYS = Array.from({ length: 6 }, (_, index) => PREFIX + index)
 const AT_ONCE_MAX = 3
 const REST_MS = 40
 const TIMEOUT_MS = 12_000

@@ -31,6 +31,8 @@ export type RunResult = {
   readonly auditChecks?: AuditReport['checks']
   /** Lists and counts that were checked. */
   readonly scans?: number
+  /** Snapshot reads that were checked, each as one read of its whole range. */
+  readonly snapshots?: number
   /** Rounds of the fault, processes killed, configurations, shards that changed their group. */
   readonly faults: number
   readonly kills: number
@@ -67,7 +69,7 @@ export function lineOf(result: RunResult): string {
   const { longestGapMs, fullServiceMs, detail, transactions = 0 } = result
   const backups = result.backups === undefined ? '' : `, ${result.backups} backups`
   const did = `${faults} faults, ${kills} kills, ${moves} moves${backups}`
-  const clients = `${operations} operations (${open} open), ${transactions} transactions`
+  const clients = `${operations} operations (${open} open), ${transactions} transactions, ${result.snapshots ?? 0} snapshot reads checked`
   const waits = `no answer for ${longestGapMs} ms at most, all served ${fullServiceMs} ms after`
   const words = `${fault}, seed ${seed}, ${seconds} s: ${clients}, ${result.notApplied ?? 0} writes not applied, ${did}, ${waits}: ${verdict}`
   const audit = result.auditChecks === undefined ? '' : `\n  ${auditText(result.auditChecks)}`
@@ -80,6 +82,7 @@ const SUMMED = [
   'open',
   'failed',
   'scans',
+  'snapshots',
   'backups',
   'audits',
   'watched',
