@@ -113,7 +113,7 @@ test('shardctl says what was done, and what kept it from happening', async () =>
   assert.equal([first.code, first.out.toString()], [0, 'done\n'], first.err)
   assert.equal([again.code, again.out.toString()], [1, 'nothing was changed: one has version 1\n'])
   assert.is((await shardctl('no json')).code, 2)
-  assert.is((await shardctl({ ops: [{ op: 'get', key: 'one' }] })).code, 2)
+  assert.is((await shardctl({ ops: [{ op: 'puthash', key: 'one', value: '' }] })).code, 2)
 })
 
 test('shardctl takes a change as HTTP does, also from a file that an editor has saved', async () => {

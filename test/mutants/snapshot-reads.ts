@@ -91,6 +91,13 @@ export const SNAPSHOT_READ_MUTANTS: readonly Mutant[] = [
     by: { file: READER, test: 'ceaseless expiry' },
   },
   {
+    name: 'snapshot-read-starved-by-overflow',
+    file: 'server/shardkv/snapshot/reader.ts',
+    find: 'this.restarts += 1',
+    replace: 'this.restarts += 0',
+    by: { file: READER, test: 'overflow a view' },
+  },
+  {
     name: 'snapshot-read-pauses-other-keys',
     file: 'server/shardkv/snapshot/write-pauses.ts',
     find: ' && keys.has(one.key)',

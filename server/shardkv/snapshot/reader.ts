@@ -70,6 +70,8 @@ const ROUND_MS = 500
 const ROUND_MS_MAX = 2_000
 /** The longest delay between rounds while a shard moves or a commit finishes. */
 const RETRY_MS_MAX = 50
+/** A move restarts two copies. More restarts suggest that writers keep overflowing a view. */
+const RESTARTS_MAX = 2
 const CLOSE_MS = 1_000
 /** Copies from different moments may add up to more than the selection ever held at one. */
 const SIZE_SLACK = 1.25
@@ -88,6 +90,7 @@ export class SnapshotReader {
   private round: { readonly startedAt: number; readonly copies: GroupCopy[] } | null = null
   private roundMs = ROUND_MS
   private retryMs = 0
+  private restarts = 0
   /** A round has left a shard uncovered, so its owner may not be the group that serves it. */
   private isSearching = false
   /** A group's rejection in the running round, which is final if the read needs that group. */
@@ -154,6 +157,7 @@ export class SnapshotReader {
     const copy = restart === null ? this.copies.get(gid) : new GroupCopy(restart, report)
     assert(copy !== undefined, "a group's first report is a restart")
     if (restart === null) copy.update(report)
+    else if (this.copies.has(gid)) this.restarts += 1
     this.copies.set(gid, copy)
     if (!this.port.reserve(sumOf([...this.copies.values()], ({ bytes }) => bytes))) {
       this.finish({ type: 'refused', reply: { type: 'overloaded' } })
@@ -179,13 +183,18 @@ export class SnapshotReader {
     const uncovered = this.uncovered(copies)
     if (uncovered.length > 0) return this.search(uncovered)
     this.failure = { type: 'timeout', shard: null }
+    const nowMs = this.port.nowMs()
+    const time = { nowMs, roundMs: nowMs - startedAt }
+    if (this.restarts > RESTARTS_MAX) {
+      this.restarts = 0
+      this.schedule.onDisturbed([], time)
+    }
     if (!copies.every(({ isComplete }) => isComplete)) return this.beginRound()
     const blockers = committedLocks(copies)
     const isAtRest = copies.length === 1 || copies.every(({ isUnchanged }) => isUnchanged)
     if (isAtRest && blockers.length === 0) return this.finish(this.outcomeOf(copies))
-    if (copies.some(({ hasWriters }) => hasWriters)) {
-      const nowMs = this.port.nowMs()
-      this.schedule.onDisturbed(blockers, { nowMs, roundMs: nowMs - startedAt })
+    if (blockers.length > 0 || copies.some(({ hasWriters }) => hasWriters)) {
+      this.schedule.onDisturbed(blockers, time)
     }
     if (blockers.length > 0) this.failure = { type: 'refused', reply: { type: 'keyHeld' } }
     this.retry()

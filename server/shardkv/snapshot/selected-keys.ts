@@ -17,6 +17,8 @@ const NO_VALUE = new Uint8Array(0)
 /** A page is bounded in keys and range scans, because the leader does nothing else meanwhile. */
 const PAGE_KEYS = 2_500
 const PAGE_RANGES = 32
+/** What a value counts against a page if it is loaded from the store, but not sent. */
+const UNSENT_WEIGHT = 1 / 32
 
 export class SelectedKeys {
   private readonly selection: Selection
@@ -54,8 +56,9 @@ export class SelectedKeys {
         return { entries, next: [this.shardOf(key), key] }
       }
       count += 1
-      bytes += key.length + stored.length
-      if (this.has(key)) entries.push(this.entryOf(key, stored, context))
+      const entry = this.entryOf(key, stored, context)
+      bytes += key.length + Math.max(entry.value.length, stored.length * UNSENT_WEIGHT)
+      if (this.has(key)) entries.push(entry)
     }
   }
 

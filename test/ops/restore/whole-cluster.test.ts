@@ -58,6 +58,17 @@ test('every kind of request is refused until the restore is finished', async () 
     { type: 'writes', ...session, writes: [{ ...item, number: 1 }] },
     { type: 'atomic', session, items: [item] },
     { type: 'changes', gid: 1, after: [], isPatient: false },
+    {
+      type: 'snapshot',
+      gid: 1,
+      reader: 'r',
+      step: {
+        op: 'poll',
+        selection: { type: 'keys', keys: [['d', true]] },
+        after: null,
+        pauseMs: 0,
+      },
+    },
   ]) {
     assert.equal(rig.ask(1, request).type, 'restoring', request.type)
   }

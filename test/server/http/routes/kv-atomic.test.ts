@@ -58,7 +58,7 @@ test('an invalid transaction is refused with the reason', async () => {
     [{ ops: [put, put] }, /a key appears twice in ops/],
     [{ ops: [{ ...put, version: 1 }], checks: [{ key: 'a', version: 2 }] }, /twice with a version/],
     [{ checks: [1, 2].map(version => ({ key: 'a', version })) }, /twice with a version/],
-    [{ ops: [{ op: 'get', key: 'a' }] }, /op/],
+    [{ ops: [{ op: 'puthash', key: 'a', value: '' }] }, /op/],
     [{ ops: [{ ...put, key: '' }] }, /empty/],
     [{ checks: [{ key: 'a' }] }, /version/],
   ]

@@ -169,6 +169,18 @@ test('a read-only transact ends with its second run, though every run is overtak
   assert.equal([runs, sumOf(values)], [2, 0])
 })
 
+test('a transact that is too large for a snapshot still validates its reads', async () => {
+  const keys = keysOf('w/', 8)
+  for (const key of keys) await clerk.put(key, Buffer.alloc(MIB))
+  let runs = 0
+  const flag = await clerk.transact(async t => {
+    const [value] = await Promise.all(['w/flag', ...keys].map(key => t.get(key)))
+    if (++runs === 1) await clerk.put('w/flag', 'set')
+    return String(value)
+  })
+  assert.equal([runs, flag], [2, 'set'])
+})
+
 test('a run that reads beyond its snapshot is validated', async () => {
   const keys = keysOf('u/', 3)
   let runs = 0

@@ -223,6 +223,24 @@ test('ceaseless puts do not starve a read, and only those of its keys wait', () 
     assert.ok(outside.longestMs < 15, `${outside.longestMs} ms`)
   }))
 
+test('writers that overflow a view in every round do not starve the read', () =>
+  play(async ({ scenario, cluster, tasks, home, a, client, read }) => {
+    const keys = Array.from({ length: 1_000 }, (_, n) => (a + n).padEnd(1_000, '-'))
+    const rewrite = () => scenario.transact(Object.fromEntries(keys.map(key => [key, put('1')])))
+    let writing = null
+    client.intercept = ({ gid }, send) => {
+      if (gid === home && writing === null)
+        writing = rewrite().then(() => {
+          writing = null
+        })
+      client.after(10, send)
+    }
+    client.timeoutMs = 150
+    assert.is((await read()).length, 1_002)
+    await tasks.sleep(30)
+    assert.ok(cluster.world.counters.has('writesPaused'))
+  }))
+
 test('ceaseless expiry does not starve a slow read', () =>
   play(async ({ scenario, a, b, client, read }) => {
     const expiring = n => [(n % 2 === 0 ? a : b) + n, { ...put('x'), ttlMs: 10 * (n + 1) }]
