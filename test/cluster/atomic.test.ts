@@ -116,6 +116,21 @@ test('shardctl says what was done, and what kept it from happening', async () =>
   assert.is((await shardctl({ ops: [{ op: 'puthash', key: 'one', value: '' }] })).code, 2)
 })
 
+test('shardctl reads keys at one instant', async () => {
+  const output = async (...args: string[]) =>
+    (await runShardctl(args, cluster.shardctlEnv, null)).out.toString()
+  await output('put', 'instant/a', 'x')
+  const gets = JSON.stringify({ ops: ['instant/a', 'instant/b'].map(key => ({ op: 'get', key })) })
+  assert.match(await output('atomic', gets), /a: version \d+, value "x"\ninstant.b: absent\n$/)
+  const { results } = JSON.parse(await output('--json', 'atomic', gets))
+  assert.equal(
+    results.map(({ value }) => value),
+    ['x', null],
+  )
+  assert.is(await output('list', 'instant/', '--snapshot', '--count'), '1\n')
+  assert.is(await output('export', 'instant/', '--snapshot'), '{"key":"instant/a","value":"x"}\n')
+})
+
 test('shardctl takes a change as HTTP does, also from a file that an editor has saved', async () => {
   const long = 'x'.repeat(700_000)
   const ops = [
