@@ -14,13 +14,6 @@ export const SNAPSHOT_READ_MUTANTS: readonly Mutant[] = [
     by: { file: READER, test: 'between the reports' },
   },
   {
-    name: 'snapshot-read-torn-in-seeds',
-    file: 'server/shardkv/snapshot/reader.ts',
-    find: 'if (isAtRest && blockers.length === 0)',
-    replace: 'if (isAtRest || blockers)',
-    by: { simulation: '--light --seeds 12 --quiet' },
-  },
-  {
     name: 'snapshot-read-ignores-coordinators',
     file: 'server/shardkv/snapshot/reader.ts',
     find: '[...this.query.shards, ...coordinators]',

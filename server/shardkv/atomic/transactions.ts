@@ -185,8 +185,8 @@ export class Transactions {
     if (failure === null && prepare.locked < others.length) {
       return prepare.run({ parts: others.slice(prepare.locked), waitsUntil, done }, context)
     }
-    if (failure === null && this.waitsForSnapshots(transaction)) return
     transaction.precheck.cancel()
+    if (failure === null && this.waitsForSnapshots(transaction)) return
     transaction.decision = {
       type: 'decide',
       txn,
