@@ -1,7 +1,9 @@
 // What the requests of a shardkv node cost, and which of them pass through admission. Watches,
 // backups and restores have limits of their own, and a stale read is as cheap as its refusal.
 
+import { LIST_KEYS_MAX } from '../../base/limits.ts'
 import { bytesOf, type ShardkvRequest, type Write } from '../../shardkv/kv/operation.ts'
+import type { SnapshotStep } from '../../shardkv/snapshot/protocol.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { AdmissionPolicy } from './admission.ts'
 
@@ -23,6 +25,9 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
       case 'gets':
       case 'list':
         return 'read'
+      case 'snapshot':
+        // Only the scan queues: paused writers may be waiting for the later steps.
+        return request.step.op === 'poll' && request.step.after?.scan !== null ? 'read' : null
       case 'atomic':
         return 'transaction'
       default:
@@ -40,6 +45,8 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
         return TRANSACTION_FACTOR * costOfWrites(request.items)
       case 'gets':
         return 1 + request.keys.length
+      case 'snapshot':
+        return 1 + Math.ceil(keysScannedBy(request.step) / LISTED_KEYS_PER_COST)
       case 'list':
         return 1 + Math.ceil(request.limit / LISTED_KEYS_PER_COST)
       default:
@@ -65,6 +72,12 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
 
   refusal: retryAfterMs => ({ type: 'overloaded', retryAfterMs }),
   full: { type: 'overloaded' },
+}
+
+/** The size of a range is unknown, so it counts as a full page of a list. */
+function keysScannedBy(step: SnapshotStep): number {
+  const selection = step.op === 'poll' ? step.selection : null
+  return selection?.type === 'keys' ? selection.keys.length : LIST_KEYS_MAX
 }
 
 function costOfWrites(writes: readonly { readonly write: Write | null }[]): number {
