@@ -1,5 +1,5 @@
 // Limits the retries with which one client adds to an overload. Successful calls earn prompt
-// retries. A call that finds none left waits as long as it has already lasted, so it still succeeds
+// retries. A call that finds none left waits longer instead of failing, so it still succeeds
 // if the overload ends well before its deadline.
 
 import type { ShardglassError } from './problem.ts'
@@ -8,6 +8,9 @@ import type { Attempt, CallTime } from './retry.ts'
 /** The retries that a client can save up: one full batch. */
 const RETRIES_MAX = 1_000
 const SUCCESSES_PER_RETRY = 10
+/** Without budget, a call pauses for a quarter of its time left, within this range. */
+const LONG_PAUSE_MS_MIN = 1_000
+const LONG_PAUSE_MS_MAX = 2_000
 
 export class RetryBudget {
   /** Counted in successes. */
@@ -23,13 +26,13 @@ export class RetryBudget {
   afterRefusal(
     error: ShardglassError,
     retryAfterMs: number,
-    time: Pick<CallTime, 'startedAt' | 'leftMs'>,
+    time: Pick<CallTime, 'leftMs'>,
   ): Attempt<never> {
     const isPrompt = this.balance >= SUCCESSES_PER_RETRY
-    const ageSeconds = Math.max(1, Math.floor((performance.now() - time.startedAt) / 1_000))
-    const waitMs = Math.ceil(
-      this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : 1_000 * ageSeconds),
-    )
+    // In whole seconds, so that the calls of a batch return together.
+    const quarterMs = 1_000 * Math.floor(time.leftMs() / 4_000)
+    const longMs = Math.max(LONG_PAUSE_MS_MIN, Math.min(LONG_PAUSE_MS_MAX, quarterMs))
+    const waitMs = Math.ceil(this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : longMs))
     // An attempt with almost no time left would only turn `not_applied` into `unknown`.
     if (waitMs + retryAfterMs / 2 >= time.leftMs()) return { type: 'failed', error }
     if (isPrompt) this.balance -= SUCCESSES_PER_RETRY

@@ -2,6 +2,7 @@
 
 import { ACCESS_MUTANTS } from './access.ts'
 import { ADDRESS_MUTANTS } from './addresses.ts'
+import { ADMISSION_MUTANTS } from './admission.ts'
 import { AGENT_MUTANTS } from './agent.ts'
 import { ANSWER_MUTANTS } from './answers.ts'
 import { ARCHIVE_MUTANTS } from './archive.ts'
@@ -74,6 +75,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...DISK_MUTANTS,
   ...LOG_MUTANTS,
   ...CUT_MUTANTS,
+  ...ADMISSION_MUTANTS,
   ...FORWARDING_MUTANTS,
   ...PATH_MUTANTS,
   ...SHARD_MUTANTS,

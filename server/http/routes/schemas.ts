@@ -35,6 +35,10 @@ const OPTIONAL_PROBLEM_FIELDS = {
     description:
       'not_applied covers this attempt only, not earlier ones with the same Idempotency-Key',
   },
+  retryAfterMs: {
+    type: 'integer',
+    description: 'with overloaded, if the deadline could not be met: a finer Retry-After',
+  },
   outcomeDetail: { ...text, description: 'outcomeScope as a sentence' },
   outcome: {
     type: 'string',

@@ -249,6 +249,22 @@ test('refusals until the deadline are definite, as long as nothing else happened
   assert.ok(fixture.local.seen.length >= 3)
 })
 
+test('a refusal by admission is definite only if no attempt was lost', async () => {
+  const shed = { type: 'overloaded', retryAfterMs: 150 } as const
+  const fixture = new Fixture()
+  inTurn(fixture.local, shed, UNKNOWN, shed)
+  assert.equal(await fixture.execute(PUT), { reply: shed, isDefinite: true })
+  assert.equal(await fixture.execute(PUT, 120), { reply: shed, isDefinite: false })
+})
+
+test('a refusal that is pending at the deadline is awaited', async () => {
+  const fixture = new Fixture()
+  fixture.local.submit = (_, done) => {
+    fixture.local.isRefused = () => Boolean(setImmediate(done, OVERLOADED))
+  }
+  assert.equal(await fixture.execute(PUT, 10), { reply: OVERLOADED, isDefinite: true })
+})
+
 test('after one lost attempt no refusal is definite any more', async () => {
   const fixture = new Fixture()
   inTurn(fixture.local, UNKNOWN, OVERLOADED)

@@ -1,0 +1,91 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Admission } from '../../../../server/node/admission/admission.ts'
+import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-policy.ts'
+import { atomic, get, put } from '../../../simulation/overload/rig.ts'
+import { createRig } from '../../../support/core/host-rig.ts'
+
+const test = suite('admission')
+const IDLE = { writesSince: Number.POSITIVE_INFINITY, readsSince: Number.POSITIVE_INFINITY }
+const STUCK = { ...IDLE, writesSince: 0 }
+
+/** Admission before a core that never replies by itself. */
+function fixture() {
+  const [started, replies, clock] = [[], [], { micros: 1 }]
+  const admission = new Admission({
+    policy: SHARDKV_ADMISSION,
+    start: (_, done) => started.push(done),
+    nowMicros: () => clock.micros,
+  })
+  /** Returns how many of the requests have started. */
+  const submit = (count: number, request, { tokenName = 'app', backlog = IDLE } = {}): number => {
+    const before = started.length
+    for (let serial = 0; serial < count; serial++)
+      admission.submit(request(serial), reply => replies.push(reply), {
+        tokenName,
+        timeoutMs: 1_000,
+      })
+    do {
+      admission.beforeStep(clock.micros)
+      admission.afterStep(++clock.micros, backlog)
+    } while (admission.wakeAt === 0)
+    return started.length - before
+  }
+  return { admission, started, replies, clock, submit }
+}
+
+test('requests that wait for a lock leave the window to others', () => {
+  assert.is(fixture().submit(20_000, put), 20_000)
+})
+
+test('writes that the disk holds up delay no read', () => {
+  const { submit } = fixture()
+  assert.is(submit(1_000, put, { backlog: STUCK }), 128)
+  assert.is(submit(1_000, get, { backlog: STUCK }), 1_000)
+})
+
+test('only requests that never started are refused, and those never start', () => {
+  const { admission, submit, clock, replies } = fixture()
+  const requests = Array.from({ length: 200 }, (_, serial) => put(serial))
+  submit(200, serial => requests[serial], { backlog: STUCK })
+  clock.micros += 1_000_000
+  assert.equal(
+    requests.filter(one => admission.isRefused(one)),
+    requests.slice(128),
+  )
+  assert.is(submit(0, put), 0)
+  assert.equal(replies, Array(72).fill({ type: 'overloaded', retryAfterMs: 501 }))
+  assert.equal(admission.stats().refused, { predicted: 0, expired: 72, full: 0 })
+})
+
+test('open transactions of one key or token leave places for others', () => {
+  const { submit, started } = fixture()
+  const hot = (serial: number) => atomic(serial, 'hot')
+  assert.is(submit(3_000, hot), 1_334)
+  assert.is(submit(3_000, atomic), 1_600 - 1_334)
+  assert.is(submit(100, atomic, { tokenName: 'other' }), 100)
+  for (const done of started) done({ type: 'ok' })
+  assert.is(submit(3_000, hot), 1_334)
+})
+
+test('a token that fills its part of the queue leaves room for another', () => {
+  const { admission, submit } = fixture()
+  const write = { op: 'put', value: Buffer.alloc(1022 * 1024) }
+  const large = (serial: number) => ({ ...put(serial), write })
+  submit(2_000, large, { backlog: STUCK })
+  assert.is(admission.queued, 512)
+  submit(10, large, { backlog: STUCK, tokenName: 'other' })
+  assert.is(admission.queued, 522)
+  admission.rejectAll({ type: 'notLeader', leader: null })
+  assert.is(admission.queued, 0)
+})
+
+test('the host steps within a turn that reads thousands of requests', async () => {
+  const { host, steps } = createRig()
+  // As between the reads of two sockets, only microtasks run.
+  for (let count = 0; count < 2_100; count++) await host.submit('request', () => {})
+  assert.is(steps.length, 4)
+  await host.stop({ graceMs: 0 })
+})
+
+test.run()
