@@ -4,7 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { MESSAGE_BYTES_MAX } from '../base/limits.ts'
-import { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from '../network/dial.ts'
+import { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from '../network/transport.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
 import { type Problem, problem, problemResponse } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'

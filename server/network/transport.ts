@@ -33,6 +33,7 @@ import { VIA } from './relay.ts'
 import { admits, NO_START_COUNTS, ROLLED_BACK, type StartCounts } from './rollback-detection.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
+export { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from './dial.ts'
 export { ID_IN_USE, type PeerTokens } from './identity.ts'
 export { type PeerNote, refusedNote } from './reachability.ts'
 export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'

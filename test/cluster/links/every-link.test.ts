@@ -2,10 +2,10 @@
 
 import '../../support/steady-clock.ts'
 import { ENDS } from './drill.ts'
-import { testCuts } from './suite.ts'
+import { suiteOfCuts } from './suite.ts'
 
 const links = ENDS.flatMap((from, index) => ENDS.slice(index + 1).map(to => ({ from, to })))
-testCuts(
+const test = suiteOfCuts(
   'every link',
   links.flatMap(({ from, to }) => [
     { from, to },
@@ -13,3 +13,5 @@ testCuts(
     { from: to, to: from, isOneWay: true },
   ]),
 )
+
+test.run()

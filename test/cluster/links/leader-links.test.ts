@@ -1,11 +1,13 @@
 // One link of each kind that a leader has. every-link.test.ts cuts all links.
 
 import '../../support/steady-clock.ts'
-import { testCuts } from './suite.ts'
+import { suiteOfCuts } from './suite.ts'
 
-testCuts('links of a leader', [
+const test = suiteOfCuts('links of a leader', [
   { from: '1 leader', to: '2 leader' },
   { from: '1 follower a', to: '1 leader', isOneWay: true },
   { from: '0 leader', to: '2 leader' },
   { from: 'client', to: '2 leader' },
 ])
+
+test.run()

@@ -6,7 +6,7 @@ import type { Cut } from '../../support/network/silent-links.ts'
 import { prepare } from '../../support/prepare.ts'
 import { Drill, PAUSE_MS_MAX } from './drill.ts'
 
-export function testCuts(title: string, cuts: readonly Cut[]): void {
+export function suiteOfCuts(title: string, cuts: readonly Cut[]) {
   const test = suite(title)
   const drill = new Drill()
   const worst = new Map<string, { ms: number; link: string }>()
@@ -27,5 +27,5 @@ export function testCuts(title: string, cuts: readonly Cut[]): void {
       )
     })
   }
-  test.run()
+  return test
 }

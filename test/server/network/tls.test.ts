@@ -24,7 +24,11 @@ const trusted = selfSigned()
 const other = selfSigned()
 const open: (() => Promise<void> | void)[] = []
 
+/** The nodes that may relay, or be relayed to. */
+const members: string[] = []
+
 test.after.each(async () => {
+  members.length = 0
   for (const close of open.splice(0)) await close()
 })
 
@@ -38,6 +42,7 @@ function create(replica: number, mode: TransportMode, url: string | null, tls: P
     calls: shardkvCalls,
     tls,
     resolve: () => url,
+    groups: () => [members],
     onMessage: (_, message) => void received.push(message),
     onCall: (_, done) => done({ type: 'overloaded' }),
   })
@@ -46,17 +51,19 @@ function create(replica: number, mode: TransportMode, url: string | null, tls: P
 }
 
 /** A replica that takes in only who shows the trusted certificate. */
-async function startReceiver() {
-  const node = create(1, 'channel', null, null)
+async function startReceiver(replica = 1, hears = _headers => true) {
+  const node = create(replica, 'channel', null, { ...trusted, ca: trusted.cert })
   const { key, cert } = trusted
   const server = createServer({ key, cert, ca: cert, requestCert: true, rejectUnauthorized: true })
   const sockets = new Set<TLSSocket>()
   server.on('secureConnection', socket => sockets.add(socket))
   server.on('tlsClientError', () => {})
   server.on('upgrade', (request, socket, head) =>
-    node.transport.handleUpgrade(request, socket, head),
+    hears(request.headers) ? node.transport.handleUpgrade(request, socket, head) : socket.destroy(),
   )
   server.on('request', async (request, response) => {
+    if (!hears(request.headers)) return
+    if (request.url === '/healthz') return void response.end()
     const chunks: Buffer[] = []
     for await (const chunk of request) chunks.push(chunk)
     const type = (request.url ?? '').replace('/peer/', '')
@@ -99,5 +106,17 @@ for (const mode of ['channel', 'post'] as const) {
     })
   }
 }
+
+test('a channel is relayed over TLS, past a node that declines to relay', async () => {
+  const receiver = await startReceiver(1, headers => headers['shardglass-via'] === '1/3')
+  const [declining, relay] = [await startReceiver(2, () => false), await startReceiver(3)]
+  members.push(receiver.url, declining.url, relay.url)
+  const { transport } = create(0, 'channel', receiver.url, { ...trusted, ca: trusted.cert })
+  transport.meet([RECEIVER])
+  await until(() => transport.peers()[0].isConnected, 'the relayed channel')
+  const get = { type: 'get', key: 'k', consistency: 'stale' } as const
+  assert.equal(await transport.call(RECEIVER, get, 2_000), { type: 'overloaded' })
+  assert.ok(relay.transport.counters.relayedBytes > 0)
+})
 
 test.run()
