@@ -115,7 +115,7 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
     file: TRANSACTIONS,
     find: 'Math.min(context.now.micros + ATOMIC_MS * MS, transaction.endsAt)',
     replace: 'transaction.until',
-    by: wide('do not starve'),
+    by: wide('at cluster version 2'),
   },
   {
     name: 'prepare-abandoned-shard-by-shard',

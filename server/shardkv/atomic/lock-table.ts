@@ -72,8 +72,8 @@ export class LockTable {
   }
 
   /** Indexes a lock that the caller writes to the store. */
-  add(shard: number, hold: StoredLock, store: Ranges): void {
-    this.locksOf(shard, store).set(hold.item.key, { ...hold, shard, slot: this.state.slot })
+  add(shard: number, { txn, item }: StoredLock, store: Ranges): void {
+    this.locksOf(shard, store).set(item.key, { txn, item, shard, slot: this.state.slot })
   }
 
   remove(shard: number, key: ByteString, store: Ranges): void {

@@ -493,7 +493,7 @@ function emit(
 ): void {
   const { client, number } = txn
   const { slot, wallMs: loggedMs } = applied
-  event({ ...fields, client, number, shard, slot, loggedMs, isLeader })
+  event({ client, number, shard, slot, loggedMs, isLeader, ...fields })
 }
 
 function abortReason({ type }: RunReply): AbortReason {

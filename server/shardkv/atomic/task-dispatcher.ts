@@ -114,15 +114,18 @@ export class TaskDispatcher {
     if (this.pendingTasks.has(name)) return
     this.noteProgress(task, context)
     const { waitsUntil = NEVER, expiresAt = NEVER } = deadlines
-    const pauses = { timeout: TIMEOUT_MICROS, pause: BUSY_MICROS }
-    const routing = { gid: null, source: null, replica: -1, rotation: 0, redirects: 0 }
     this.pendingTasks.set(name, {
       task,
       done,
       waitsUntil,
       expiresAt,
-      ...routing,
-      ...pauses,
+      gid: null,
+      source: null,
+      replica: -1,
+      rotation: 0,
+      redirects: 0,
+      timeout: TIMEOUT_MICROS,
+      pause: BUSY_MICROS,
       responder: this.state.gid,
       isQueued: false,
       nextAt: 0,

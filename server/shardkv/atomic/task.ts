@@ -214,8 +214,13 @@ function writeTxn(writer: ByteWriter, { client, number, acked, fingerprint, home
 }
 
 function readTxn(reader: ByteReader): Txn {
-  const id = { client: reader.byteString(), number: reader.uint(), acked: reader.uint() }
-  return { ...id, fingerprint: reader.u32(), home: reader.uint() }
+  return {
+    client: reader.byteString(),
+    number: reader.uint(),
+    acked: reader.uint(),
+    fingerprint: reader.u32(),
+    home: reader.uint(),
+  }
 }
 
 function writeItems(writer: ByteWriter, items: readonly Item[]): ByteWriter {
