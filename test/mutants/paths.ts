@@ -26,7 +26,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
     file: 'server/network/channel.ts',
     find: 'return this.reportSilence()',
     replace: 'return',
-    by: { file: RELAY, test: 'messages of 524288 bytes' },
+    by: { file: RELAY, test: 'from their true sender' },
   },
   {
     name: 'second-path-closed-under-its-calls',

@@ -58,8 +58,8 @@ export const REPLACING_MUTANTS: readonly Mutant[] = [
   {
     name: 'named-leader-lost-with-new-config',
     file: 'server/client/router.ts',
-    find: 'if (problem.leader !== null) this.leaders',
-    replace: 'if (problem.leader !== null && problem.config === known) this.leaders',
+    find: 'if (problem.leader !== null) this.follow',
+    replace: 'if (problem.leader !== null && problem.config === known) this.follow',
     by: { file: 'test/server/client/router.test.ts', test: 'at its new address' },
   },
   {

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { Capture } from '../../../ops/backup/capture/capture.ts'
 import { httpPort } from '../../../ops/backup/capture/http-port.ts'
 import { ClusterClock } from '../../../ops/backup/cluster-clock.ts'
+import { callNode } from '../../../server/client/call-node.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
@@ -123,14 +124,22 @@ export class Workload {
     })
   }
 
-  /** A move is complete once the shardmasters list no handoff. */
+  /** A move is complete once a replica of the destination reports that it serves the shard. */
   private moves(admin: ShardmasterClient, firstOwner: number): void {
     const clerk = this.clerk()
     const key = keyIn(MOVING, 'moving/')
     this.loop('put in the moving shard', round => clerk.put(key, String(round)))
+    const connections = this.keep(new Connections({ perNode: 64 }))
+    const serves = async (url: string, num: number): Promise<boolean> => {
+      const { body } = await callNode(url, { ...ACCESS, path: '/v1/status', connections })
+      const { config, shards } = JSON.parse(String(body)).machine
+      return config >= num && shards.some(one => one.shard === MOVING && one.phase === 'serving')
+    }
     this.loop('move', async round => {
-      await admin.move(MOVING, 1 + ((firstOwner + round) % 2))
-      while ((await admin.handoffs()).length > 0) await sleep(100)
+      const gid = 1 + ((firstOwner + round) % 2)
+      const { num, groups } = await admin.move(MOVING, gid)
+      do await sleep(150)
+      while (!(await Promise.any(groups[gid].slice(1).map(url => serves(url, num)))))
     })
   }
 
