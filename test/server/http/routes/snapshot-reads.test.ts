@@ -44,6 +44,16 @@ async function call(path, body, more = {}) {
   return { status: response.status, body: await (more.accept ? response.text() : response.json()) }
 }
 
+async function write(operations) {
+  for (let at = 0; at < operations.length; at += 1_000) {
+    const { body } = await call('/v1/batch', { ops: operations.slice(at, at + 1_000) })
+    assert.equal(
+      body.results.filter(({ status }) => status >= 300),
+      [],
+    )
+  }
+}
+
 async function list(options) {
   const found = []
   for await (const entry of clerk.list(options)) found.push(entry)
@@ -51,7 +61,7 @@ async function list(options) {
 }
 
 test('a snapshot of keys at rest equals their list, with every option', async () => {
-  await clerk.batch(['o/a', 'o/b/1', 'o/b/2', 'o/c', 'o/é/1', 'p'].map(key => put(key)))
+  await write(['o/a', 'o/b/1', 'o/b/2', 'o/c', 'o/é/1', 'p'].map(key => put(key)))
   const ranges = [{}, { from: 'o/b/2', to: 'o/d' }, { after: 'o/b/' }, { from: 'z' }, { limit: 2 }]
   for (const range of ranges) {
     for (const order of [
@@ -78,12 +88,12 @@ test('a snapshot of keys at rest equals their list, with every option', async ()
 })
 
 test('a snapshot holds 10,000 keys and 8 MiB, and names the backup beyond either', async () => {
-  await clerk.batch(keysOf('n/', 10_000).map(key => put(key)))
+  await write(keysOf('n/', 10_000).map(key => put(key)))
   assert.is((await call('/v1/keys?prefix=n/&consistency=snapshot')).body.keys.length, 10_000)
   for (const key of keysOf('v/', 8)) await clerk.put(key, 'x'.repeat(MIB - key.length))
   assert.is((await list({ prefix: 'v/', values: true, consistency })).length, 8)
   assert.is((await clerk.atomic([], keysOf('v/', 8).map(get))).results[7].value.length, MIB - 3)
-  await clerk.batch([put('n/more'), put('v/more')])
+  await write([put('n/more'), put('v/more')])
   for (const query of ['n/', 'n/&count=true', 'v/&values=true']) {
     const { status, body } = await call(`/v1/keys?consistency=snapshot&prefix=${query}`)
     assert.is(status, 413)
@@ -112,7 +122,7 @@ test('gets return values, versions, TTLs and absence, with or without a write', 
 
 test('a get precedes the write of its key, and a retry returns the same value', async () => {
   const keys = keysOf('q/', 12)
-  await clerk.batch(keys.map(key => put(key)))
+  await write(keys.map(key => put(key)))
   const ops = [...keys.map(get), ...keys.map(key => ({ op: 'delete', key }))]
   const take = () => call('/v1/atomic', { ops }, { 'idempotency-key': 'taker/1' })
   const first = await take()
@@ -140,7 +150,7 @@ test('a reader takes snapshots within its prefix only', async () => {
   const admin = new ShardmasterClient({ shardmasters, token: adminToken, timeoutMs: 60_000 })
   const { token } = await admin.tokens.create({ name: 'app', role: 'reader', prefix: 'r/' })
   await admin.close()
-  await clerk.batch([put('r/1'), put('s/1')])
+  await write([put('r/1'), put('s/1')])
   const asReader = (path, body) => call(path, body, { authorization: `Bearer ${token}` })
   while ((await asReader('/v1/keys')).status === 401) await sleep(50)
   assert.is((await asReader('/v1/keys?consistency=snapshot&count=true&to=z')).body.count, 1)
