@@ -110,10 +110,10 @@ test('50 HTTP waiters and 50 Clerks pass through one lock in order of arrival, a
 test('a retried acquire gets its lock back at another node, but never one that has expired', async () => {
   const attempt = node => acquire('retried', { node, 'idempotency-key': 'once' }, 0)
   const held = await attempt(0)
+  assert.is((await acquire('retried', { 'idempotency-key': 'another' }, 0)).status, 409)
   const waiter = api.clerk.lock('retried', LONG)
   await queued('retried', 1)
   assert.is((await attempt(1)).etag, held.etag)
-  assert.is((await acquire('retried', { 'idempotency-key': 'another' }, 0)).status, 409)
   await api.clerk.touch('retried', 1)
   const other = await waiter
   assert.is((await attempt(1)).status, 409)
