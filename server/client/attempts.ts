@@ -63,6 +63,7 @@ export class Attempts {
   private readonly stalledQueues = new Map<string, NodeQueue>()
   /** Shards whose last response reported them as unavailable. */
   private readonly stalledShards = new Set<number>()
+  private lastError: { source: unknown; isWrite: boolean; error: ShardglassError } | null = null
 
   constructor(options: AttemptOptions, parts: Parts) {
     this.options = options
@@ -136,7 +137,7 @@ export class Attempts {
       return { type: 'failed', error: notUnderstood(target.base, null, isWrite) }
     }
     if (answer.type === 'failed') {
-      const error = failure(answer, isWrite, target.base)
+      const error = this.sharedError(answer, isWrite, () => failure(answer, isWrite, target.base))
       if (answer.reason === 'aborted') return { type: 'failed', error }
       call.timeouts += 1
       router.suspect(target)
@@ -146,8 +147,13 @@ export class Attempts {
       return { type: 'again', error }
     }
     const { status, problem } = answer
-    const error = errorOf(problem, status, isWrite)
-    if (!RETRIED.has(status)) return { type: 'failed', error }
+    const create = () => errorOf(problem, status, isWrite)
+    if (!RETRIED.has(status)) return { type: 'failed', error: create() }
+    const error = this.sharedError(
+      `${status} ${problem.code} ${problem.outcome} ${problem.detail}`,
+      isWrite,
+      create,
+    )
     if (status === 429) return { type: 'again', error, waitMs: 1_000 }
     if (problem.retryAfterMs !== undefined) {
       // The node judged by the timeout of one attempt, so give the next one more of the call's time.
@@ -158,6 +164,21 @@ export class Attempts {
     const hint = router.learn(target, problem)
     if (hint === 'config') return this.afterRefresh(call, target, error)
     return { type: 'again', error, isImmediate: hint === 'elsewhere' }
+  }
+
+  /**
+   * One error for the calls of a batch that failed alike. A thousand stack traces would take the
+   * CPU just when it is short, and make the other requests in flight time out too.
+   */
+  private sharedError(
+    source: unknown,
+    isWrite: boolean,
+    create: () => ShardglassError,
+  ): ShardglassError {
+    const last = this.lastError
+    if (last !== null && last.source === source && last.isWrite === isWrite) return last.error
+    this.lastError = { source, isWrite, error: create() }
+    return this.lastError.error
   }
 
   private onStalled(call: Call, { shard }: Target, status: number): void {
@@ -180,7 +201,10 @@ export class Attempts {
     if (target === null && refreshError !== null && refreshError.code !== 'timeout') {
       return { type: 'failed', error: refreshError }
     }
-    const error = refusal ?? refreshError ?? router.whyNoTarget()
+    // A new client's first calls all pass here, and then have a target.
+    const why = () => router.whyNoTarget()
+    const error =
+      refusal ?? refreshError ?? (target === null ? why() : this.sharedError(router, false, why))
     return { type: 'again', error, isImmediate: target?.base !== refused?.base }
   }
 

@@ -260,7 +260,11 @@ function answersTo(calls: readonly Call[], answer: Answer): readonly (NodeAnswer
   if (isBatch && answer.status === 200) return batchAnswers(answer.body, calls.length)
   // A rejection of the whole batch applies to every call, unless one of them may have caused it.
   if (isBatch && SPLIT_STATUSES.has(answer.status)) return calls.map(() => ({ type: 'alone' }))
-  return calls.map(({ operation }) => singleAnswer(operation, answer))
+  let shared: NodeAnswer | Alone | undefined
+  return calls.map(({ operation }) => {
+    if (shared === undefined || answer.status < 500) shared = singleAnswer(operation, answer)
+    return shared
+  })
 }
 
 /**

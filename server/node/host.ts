@@ -125,8 +125,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (this.admission === null || requester === undefined || this.isOver) this.start(request, done)
     else this.admission.submit(request, done, requester)
     this.schedule()
+    this.countRequest()
+  }
+
+  private countRequest(): void {
     this.requestsSinceStep += 1
-    if (this.requestsSinceStep === REQUESTS_PER_STEP_MAX) queueMicrotask(() => this.stepEarly())
+    if (this.requestsSinceStep % REQUESTS_PER_STEP_MAX === 0) queueMicrotask(() => this.stepEarly())
   }
 
   isRefused(request: Request): boolean {
@@ -145,7 +149,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   redirect(request: Request): Reply | null {
     if (this.lifecycle !== 'running') return null
-    return this.options.replica.redirect?.(request) ?? null
+    const redirect = this.options.replica.redirect?.(request) ?? null
+    // A follower that forwards thousands of requests must go on voting meanwhile.
+    if (redirect !== null) this.countRequest()
+    return redirect
   }
 
   /** Passes a peer's message to the core. The transport calls this. */

@@ -9,6 +9,11 @@
 
 /** Sizes are in units of cost (`AdmissionPolicy.costOf`). The minimum is 128 small requests. */
 const SIZE_MIN = 256
+/**
+ * Requests that are admitted whatever they cost: as many as one Clerk has in flight. A Clerk fits
+ * its batches to the node by itself, and a refusal would only make it send them twice.
+ */
+const REQUESTS_MIN = 4
 /** Enough to fill the Paxos pipeline, in commands and in bytes. */
 const SIZE_MAX = 16_384
 /** One measurement can multiply the load by at most this. */
@@ -23,6 +28,7 @@ type Cohort = {
   /** The total duration of all steps before `startedAt`. */
   readonly busyMicros: number
   readonly cost: number
+  readonly requests: number
   /** The cost in the core when the cohort started, including its own. */
   readonly load: number
   /** The smallest window would have admitted the cohort too. */
@@ -37,17 +43,21 @@ export class Window {
   private unloadedMicros = 0
   /** The cost in the core. */
   load = 0
+  private requests = 0
   private readonly cohorts: Cohort[] = []
-  /** The cost of the cohort that starts with the next step. */
+  /** The cohort that starts with the next step. */
   private nextCost = 0
+  private nextRequests = 0
   private isNextUnloaded = true
 
   get hasRoom(): boolean {
-    return this.load < this.size
+    return this.load < this.size || this.requests < REQUESTS_MIN
   }
 
   add(cost: number): void {
-    this.isNextUnloaded = this.load < SIZE_MIN
+    this.isNextUnloaded = this.load < SIZE_MIN || this.requests < REQUESTS_MIN
+    this.requests += 1
+    this.nextRequests += 1
     this.load += cost
     this.nextCost += cost
   }
@@ -55,9 +65,10 @@ export class Window {
   /** Starts a cohort with the requests that were added since the last step. */
   beforeStep(now: number, busyMicros: number): void {
     if (this.nextCost === 0) return
-    const { nextCost: cost, load, isNextUnloaded: isUnloaded } = this
-    this.cohorts.push({ startedAt: now, busyMicros, cost, load, isUnloaded })
+    const { nextCost: cost, nextRequests: requests, load, isNextUnloaded: isUnloaded } = this
+    this.cohorts.push({ startedAt: now, busyMicros, cost, requests, load, isUnloaded })
     this.nextCost = 0
+    this.nextRequests = 0
   }
 
   /**
@@ -69,6 +80,7 @@ export class Window {
     for (let first = cohorts[0]; first && first.startedAt < backlogSince; first = cohorts[0]) {
       cohorts.shift()
       this.load -= first.cost
+      this.requests -= first.requests
       this.resize(first, Math.max(1, now - first.startedAt), busyMicros - first.busyMicros)
       this.updateExpected(first, now)
     }

@@ -92,7 +92,7 @@ test('a call without a deadline of its own is not late while others are served b
   const patient = await Promise.all(Array.from({ length: 60 }, () => submit(true)))
   assert.ok(patient.every(({ type }) => type === 'written'))
   const named = await Promise.all(Array.from({ length: 60 }, () => submit(false)))
-  const late = named.filter(found => found.type === 'failed' && found.reason === 'timeout')
+  const late = named.filter(found => found.type === 'shed' || found.reason === 'timeout')
   assert.ok(late.length > 0, 'a deadline that the caller has named holds')
   await Promise.all([connections.close(), kv.close()])
 })

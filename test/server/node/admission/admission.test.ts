@@ -44,6 +44,14 @@ test('writes that the disk holds up delay no read', () => {
   assert.is(submit(1_000, get, { backlog: STUCK }), 1_000)
 })
 
+test('the batches of one Clerk never queue, even at a cold node', () => {
+  const writes = Array.from({ length: 1_000 }, (_, serial) => put(serial))
+  assert.is(
+    fixture().submit(5, () => ({ type: 'writes', writes }), { backlog: STUCK }),
+    4,
+  )
+})
+
 test('only requests that never started are refused, and those never start', () => {
   const { admission, submit, clock, replies } = fixture()
   const requests = Array.from({ length: 200 }, (_, serial) => put(serial))
