@@ -53,11 +53,11 @@ const FLOODS = [
 
 for (const [name, request, count] of FLOODS) {
   const floods = {
-    'another token': { request, tokenName: 'flood' },
-    'other keys': { request: (serial: number) => request(serial, 'hot') },
+    'does not starve another token': { request, tokenName: 'flood' },
+    'does not starve other keys': { request: (serial: number) => request(serial, 'hot') },
   }
-  for (const [victim, flood] of Object.entries(floods)) {
-    test(`a flood of ${name} does not starve ${victim}`, () =>
+  for (const [claim, flood] of Object.entries(floods)) {
+    test(`a flood of ${name} ${claim}`, () =>
       OverloadRig.play(async rig => {
         const [flooded, ...others] = await Promise.all([
           rig.send(count, 2_000, flood),
