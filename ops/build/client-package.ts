@@ -105,7 +105,7 @@ async function pack(folder: string): Promise<void> {
   }
 }
 
-await new Command('npm run pack:client --')
+await new Command('npm run pack-client --')
   .argument('[folder]', 'where to write the tarball', '.')
   .action(pack)
   .parseAsync()

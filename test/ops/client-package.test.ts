@@ -27,7 +27,7 @@ function run(command: string, args: readonly string[], cwd = app): string {
 }
 
 prepare(test, async () => {
-  const tarball = run('npm', ['run', '--silent', 'pack:client', '--', folder], ROOT)
+  const tarball = run('npm', ['run', '--silent', 'pack-client', '--', folder], ROOT)
   mkdirSync(app)
   run('npm', ['install', '--offline', '--no-audit', '--no-fund', '--prefix', app, tarball])
   cluster = await startCluster()
