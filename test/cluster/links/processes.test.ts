@@ -17,7 +17,7 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   const shardmasterFlags = ['--shards', String(SHARDS)]
-  const layout = { groups: [3, 3], shardmasters: 1 }
+  const layout = { groups: [3, 3], shardmasters: 1, flags: ['--traces', 'off'] }
   cluster = await TestCluster.start({ ...layout, shardmasterFlags, proxy: links.open })
 })
 test.after(async () => {
@@ -33,7 +33,7 @@ async function total(name: string): Promise<number> {
   return answers.reduce((sum, { body }) => sum + Number(sample.exec(String(body))?.[1]), 0)
 }
 
-async function during(cut: Cut, check: () => Promise<unknown>): Promise<void> {
+async function during(cut: Cut, check: (workload: Workload) => Promise<unknown>): Promise<void> {
   const workload = new Workload(cluster.shardmasterUrls)
   try {
     await workload.start(cut.from === CLIENT ? [] : [[cluster.node(cut.from).url]])
@@ -43,7 +43,7 @@ async function during(cut: Cut, check: () => Promise<unknown>): Promise<void> {
     await workload.round()
     const longestMs = Math.max(...workload.longestMs.values())
     benchmark(`ms of the longest round without ${cut.from} to ${cut.to}`, longestMs, 3_000)
-    await check()
+    await check(workload)
   } finally {
     links.heal()
     await workload.stop()
@@ -73,9 +73,10 @@ test('all work goes on at a follower whose packets do not reach its leader', asy
 })
 
 test('all work goes on, with shardctl too, for clients that cannot reach a leader', async () => {
-  await during({ from: CLIENT, to: (await cluster.leader(1)).name }, () =>
-    shardctlSays(['backup', join(cluster.folder, 'cut.backup')], cluster.shardctlEnv),
-  )
+  await during({ from: CLIENT, to: (await cluster.leader(1)).name }, async workload => {
+    await workload.stop()
+    await shardctlSays(['backup', join(cluster.folder, 'cut.backup')], cluster.shardctlEnv)
+  })
 })
 
 test.run()

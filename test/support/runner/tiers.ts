@@ -41,6 +41,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/load/generator.test',
     '/archive-process.test',
     '/links/every-link.test',
+    '/links/processes.test',
     '/both-moved.test',
     '/real-prometheus.test',
     '/real-job.test',
