@@ -10,6 +10,8 @@ function requests(right: string, wrong: string, code = 'timeout'): Record<string
   }
 }
 
+const REFUSALS = of('host_admission_refusals_total', { group: 2 }, 'reason="predicted"')
+
 export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassArchiveFull',
@@ -171,13 +173,14 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassOverloaded',
     fires: {
-      what: '10 refused a second',
-      series: requests('0+99x60', '0+50x60', 'overloaded'),
+      what: '10 refused a second, in the responses of group 1 and by the admission of group 2',
+      series: { ...requests('0+99x60', '0+50x60', 'overloaded'), [REFUSALS]: '0+50x60' },
+      firing: 2,
       at: '3m',
     },
     spares: {
       what: 'one every 10 s',
-      series: requests('0+99x60', '0 0+1x60', 'overloaded'),
+      series: { ...requests('0+99x60', '0 0+1x60', 'overloaded'), [REFUSALS]: '0 0+1x60' },
       at: '3m',
     },
   },
