@@ -9,6 +9,7 @@ import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
 import { errorOf, notUnderstood, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, untilDone } from './retry.ts'
+import { outOfTime } from './retry-budget.ts'
 import type { Router, Target } from './router.ts'
 
 export type AttemptOptions = {
@@ -45,11 +46,14 @@ const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 
 /** Shared by all calls that are shed: an error costs more to create than a put to send. */
-const BACKLOGGED = new ShardglassError({
-  code: 'overloaded',
-  detail: 'not sent: this client has more calls queued than the node can serve before the deadline',
-  outcome: 'not_applied',
-})
+const BACKLOGGED = outOfTime(
+  new ShardglassError({
+    code: 'overloaded',
+    detail:
+      'not sent: this client has more calls queued than the node can serve before the deadline',
+    outcome: 'not_applied',
+  }),
+)
 
 export class Attempts {
   private readonly options: AttemptOptions

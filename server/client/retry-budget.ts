@@ -2,7 +2,7 @@
 // retries. A call that finds none left waits longer instead of failing, so it still succeeds
 // if the overload ends well before its deadline.
 
-import type { ShardglassError } from './problem.ts'
+import { ShardglassError } from './problem.ts'
 import type { Attempt, CallTime } from './retry.ts'
 
 /** The retries that a client can save up: one full batch. */
@@ -11,6 +11,23 @@ const SUCCESSES_PER_RETRY = 10
 /** Without budget, a call pauses for a quarter of its time left, within this range. */
 const LONG_PAUSE_MS_MIN = 1_000
 const LONG_PAUSE_MS_MAX = 2_000
+
+/** Refusal → its final error. The calls of a batch share both, as stack traces are expensive. */
+const finalErrors = new WeakMap<ShardglassError, ShardglassError>()
+
+/**
+ * The error of a call that overload keeps from meeting its deadline. Programs expect every failure
+ * that the Clerk retries to end as `timeout`, so the refusal is only its cause.
+ */
+export function outOfTime(cause: ShardglassError): ShardglassError {
+  const known = finalErrors.get(cause)
+  if (known !== undefined) return known
+  const { outcome, status, message } = cause
+  const detail = `the deadline cannot be met: ${message}`
+  const error = new ShardglassError({ code: 'timeout', detail, outcome, status, cause })
+  finalErrors.set(cause, error)
+  return error
+}
 
 export class RetryBudget {
   /** Counted in successes. */
@@ -34,7 +51,8 @@ export class RetryBudget {
     const longMs = Math.max(LONG_PAUSE_MS_MIN, Math.min(LONG_PAUSE_MS_MAX, quarterMs))
     const waitMs = Math.ceil(this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : longMs))
     // An attempt with almost no time left would only turn `not_applied` into `unknown`.
-    if (waitMs + retryAfterMs / 2 >= time.leftMs()) return { type: 'failed', error }
+    if (waitMs + retryAfterMs / 2 >= time.leftMs())
+      return { type: 'failed', error: outOfTime(error) }
     if (isPrompt) this.balance -= SUCCESSES_PER_RETRY
     return { type: 'again', error, waitMs }
   }

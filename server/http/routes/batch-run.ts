@@ -33,6 +33,8 @@ export type BatchSettings = {
   readonly session: RequestId | null
   /** The client sent an Idempotency-Key, so this may be a retry. */
   readonly hasKey: boolean
+  /** The client takes one refusal for all operations, as every Clerk does. Others expect results. */
+  readonly isRefusedWhole?: boolean
 }
 
 /** An operation and its index in the batch. */
@@ -155,7 +157,7 @@ export class BatchRun {
   /** Fails the operations of a sub-batch that admission refused. Single retries would cost more. */
   private refuse(chains: readonly Chain[], refusal: Problem): void {
     const refused = chains.flatMap(({ first, others }) => [first, ...others])
-    if (refused.length < this.opCount) {
+    if (refused.length < this.opCount || !this.settings.isRefusedWhole) {
       for (const indexed of refused) this.record(indexed, refusal)
       return
     }

@@ -80,6 +80,7 @@ async function handleBatch(
     deadlineAt,
     session,
     hasKey: given !== null,
+    isRefusedWhole: isCompact,
   })
   await batch.run(ops).finally(() => assigned?.release())
   if (batch.refusal !== null) return batch.refusal

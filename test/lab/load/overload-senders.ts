@@ -18,7 +18,10 @@ export function clerkSender(clerks: readonly Clerk[]): Sender {
     put(done) {
       clerks[turn++ % clerks.length]!.put(randomKey(), VALUE).then(
         () => done('ok'),
-        error => done(`${error.code}/${error.outcome}`),
+        error =>
+          done(
+            `${error.cause?.code === 'overloaded' ? 'overloaded' : error.code}/${error.outcome}`,
+          ),
       )
     },
     close() {},

@@ -13,8 +13,8 @@ const OK = { status: 200, headers: { etag: '"1"' }, body: '{}' }
 
 for (const [name, answers, expected] of [
   ['is retried under its number', [shed(1), OK], 'ok'],
-  ['fails at once if the pause is too long', [shed(600_000)], 'overloaded not_applied'],
-  ['stays unknown after a lost attempt', ['reset', shed(600_000)], 'overloaded unknown'],
+  ['fails at once if the pause is too long', [shed(600_000)], 'timeout overloaded not_applied'],
+  ['stays unknown after a lost attempt', ['reset', shed(600_000)], 'timeout overloaded unknown'],
 ]) {
   test(`a refused write ${name}`, async () => {
     const put = { op: 'put', key: 'k', value: 'v' }
@@ -23,7 +23,7 @@ for (const [name, answers, expected] of [
       const clerk = new Clerk({ endpoints: [node.url], token: 't', timeoutMs: 60_000 })
       const ending = await write(clerk).then(
         () => 'ok',
-        error => `${error.code} ${error.outcome}`,
+        error => `${error.code} ${error.cause.code} ${error.outcome}`,
       )
       await Promise.all([clerk.close(), node.close()])
       const ids = node.got.map(({ headers }) => headers['idempotency-key'])
@@ -34,7 +34,8 @@ for (const [name, answers, expected] of [
 
 test('ten successes earn a prompt retry, and a call with time outlasts an empty budget', () => {
   const budget = new RetryBudget()
-  const refuse = (leftMs: number) => budget.afterRefusal(null, 200, { leftMs: () => leftMs })
+  const refuse = (leftMs: number) =>
+    budget.afterRefusal(new Error('refused'), 200, { leftMs: () => leftMs })
   const retried = () =>
     Array.from({ length: 5_000 }, () => refuse(900)).filter(({ type }) => type === 'again').length
   assert.is(retried(), 1_000)

@@ -17,7 +17,6 @@ const REQUESTS = [
   ['PUT', '/v1/kv/a', 'v'],
   ['GET', '/v1/kv/a'],
   ['GET', '/v1/keys'],
-  ['POST', '/v1/batch', JSON.stringify({ ops })],
   ['POST', '/v1/atomic', JSON.stringify({ ops })],
 ]
 
@@ -66,6 +65,25 @@ test('each kind of request reaches the leader with its token, and a refusal ends
     }
   }
   assert.is(names.size, 1)
+})
+
+test('a refused batch has status 200 and a result for each operation', async () => {
+  for (const url of cluster.access.groups[1]) {
+    const requesters = intercept(() => SHED)
+    const { status, text } = await send(url, ['POST', '/v1/batch', JSON.stringify({ ops })])
+    const statuses = JSON.parse(text).results?.map(result => result.status)
+    assert.equal([status, statuses, requesters.length], [200, [503, 503], 1])
+    assert.match(text, '"retryAfterMs":60000')
+  }
+})
+
+test('a delete by prefix does not count refused keys as deleted', async () => {
+  const [url] = cluster.access.groups[1]
+  intercept(reply => reply)
+  for (const key of ['p1', 'p2']) await send(url, ['PUT', `/v1/kv/${key}`, 'v'])
+  intercept(reply => (reply.type === 'each' ? SHED : reply))
+  const { status, text } = await send(url, ['DELETE', '/v1/keys?prefix=p'])
+  assert.equal([status, JSON.parse(text).deleted], [503, 0])
 })
 
 test('a forwarding node retries a refused request that has time left', async () => {
