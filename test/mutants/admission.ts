@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const UNIT = 'test/server/node/admission/admission.test.ts'
 const SIMULATED = 'test/server/node/admission/overload.test.ts'
+const FORWARDING = 'test/server/http/gateway/peer-queue.test.ts'
 
 export const ADMISSION_MUTANTS: readonly Mutant[] = [
   {
@@ -54,6 +55,20 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     find: 'this.requestsSinceStep += 1',
     replace: '',
     by: { file: UNIT, test: 'within a turn' },
+  },
+  {
+    name: 'forwarding-without-limit',
+    file: 'server/http/routes/kv-replies.ts',
+    find: 'admission: FORWARDING_ADMISSION,',
+    replace: '',
+    by: { file: FORWARDING, test: 'a flood is served' },
+  },
+  {
+    name: 'dead-group-called-overloaded',
+    file: 'server/http/gateway/peer-queue.ts',
+    find: 'this.isSilent ? null : ',
+    replace: '',
+    by: { file: FORWARDING, test: 'a dead group' },
   },
   {
     name: 'retries-without-budget',

@@ -2,6 +2,7 @@
 
 import type { Backend, PeerCaller } from '../../base/backend.ts'
 import type { DeadlineList } from '../../client/deadline-list.ts'
+import type { AdmissionPolicy } from '../../node/admission/admission.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { GroupHints } from './group-hints.ts'
 import type { Groups } from './group-search.ts'
@@ -14,6 +15,8 @@ export type GatewayRules<Request, Reply> = {
   mayChange(request: Request): boolean
   /** The reply's name in a trace. Default: its type. */
   outcomeOf?(reply: Reply): string
+  /** Limits the reads and writes in flight to each replica. Default: no limit. */
+  readonly admission?: AdmissionPolicy<Request, Reply>
 }
 
 /** The cluster as this node knows it: the inputs for choosing a target. */

@@ -4,6 +4,7 @@
 import type { Unreachable } from '../../base/backend.ts'
 import { ATTEMPT_TIMEOUT_MS, LOCAL_CHECK_MS } from '../gate/bounds.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
+import { type PeerCall, PeerQueue } from './peer-queue.ts'
 import { isUnreachable, PendingRequest } from './pending-request.ts'
 import { isTerminal, type RetryDecision } from './retry-decision.ts'
 import { Round, type Visit } from './round.ts'
@@ -18,6 +19,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   private readonly context: Context<Request, Reply>
   /** Replica of the local group → when it last served or shed a call. */
   private readonly ledAt: number[] = []
+  /** gid → replica → the calls that wait to be sent there. */
+  private readonly queues = new Map<number, PeerQueue<Request, Reply>[]>()
 
   constructor(context: Context<Request, Reply>) {
     this.context = context
@@ -103,10 +106,66 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   }
 
   private callNext(pending: PendingRequest<Request, Reply>, round: Round, visit: Visit): void {
-    const { peers, nowMs, localChecks } = this.context
-    const { gid, servers } = visit
     const replica = round.nextReplica(visit)
     if (replica === undefined) return this.backOff(pending)
+    const { request, deadlineAt } = pending
+    const leftMs = deadlineAt - this.context.nowMs()
+    const travelMs = (1 - PEER_SHARE) * Math.min(leftMs, ATTEMPT_TIMEOUT_MS)
+    const requester = pending.requester(leftMs - travelMs)
+    const queue = requester && this.queueFor(request, visit.gid, replica)
+    if (!requester || !queue) return this.call(pending, round, visit, replica)
+    const call: PeerCall<Request, Reply> = {
+      request,
+      send: onEnd => {
+        pending.isQueued = false
+        if (pending.awaitsRefusal) pending.onDeadline()
+        try {
+          if (!pending.isFinished) return this.call(pending, round, visit, replica, onEnd)
+        } catch (error) {
+          pending.fail(error)
+        }
+        onEnd(false)
+      },
+      drop: refusal => this.onDropped(pending, refusal),
+    }
+    pending.isQueued = true
+    queue.submit(call, requester)
+  }
+
+  private queueFor(
+    request: Request,
+    gid: number,
+    replica: number,
+  ): PeerQueue<Request, Reply> | null {
+    const { rules, nowMs } = this.context
+    if (!rules.admission?.kindOf(request)) return null
+    const queues = this.queues.get(gid) ?? []
+    if (queues.length === 0) this.queues.set(gid, queues)
+    queues[replica] ??= new PeerQueue(rules.admission, nowMs)
+    return queues[replica]
+  }
+
+  /** The queue knew the whole deadline, so its refusal stands unless an earlier attempt was lost. */
+  private onDropped(pending: PendingRequest<Request, Reply>, refusal: Reply | null): void {
+    pending.isQueued = false
+    if (refusal !== null) {
+      const decision = this.context.rules.decide(refusal)
+      if (decision.type === 'shed' && pending.isWithoutEffect) return pending.finish(refusal)
+      pending.onRejection(refusal, decision)
+    }
+    if (pending.awaitsRefusal) pending.onDeadline()
+    else this.backOff(pending)
+  }
+
+  private call(
+    pending: PendingRequest<Request, Reply>,
+    round: Round,
+    visit: Visit,
+    replica: number,
+    onEnd?: (hasReplied: boolean) => void,
+  ): void {
+    const { peers, nowMs, localChecks } = this.context
+    const { gid, servers } = visit
     const url = servers?.[replica]
     const target = url === undefined ? { gid, replica } : { url }
     const now = nowMs()
@@ -120,10 +179,11 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     )
     // The peer's reply and `checkLocally` race to end the call.
     let isEnded = false
-    const end = (reply: Reply | Unreachable): void => {
+    const end = (reply: Reply | Unreachable, hasReplied = false): void => {
       if (isEnded) return
       isEnded = true
       check?.stop()
+      onEnd?.(hasReplied)
       try {
         this.onPeerReply(pending, round, visit, replica, reply)
       } catch (error) {
@@ -134,10 +194,13 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
       servers === null
         ? new LocalCheck(localChecks, () => this.checkLocally(pending, replica, end))
         : null
-    call.then(end, error => {
-      check?.stop()
-      if (!isEnded) pending.fail(error)
-    })
+    call.then(
+      reply => end(reply, !isUnreachable(reply)),
+      error => {
+        if (!isEnded) pending.fail(error)
+        end(ABANDONED)
+      },
+    )
   }
 
   private onPeerReply(

@@ -23,6 +23,7 @@
 //   the shard is still being copied here redirect to the shard's source      shardkv/state.ts
 //   groups name each other in a cycle    try a group outside the cycle       group-search.ts
 //   the shard is frozen, the key locked  back off                            waiting.ts
+//   a replica has many calls in flight   wait, or refuse the request unsent  peer-queue.ts
 //   leadership is being transferred      wait for the new leader             forwarder.ts
 //   this group's leader does not respond poll the local replica meanwhile    forwarder.ts
 //   the client routes by itself (direct) return the rejection                forwarder.ts

@@ -28,8 +28,10 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   readonly isDirect: boolean
   /** The outcome has been reported. */
   isFinished = false
-  /** The deadline has passed, and the request ends with the local replica's pending refusal. */
+  /** The deadline has passed, and the request ends with a refusal that is pending on this node. */
   awaitsRefusal = false
+  /** The request waits in a `PeerQueue`. */
+  isQueued = false
   /** The latest round of forwarding; null until the first. */
   round: Round | null = null
   /** How often the request has started again at the local replica. */
@@ -123,7 +125,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   }
 
   onDeadline(): void {
-    this.awaitsRefusal = this.context.backend.isRefused?.(this.request) === true
+    this.awaitsRefusal = this.isQueued || this.context.backend.isRefused?.(this.request) === true
     if (this.awaitsRefusal) return
     if (this.isInFlight) this.onAttemptLost()
     this.finish(this.isInFlight ? null : this.lastRejection)

@@ -6,6 +6,7 @@ import type { NodeStatus } from '../../base/backend.ts'
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { OPERATIONS } from '../../base/operations.ts'
 import type { Numbering } from '../../client/numbering.ts'
+import { FORWARDING_ADMISSION } from '../../node/admission/shardkv-policy.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { KeyRequest, ShardkvRequest } from '../../shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
@@ -349,6 +350,7 @@ export function createGateway(
 ): ShardkvGateway {
   return createForwarder(options, {
     decide: decideShardkvRetry,
+    admission: FORWARDING_ADMISSION,
     outcomeOf: reply => (reply.type === 'each' ? (reply.replies[0] ?? reply) : reply).type,
     mayChange: ({ type }) =>
       type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore',

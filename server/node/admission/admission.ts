@@ -124,12 +124,15 @@ export class Admission<Request, Reply> {
     else this.enqueue(stage, item)
   }
 
-  /** Sends refusals, and starts the requests that the step at `now` has room for. */
-  beforeStep(now: number): void {
+  /**
+   * Sends refusals for a share of `workMicros`, and starts the requests that the step at `now` has
+   * room for.
+   */
+  beforeStep(now: number, workMicros = this.lastStepMicros): void {
     this.refusingMicros = 0
     if (this.queued > 0) {
       this.refuseOverdue(now)
-      this.refusals.sendSome(this.lastStepMicros, this.options.nowMicros)
+      this.refusals.sendSome(workMicros, this.options.nowMicros)
       this.refusingMicros = this.options.nowMicros() - now
       this.startQueued(this.reads, now)
       this.startQueued(this.writes, now)
@@ -144,6 +147,12 @@ export class Admission<Request, Reply> {
     this.busyMicros += now - this.stepStartedAt
     this.reads.window.afterStep(now, this.busyMicros, readsSince)
     this.writes.window.afterStep(now, this.busyMicros, writesSince)
+  }
+
+  /** Replaces `afterStep` where requests run on another node: so many have ended since the last step. */
+  afterReplies(now: number, ended: { readonly reads: number; readonly writes: number }): void {
+    this.reads.window.afterReplies(now, ended.reads)
+    this.writes.window.afterReplies(now, ended.writes)
   }
 
   /** Whether the request is refused, and a coming step will say so. */

@@ -74,6 +74,18 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
   full: { type: 'overloaded' },
 }
 
+/**
+ * The policy of a node that forwards. Transactions and snapshot reads bypass it: they often wait for
+ * locks, which only the leader can tell from a backlog.
+ */
+export const FORWARDING_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = {
+  ...SHARDKV_ADMISSION,
+  kindOf: request =>
+    request.type === 'atomic' || request.type === 'snapshot'
+      ? null
+      : SHARDKV_ADMISSION.kindOf(request),
+}
+
 /** The size of a range is unknown, so it counts as a full page of a list. */
 function keysScannedBy(step: SnapshotStep): number {
   const selection = step.op === 'poll' ? step.selection : null

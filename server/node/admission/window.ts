@@ -27,8 +27,9 @@ type Cohort = {
   readonly startedAt: number
   /** The total duration of all steps before `startedAt`. */
   readonly busyMicros: number
-  readonly cost: number
-  readonly requests: number
+  /** The cost and the requests that have not ended. */
+  cost: number
+  requests: number
   /** The cost in the core when the cohort started, including its own. */
   readonly load: number
   /** The smallest window would have admitted the cohort too. */
@@ -82,6 +83,26 @@ export class Window {
       this.load -= first.cost
       this.requests -= first.requests
       this.resize(first, Math.max(1, now - first.startedAt), busyMicros - first.busyMicros)
+      this.updateExpected(first, now)
+    }
+  }
+
+  /**
+   * Ends `count` requests, where no backlog is known. They count as the oldest, so one that waits for
+   * a lock takes one place in the window, and does not hold those of all later requests.
+   */
+  afterReplies(now: number, count: number): void {
+    for (let left = count; left > 0; left--) {
+      const first = this.cohorts[0]
+      if (first === undefined) return
+      const cost = Math.floor(first.cost / first.requests)
+      first.cost -= cost
+      first.requests -= 1
+      this.load -= cost
+      this.requests -= 1
+      if (first.requests > 0) continue
+      this.cohorts.shift()
+      this.resize(first, Math.max(1, now - first.startedAt), 0)
       this.updateExpected(first, now)
     }
   }
