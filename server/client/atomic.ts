@@ -100,7 +100,7 @@ class Change {
   private readonly keys: readonly ByteString[]
   private readonly signal: AbortSignal | undefined
   private readonly wantsResults: boolean
-  /** False for gets without writes, whose failure never leaves an outcome open. */
+  /** False for gets and checks without writes, whose failure never leaves an outcome open. */
   private readonly mayWrite: boolean
   private numbers: Numbers
   private timeouts = 0
@@ -111,7 +111,7 @@ class Change {
     this.keys = [...payload.checks, ...payload.ops].map(({ key }) => keyBytes(key))
     this.signal = signal
     const gets = payload.ops.filter(({ op }) => op === 'get').length
-    this.mayWrite = gets === 0 || gets < payload.ops.length
+    this.mayWrite = gets < payload.ops.length
     this.wantsResults = payload.results === true || gets > 0
     this.numbers = sources.numbering.take(1)
   }
@@ -172,7 +172,11 @@ class Change {
     if (status === 412 && key !== null && version !== null) {
       return { type: 'done', value: { isDone: false, key, version } }
     }
-    const error = errorOf(problem, status, this.mayWrite)
+    const error = errorOf(
+      this.mayWrite ? problem : { ...problem, outcome: null },
+      status,
+      this.mayWrite,
+    )
     if (!RETRIED.has(status)) return { type: 'failed', error }
     if (problem.retryAfterMs !== undefined)
       return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
