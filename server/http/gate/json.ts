@@ -97,12 +97,52 @@ function countMembers(value: unknown): number {
   return members
 }
 
-/** Describes an issue without quoting the request. The path holds only the schema's field names. */
+/** An unknown field is named only if it looks like a name. A misplaced token is longer. */
+const FIELD_NAME = /^[\w -]{1,24}$/
+
+/** Describes an issue without quoting a value. The path holds only the schema's field names. */
 function issueText(issue: z.core.$ZodIssue | undefined): string {
   if (issue === undefined) return 'the body does not have the expected shape'
   const location = issue.path.length === 0 ? 'the body' : issue.path.join('.')
-  if (issue.code === 'unrecognized_keys') return `${location} has an unknown field`
+  if (issue.code === 'unrecognized_keys') {
+    const name = issue.keys.find(key => FIELD_NAME.test(key))
+    return `${location} has an unknown field${name === undefined ? '' : ` "${name}"`}`
+  }
   if (issue.code === 'invalid_type') return `${location} must be of type ${issue.expected}`
   if (issue.code === 'custom') return `${location} ${issue.message}`
+  const expected = expectedBy(issue)
+  if (expected !== '') return `${location} is not valid: expected ${expected}`
   return `${location} is not valid (${issue.code.replaceAll('_', ' ')})`
+}
+
+/** What the schema would have accepted; empty if the issue does not tell. */
+function expectedBy(issue: z.core.$ZodIssue): string {
+  switch (issue.code) {
+    case 'too_big':
+      return `${issue.inclusive ? 'at most' : 'less than'} ${amount(issue.maximum, issue.origin)}`
+    case 'too_small':
+      return `${issue.inclusive ? 'at least' : 'more than'} ${amount(issue.minimum, issue.origin)}`
+    case 'invalid_value':
+      return choices(issue.values)
+    case 'invalid_format':
+      return issue.format === 'regex' ? '' : issue.format
+    case 'invalid_type':
+      return issue.path.length === 0
+        ? issue.expected
+        : `${issue.expected} in "${issue.path.join('.')}"`
+    case 'invalid_union':
+      if ('options' in issue && Array.isArray(issue.options)) return choices(issue.options)
+      return issue.errors.flatMap(([first]) => (first && expectedBy(first)) || []).join(' or ')
+    default:
+      return ''
+  }
+}
+
+function amount(count: number | bigint, origin: string): string {
+  if (origin !== 'array' && origin !== 'string') return String(count)
+  return `${count} ${origin === 'array' ? 'item' : 'character'}${count === 1 ? '' : 's'}`
+}
+
+function choices(values: readonly unknown[]): string {
+  return values.map(value => JSON.stringify(value)).join(' or ')
 }
