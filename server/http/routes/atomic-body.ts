@@ -7,11 +7,12 @@ import { ATOMIC_KEYS_MAX, ATOMIC_READ_BYTES_MAX, VALUE_BYTES_MAX } from '../../b
 import { isTransactional } from '../../base/operations.ts'
 import type { WriteResult } from '../../shardkv/atomic/results.ts'
 import { bytesOf, type Item } from '../../shardkv/kv/operation.ts'
+import type { HttpResponse } from '../exchange.ts'
 import { NO_CONDITION } from '../gate/headers.ts'
 import { decodeJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { ATOMIC_OPERATION, conditionFor, VERSIONED_KEY, writeOf } from './json-operations.ts'
-import { shownValue } from './kv-batch.ts'
+import { compactValue, slicedResponse } from './json-values.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
@@ -79,28 +80,44 @@ function sizeProblem(items: ReadonlyMap<string, Item>): Problem | null {
   return problem('too-large', `a transaction is limited to ${ATOMIC_KEYS_MAX} keys`)
 }
 
-/** The result of each operation, in the order of the body's `ops`. */
-export function resultsJson(
+/** The response with the result of each operation, in the order of the body's `ops`. */
+export function resultsResponse(
   items: readonly Item[],
   results: readonly WriteResult[],
-): readonly object[] {
+  slot: number,
+  headers: readonly string[] = [],
+): Promise<HttpResponse> {
   const byIndex = new Map(results.map(result => [result.index, result]))
-  const json: object[] = []
+  const ordered: { key: string; op: string; result: WriteResult }[] = []
   const add = (index: number, key: string, op: string): void => {
     const result = byIndex.get(index)
     assert(result !== undefined, 'a committed transaction has every result that it requested')
-    json[index] = { key: textOf(key), ...fieldsOf(op, result) }
+    ordered[index] = { key, op, result }
   }
   for (const { key, get, write, resultIndex } of items) {
     if (get !== undefined) add(get.index, key, 'get')
     if (write !== null && resultIndex !== undefined) add(resultIndex, key, write.op)
   }
-  return json
+  return slicedResponse(
+    { outcome: 'applied', slot, results: [] },
+    ordered,
+    ({ key, op, result }) => ({ key: textOf(key), ...fieldsOf(op, result) }),
+    headers,
+  )
+}
+
+/** Names the key of a failed add. Of several adds, the replicated result does not say which. */
+export function withAddedKey(failure: Problem, items: readonly Item[]): Problem {
+  const [add, another] = items.filter(({ write }) => write?.op === 'add')
+  if (add === undefined || another !== undefined) {
+    return { ...failure, detail: `in one of the adds, ${failure.detail}` }
+  }
+  return { ...failure, members: { key: textOf(add.key) } }
 }
 
 function fieldsOf(op: string, { version, sum, ttlMs }: WriteResult): object {
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
-  if (op === 'get') return { version, value: version === 0 ? null : shownValue(sum), ...ttl }
+  if (op === 'get') return { version, value: version === 0 ? null : compactValue(sum), ...ttl }
   if (op === 'add') return { version, sum: Number(Buffer.from(sum).toString()), ...ttl }
   return op === 'delete' ? { version: 0, existed: version > 0 } : { version }
 }

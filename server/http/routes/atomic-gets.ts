@@ -9,8 +9,7 @@ import type { KeyReply } from '../../shardkv/wire/reply.ts'
 import type { HttpResponse } from '../exchange.ts'
 import type { RoutingOptions } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { jsonResponse } from '../route.ts'
-import { resultsJson } from './atomic-body.ts'
+import { resultsResponse } from './atomic-body.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
@@ -43,7 +42,7 @@ export async function readAtOnce(
     const entry = found.get(key) ?? ABSENT
     return get === undefined ? [] : { ...entry, index: get.index, sum: entry.value }
   })
-  return jsonResponse({ outcome: 'applied', slot, results: resultsJson(items, results) })
+  return resultsResponse(items, results, slot)
 }
 
 /** A get of too large a value aborts like a failed check, but on a key whose condition holds. */

@@ -18,7 +18,7 @@ import { jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
 import { type Attempt, KEYLESS } from '../request-trace.ts'
 import { jsonResponse, type Route } from '../route.ts'
-import { type AtomicBody, atomicBodyOf, resultsJson } from './atomic-body.ts'
+import { type AtomicBody, atomicBodyOf, resultsResponse, withAddedKey } from './atomic-body.ts'
 import { isSnapshotRead, oversizedGetProblem, readAtOnce } from './atomic-gets.ts'
 import { singleKeyHeaderProblem } from './json-operations.ts'
 import { ATOMIC_DOC } from './kv-docs.ts'
@@ -132,7 +132,7 @@ function responseOf(
   { describe }: KvRoutesOptions,
   exchange: Exchange,
   of: AtomicBody & { readonly submitted: Submitted; readonly isDirect: boolean },
-): HttpResponse | Problem {
+): HttpResponse | Problem | Promise<HttpResponse> {
   const { reply, isDefinite, session: atomic, attempts, tries } = of.submitted
   const coordinator = (): KeyLocation => {
     const locations = of.items.map(({ key }) => describe(key))
@@ -147,14 +147,14 @@ function responseOf(
   })
   const headers = withReplayHeader(exchange, reply?.isReplayed, trace)
   if (reply?.type === 'ok') {
-    const results = of.wantsResults
-      ? { results: resultsJson(of.items, decodeResults(reply.value)) }
-      : {}
-    return jsonResponse({ outcome: 'applied', slot: reply.slot, ...results }, headers)
+    return of.wantsResults
+      ? resultsResponse(of.items, decodeResults(reply.value), reply.slot, headers)
+      : jsonResponse({ outcome: 'applied', slot: reply.slot }, headers)
   }
   const location = coordinator()
   const found =
     oversizedGetProblem(of.items, reply) ??
     replyProblem(reply, isDefinite, { isRead: false, location, isDirect: of.isDirect })
-  return { ...found, headers: [...found.headers, ...headers] }
+  const named = reply?.type === 'notNumber' ? withAddedKey(found, of.items) : found
+  return { ...named, headers: [...found.headers, ...headers] }
 }

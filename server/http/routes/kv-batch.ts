@@ -2,7 +2,6 @@
 // Operation i of `Idempotency-Key: c/N` has the number N + i, so the whole batch can be retried.
 // The response has the request's encoding: JSON or compact binary.
 
-import { isUtf8 } from 'node:buffer'
 import * as z from 'zod'
 import { ByteReader, DecodeError } from '../../base/bytes.ts'
 import {
@@ -28,7 +27,7 @@ import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { contentHeaders, jsonResponse, type Route } from '../route.ts'
+import { contentHeaders, type Route } from '../route.ts'
 import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
@@ -38,6 +37,7 @@ import {
   singleKeyHeaderProblem,
   writeOf,
 } from './json-operations.ts'
+import { shownValue, slicedResponse } from './json-values.ts'
 import { BATCH_DOC } from './kv-docs.ts'
 import { type KvRoutesOptions, withReplayHeader } from './kv-replies.ts'
 
@@ -93,8 +93,9 @@ async function handleBatch(
   const code = codeOfBatch(batch.codes)
   const counted = code === undefined ? {} : { problem: code }
   if (!isCompact) {
-    const items = results.map((result, index) => resultJson(result, ops[index]?.write === null))
-    return { ...jsonResponse({ results: items }, headers), ...counted }
+    const jsonOf = (result: BatchResult, index: number): unknown =>
+      resultJson(result, ops[index]?.write === null)
+    return { ...(await slicedResponse({ results: [] }, results, jsonOf, headers)), ...counted }
   }
   const compactHeaders = [...contentHeaders(COMPACT_BATCH_TYPE), ...headers]
   const hasTtls = exchange.header('accept')?.replaceAll(' ', '').includes(COMPACT_BATCH_WITH_TTL)
@@ -137,12 +138,6 @@ function resultJson(result: BatchResult, isRead: boolean): unknown {
   if (type === 'valueOmitted') return { ...common, isValueOmitted: true }
   const ttl = result.ttlMs === undefined ? {} : { ttl: result.ttlMs / 1000 }
   return { ...common, value: shownValue(result.value), ...ttl }
-}
-
-/** Renders a value as text if it is valid UTF-8, and otherwise as base64. */
-export function shownValue(bytes: Uint8Array): string | { readonly base64: string } {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  return isUtf8(buffer) ? buffer.toString('utf8') : { base64: buffer.toString('base64') }
 }
 
 export const BATCH_SCHEMA = z.strictObject({

@@ -181,7 +181,8 @@ export const LIST_DOC: OperationDoc = {
     {
       name: 'values',
       in: 'query',
-      description: 'include values: as text, or as { base64 } if they are not UTF-8',
+      description:
+        'include values: as text, or as { base64 } if they are not UTF-8 or, in a snapshot, full of control bytes',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
     {

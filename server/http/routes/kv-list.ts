@@ -11,8 +11,8 @@ import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { KEYLESS } from '../request-trace.ts'
 import { contentHeaders, jsonResponse, type Route } from '../route.ts'
+import { compactValue, inSlices, shownValue, slicedResponse } from './json-values.ts'
 import { type Page, type PageRequest, readPage } from './key-pages.ts'
-import { shownValue } from './kv-batch.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
@@ -20,6 +20,7 @@ import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** Reads the first page of a range. Each page gets the request's full timeout. */
 type Pages = (range: PageRequest) => Promise<Page | Problem>
+type Render = (entry: ListedEntry) => object
 /** The number of open streams of listings. */
 type Streams = { open: number }
 
@@ -75,13 +76,16 @@ async function handleList(
     isSnapshot
       ? snapshots.page(range, routing)
       : readPage(options, range, performance.now() + deadlineMs)
+  // Clients of ordinary lists rely on getting all UTF-8 as text.
+  const render: Render = entry => entryJson(entry, request, isSnapshot ? compactValue : shownValue)
   let response: HttpResponse | Problem
   if (exchange.query.get('count') === 'true')
     response = isSnapshot
       ? await countAtOnce(pages, request)
       : await countKeys(options, request, deadlineMs)
-  else if (isLines && exchange.method === 'GET') response = await asLines(pages, request, streams)
-  else response = await asPage(pages, request)
+  else if (isLines && exchange.method === 'GET')
+    response = await asLines(pages, request, render, streams)
+  else response = await asPage(pages, request, render)
   const outcome = isProblem(response) ? response.code : 'ok'
   const headers = exchange.traced(outcome !== 'ok', () => {
     return { op: 'list', outcome, ...KEYLESS, attempts: [], tries: 1 }
@@ -89,11 +93,15 @@ async function handleList(
   return { ...response, headers: [...response.headers, ...headers] }
 }
 
-async function asPage(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {
+async function asPage(
+  pages: Pages,
+  request: PageRequest,
+  render: Render,
+): Promise<HttpResponse | Problem> {
   const page = await pages(request)
   if (isProblem(page)) return page
-  const keys = page.entries.map(entry => entryJson(entry, request))
-  return jsonResponse({ keys, next: page.next === null ? null : textOf(page.next) })
+  const next = page.next === null ? null : textOf(page.next)
+  return slicedResponse({ keys: [], next }, page.entries, render)
 }
 
 /**
@@ -104,6 +112,7 @@ async function asPage(pages: Pages, request: PageRequest): Promise<HttpResponse 
 async function asLines(
   pages: Pages,
   request: PageRequest,
+  render: Render,
   streams: Streams,
 ): Promise<HttpResponse | Problem> {
   const first = await pages(request)
@@ -120,7 +129,7 @@ async function asLines(
       ) {
         signal.throwIfAborted()
         if (isProblem(page)) throw new Error(page.detail)
-        yield page.entries.map(entry => `${JSON.stringify(entryJson(entry, request))}\n`).join('')
+        yield* inSlices(page.entries, entry => `${JSON.stringify(render(entry))}\n`)
         if (page.next === null) break
       }
       yield '{"next":null}\n'
@@ -131,12 +140,16 @@ async function asLines(
   return { status: 200, headers: LINES_HEADERS, body: { events } }
 }
 
-function entryJson(entry: ListedEntry, { hasValues }: PageRequest): object {
+function entryJson(
+  entry: ListedEntry,
+  { hasValues }: PageRequest,
+  show: typeof shownValue,
+): object {
   const { key, version, value, ttlMs } = entry
   if (isFolder(entry)) return { key: textOf(key), version, isFolder: true }
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
   const fields = { key: textOf(key), version, ...ttl }
-  return hasValues ? { ...fields, value: shownValue(value) } : fields
+  return hasValues ? { ...fields, value: show(value) } : fields
 }
 
 async function countAtOnce(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {

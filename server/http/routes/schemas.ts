@@ -99,7 +99,8 @@ const OPERATION_RESULT = object(
     key: text,
     version: { ...natural, description: 'the version written or read; 0: deleted or absent' },
     value: {
-      description: 'of a get: base64 if not UTF-8, null if the key is absent',
+      description:
+        'of a get: base64 if not UTF-8 or full of control bytes, null if the key is absent',
       oneOf: [text, object({ base64: text }), { type: 'null' }],
     },
     sum: { type: 'integer', description: 'of an add' },

@@ -3,7 +3,7 @@
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
-import { shownValue } from '../routes/kv-batch.ts'
+import { shownValue } from '../routes/json-values.ts'
 
 /** A change encoded once for all its listeners. It does not retain the raw value. */
 export type EncodedChange = {

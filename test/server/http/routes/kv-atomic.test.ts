@@ -54,6 +54,16 @@ test('an invalid transaction is refused with the reason', async () => {
   const node = new KvNode()
   const put = { op: 'put', key: 'a', value: '1' }
   const rows: readonly [object, RegExp][] = [
+    [{ ops: [{ op: 'GET', key: 'a' }] }, /ops.0.op .* expected "get" or "put" or/],
+    [{ ops: [{ ...put, value: 5 }] }, /ops.0.value .* expected string or object/],
+    [{ ops: [{ ...put, value: {} }] }, /string in "base64"/],
+    [{ ops: [{ ...put, value: { base64: '?' } }] }, /expected base64/],
+    [{ ops: [{ ...put, ttl: 0 }] }, /expected more than 0/],
+    [{ ops: [{ ...put, ifPresent: false }] }, /expected true/],
+    [{ ops: [{ ...put, ttlMs: 5 }] }, /ops.0 has an unknown field "ttlMs"/],
+    [{ check: [] }, /unknown field "check"/],
+    [{ [`sg_${'x'.repeat(43)}`]: 1 }, /unknown field$/],
+    [{ checks: Array(1_001).fill({ key: 'a', version: 0 }) }, /at most 1000 items/],
     [{}, /nothing to check/],
     [{ ops: [put, put] }, /a key appears twice in ops/],
     [{ ops: [{ ...put, version: 1 }], checks: [{ key: 'a', version: 2 }] }, /twice with a version/],
@@ -116,6 +126,15 @@ test('a reader may check keys, under no number of its choice, and change none', 
     clients.map(client => client === 'worker'),
     [false, true],
   )
+})
+
+test('an add on text names its key, if it is the only add', async () => {
+  const node = new KvNode()
+  node.backend.submit = (_, done) => done({ type: 'notNumber', slot: 1 })
+  const add = (keys: string) => send(node, { ops: [...keys].map(key => ({ op: 'add', key })) })
+  const [one, two] = [await add('é'), await add('ab')]
+  assert.equal([one.status, one.key, two.status, two.key], [409, 'é', 409, undefined])
+  assert.match(String(two.detail), 'one of the adds')
 })
 
 test.run()

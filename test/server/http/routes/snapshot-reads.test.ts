@@ -1,6 +1,7 @@
 // Snapshot lists and gets in transactions, by HTTP and the Clerk, on two groups in this process.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../../ops/dev/cluster.ts'
@@ -59,6 +60,27 @@ async function list(options) {
   for await (const entry of clerk.list(options)) found.push(entry)
   return found
 }
+
+test('control bytes are base64 in snapshots and transactions, and text elsewhere', async () => {
+  const zeros = Buffer.alloc(300_000)
+  const keys = keysOf('zeros/', 2)
+  for (const key of keys) await clerk.put(key, zeros)
+  const [base64, text] = [{ base64: zeros.toString('base64') }, zeros.toString()]
+  const range = '/v1/keys?prefix=zeros/&values=true'
+  for (const [path, ops, expected] of [
+    ['/v1/atomic', keys.map(get), base64],
+    ['/v1/atomic', [...keys.map(get), put('beside-zeros')], base64],
+    [`${range}&consistency=snapshot`, undefined, base64],
+    ['/v1/batch', keys.map(get), text],
+    [range, undefined, text],
+  ]) {
+    const { body } = await call(path, ops && { ops })
+    assert.ok(isDeepStrictEqual((body.results ?? body.keys)[1].value, expected), path)
+  }
+  const listed = await list({ prefix: 'zeros/', values: true, consistency })
+  assert.is(listed.filter(({ value }) => zeros.equals(value)).length, 2)
+  for (const key of [...keys, 'beside-zeros']) await clerk.delete(key)
+})
 
 test('a snapshot of keys at rest equals their list, with every option', async () => {
   await write(['o/a', 'o/b/1', 'o/b/2', 'o/c', 'o/é/1', 'p'].map(key => put(key)))
