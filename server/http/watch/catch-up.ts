@@ -30,6 +30,8 @@ export class CatchUp {
   private readonly controller = new AbortController()
   /** gid → last pause in ms. Any progress resets all: the next change may be at another group. */
   private readonly pauses = new Map<number, number>()
+  /** shard → when its group last sent missed changes, ms. */
+  private readonly advancedAt = new Map<number, number>()
 
   /** `from` lists pairs of shard and version. UNKNOWN means the shard's current version. */
   constructor(feed: ClusterFeed, from: Iterable<readonly [number, number]>, client: CatchUpClient) {
@@ -44,6 +46,16 @@ export class CatchUp {
   /** shard → version, for the shards that have not caught up yet. */
   get behind(): ReadonlyMap<number, number> {
     return this.positions.versions
+  }
+
+  /**
+   * Whether the shard is unavailable. The feed's polls can time out behind the large replies of a
+   * catch-up, so a group that keeps sending missed changes counts as available.
+   */
+  isStalled(shard: number): boolean {
+    const { stalled, sources } = this.feed
+    const advancedAt = this.advancedAt.get(shard) ?? Number.NEGATIVE_INFINITY
+    return stalled.has(shard) && performance.now() - advancedAt > sources.stallMs
   }
 
   end(): void {
@@ -62,9 +74,9 @@ export class CatchUp {
    * detects the end of an outage on behalf of all watches.
    */
   private shouldFetch(gid: number): boolean {
-    const { sources, stalled } = this.feed
+    const { sources } = this.feed
     if (!this.client.hasCapacity() || sources.isUnresponsive(gid)) return false
-    return [...this.behind.keys()].some(shard => !stalled.has(shard))
+    return [...this.behind.keys()].some(shard => !this.isStalled(shard))
   }
 
   private async fetch(gid: number): Promise<void> {
@@ -81,7 +93,10 @@ export class CatchUp {
   private take(gid: number, reply: ChangesReply, sentAt: number): void {
     const { changes, lost } = this.positions.advance(gid, reply, sentAt)
     if (lost[0] !== undefined) return this.client.onLost(lost[0].reason)
-    if (changes.length > 0) this.pauses.clear()
+    if (changes.length > 0) {
+      this.pauses.clear()
+      for (const { shard } of reply.served) this.advancedAt.set(shard, performance.now())
+    }
     this.client.onMissed(changes)
     for (const { shard, version } of reply.served) {
       const fed = this.feed.versionOf(shard)

@@ -53,6 +53,8 @@ class ChangePage {
   /** Why some of the keys are unavailable. */
   private stall: string | null = null
   private isCurrent = false
+  /** The catch-up has passed changes of other keys, and has not stalled since. */
+  private isAdvanced = false
 
   add({ name, id, data }: ServerEvent): void {
     const fields = JSON.parse(data)
@@ -63,6 +65,7 @@ class ChangePage {
       return
     }
     this.isCurrent = name === 'current'
+    this.isAdvanced = name === 'advanced'
     this.stall = name === 'stalled' ? fields.detail : null
     if (name !== 'reset') return
     this.reason = fields.reason
@@ -72,14 +75,16 @@ class ChangePage {
 
   isComplete(isWaitOver: boolean): boolean {
     if (this.length >= PAGE_LENGTH) return true
+    // A stall may pass, so a page with nothing to deliver waits for its deadline.
+    if (this.stall !== null) return this.changes.length > 0
     const hasNews = this.changes.length > 0 || this.reason !== null
-    return (this.isCurrent || this.stall !== null) && (hasNews || isWaitOver)
+    return this.isCurrent && (hasNews || isWaitOver)
   }
 
-  /** A page without changes claims that there were none, so it must be current. */
+  /** A page without changes must be current, or at least bring its client nearer to that. */
   response(): HttpResponse | Problem {
     const { changes, cursor, reason, isCurrent: current } = this
-    if (cursor !== null && (current || changes.length > 0)) {
+    if (cursor !== null && (current || this.isAdvanced || changes.length > 0)) {
       const reset = reason === null ? { reset: false } : { reset: true, reason }
       return jsonResponse({ ...reset, changes, cursor, current })
     }

@@ -41,7 +41,10 @@ export type Watched = {
   readonly hasListing: boolean
   /** The text to send with every tick (ticks.ts); '' if the client wants no pings. */
   readonly ping: string
-  /** When an idle watch must send `current` with a fresh cursor, in ms of `performance.now()`. */
+  /**
+   * When an idle watch must send `current` with a fresh cursor, in ms of `performance.now()`. Only
+   * pages (change-page.ts) set it, and only they get the event `advanced`.
+   */
   readonly currentAt?: number
 }
 
@@ -156,7 +159,7 @@ class Watch {
   ): AsyncGenerator<string> {
     const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
     const { currentAt = Number.POSITIVE_INFINITY } = this.watched
-    for (;;) {
+    for (let passed = 0; ; ) {
       const idleMs = Math.min(heartbeatMs, Math.max(OVERDUE_MS, currentAt - performance.now()))
       if (!this.isCurrentDue || !subscription.isLive) await subscription.waitForChanges(idleMs)
       const changes = subscription.take()
@@ -165,7 +168,10 @@ class Watch {
       const isCurrent = (this.isCurrentDue || changes.length === 0) && subscription.isLive
       if (isCurrent) this.isCurrentDue = false
       const current = isCurrent ? eventOf('current', {}, cursor) : ''
-      if (changes.length === 0) yield current
+      // A page may end during the catch-up, and then needs a cursor that keeps the progress.
+      const isAdvanced = !isCurrent && Number.isFinite(currentAt) && subscription.passed > passed
+      passed = subscription.passed
+      if (changes.length === 0) yield isAdvanced ? eventOf('advanced', {}, cursor) : current
       else {
         yield listEventOf('changes', changes, cursor) + current
         await subscription.accumulate()

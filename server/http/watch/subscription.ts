@@ -27,6 +27,8 @@ export class Subscription implements Listener, CatchUpClient {
    * Changes of later keys are dropped, since a later page includes them.
    */
   lastKey: ByteString | null = null
+  /** The number of changes that catching up has passed, of any keys. */
+  passed = 0
   private readonly feed: ClusterFeed
   /** Buffered changes. The inner lists are shared by all subscriptions with this prefix. */
   private buffered: (readonly EncodedChange[])[] = []
@@ -97,8 +99,10 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   get stalledShards(): number {
-    const { stalled } = this.feed
-    return this.shard === null ? stalled.size : Number(stalled.has(this.shard))
+    const { catchUp, feed, shard } = this
+    if (shard !== null) return Number(catchUp?.isStalled(shard) ?? feed.stalled.has(shard))
+    if (catchUp === null) return feed.stalled.size
+    return [...feed.stalled].filter(one => catchUp.isStalled(one)).length
   }
 
   /** Returns the version up to which the shard's changes have been taken or are buffered. */
@@ -126,6 +130,7 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   onMissed(changes: readonly Change[]): void {
+    this.passed += changes.length
     this.buffer(changes.filter(({ key }) => this.concerns(key)).map(encodeChange))
   }
 
