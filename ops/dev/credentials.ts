@@ -6,6 +6,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { hashToken } from '../../server/http/gate/auth.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
 
 export type Credentials = {
   readonly files: { readonly tokensFile: string; readonly peerTokenFile: string }
@@ -21,6 +22,15 @@ const OPEN_FILES = '/proc/self/fd'
  * them behind.
  */
 export function writeCredentials(adminToken: string): Credentials {
+  try {
+    return writeFiles(adminToken)
+  } catch (cause) {
+    const failure = `cannot write to the temporary folder ${tmpdir()} (${describe(cause)})`
+    throw new Refusal(`${failure}: set TMPDIR to a writable folder with free space`)
+  }
+}
+
+function writeFiles(adminToken: string): Credentials {
   const canReopen = existsSync(OPEN_FILES)
   const folder = mkdtempSync(join(tmpdir(), 'shardglass-dev-'))
   const descriptors: number[] = []

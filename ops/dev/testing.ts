@@ -58,6 +58,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   ])
   if (typeof line !== 'string') throw line ?? new Error('the cluster was stopped while it started')
   setReferenced(child, false)
+  resumeWhenOrphaned(child)
   const stop = async (): Promise<void> => {
     setReferenced(child, true)
     child.stdin.destroy()
@@ -90,6 +91,18 @@ function spawnCluster(flags: readonly string[]): ChildProcessWithoutNullStreams 
     // Ctrl-C reaches only the test, whose teardown may still need the cluster.
     detached: true,
   })
+}
+
+/**
+ * A cluster frozen with SIGSTOP cannot see its standard input close. A shell therefore waits for
+ * this process to end, even by SIGKILL, and then resumes the cluster.
+ */
+function resumeWhenOrphaned(cluster: ChildProcessWithoutNullStreams): void {
+  const script = `read line; kill -CONT ${cluster.pid}`
+  const shell = spawn('/bin/sh', ['-c', script], { detached: true })
+  shell.once('error', () => undefined) // an image without a shell can still run the cluster
+  shell.once('spawn', () => cluster.once('exit', () => shell.kill()))
+  setReferenced(shell, false)
 }
 
 /** Resolves once the child has exited: to null after an orderly stop, otherwise to the cause. */

@@ -1,6 +1,6 @@
 // `shardglass dev` and `shardglass/testing` as built, with a temporary folder of their own.
 
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -100,6 +100,11 @@ test('a wrong option is named', async () => {
 for (const [how, ending, expected] of [
   ['forgets to stop it', 'process.exitCode = 3', [3, null]],
   ['dies of a signal', "process.kill(process.pid, 'SIGTERM')", [null, 'SIGTERM']],
+  [
+    'freezes it and is killed',
+    "process.kill(cluster.pid, 'SIGSTOP'); process.kill(process.pid, 'SIGKILL')",
+    [null, 'SIGKILL'],
+  ],
 ]) {
   test(`a cluster ends with a CommonJS test that ${how}`, async () => {
     const program = `require('shardglass/testing').startCluster().then(cluster => {
@@ -112,5 +117,15 @@ for (const [how, ending, expected] of [
     assert.equal(readdirSync(folder), [])
   })
 }
+
+test('a temporary folder that takes no data is named', () => {
+  const script = 'ulimit -f 0; exec "$@"'
+  const { status, stderr } = spawnSync('sh', ['-c', script, 'sh', ...DEV], {
+    env,
+    timeout: 120_000,
+  })
+  assert.match(String(stderr), `cannot write to the temporary folder ${folder} (EFBIG`)
+  assert.equal([status, readdirSync(folder)], [78, []])
+})
 
 test.run()
