@@ -46,7 +46,7 @@ export const LIST_MUTANTS: readonly Mutant[] = [
   {
     name: 'delete-with-empty-prefix',
     file: 'server/http/routes/kv-delete-prefix.ts',
-    find: "(exchange.query.get('prefix') ?? '') === ''",
+    find: "prefix === ''",
     replace: "!exchange.query.has('prefix')",
     by: { file: 'test/server/http/routes/kv-delete-prefix.test.ts', test: 'a missing prefix' },
   },

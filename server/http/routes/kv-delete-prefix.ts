@@ -54,11 +54,18 @@ async function handleDelete(
   return { ...response, headers: [...response.headers, ...headers] }
 }
 
-/** Rejects a request that would delete more than its sender meant. */
+/** Rejects a request that would delete more or less than its sender meant. */
 function scopeProblem(exchange: Exchange): Problem | null {
   // Unlike a list, a delete does not fall back on the token's prefix.
-  if ((exchange.query.get('prefix') ?? '') === '') {
+  const prefix = exchange.query.get('prefix') ?? ''
+  if (prefix === '') {
     return problem('bad-request', 'a delete of many keys needs ?prefix=, which must not be empty')
+  }
+  const after = exchange.query.get('after') ?? ''
+  if (after !== '' && !after.startsWith(prefix)) {
+    const detail =
+      "after must start with the prefix: leave it out at first, then send each response's next until that is null"
+    return problem('bad-request', detail)
   }
   const condition = exchange.header('if-match') ?? exchange.header('if-none-match')
   if (condition === undefined) return null

@@ -28,6 +28,8 @@ test('a request with a missing prefix, a bound or a condition deletes nothing', 
       '?prefix=',
       '?after=a',
       '?prefx=t',
+      '?prefix=tenant/&after=null',
+      '?prefix=tenant/&after=undefined',
       '?prefix=tenant/&limit=1',
       '?prefix=tenant/&delimiter=/',
     ]) {
@@ -43,7 +45,7 @@ test('a token deletes only as a writer, and within its prefix', async () => {
   const token = TOKENS.prefixed
   assert.is((await remove(node, '?prefix=t', { token: TOKENS.reader })).status, 403)
   assert.is((await remove(node, '?prefix=tenant', { token })).status, 403)
-  assert.equal(await remove(node, '?prefix=tenant/&after=a', { token }), { deleted: 1, next: null })
+  assert.equal(await remove(node, '?prefix=tenant/&after=', { token }), { deleted: 1, next: null })
   assert.equal([...node.backend.data.keys()], ['other', 'tenant0'])
 })
 
