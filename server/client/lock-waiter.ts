@@ -54,6 +54,8 @@ export const CANCELLED = '(cancelled)'
 export class LockWaiter {
   /** Whether the waiter is known to be waiting for other clients, as opposed to the cluster. */
   isContended = false
+  /** Whether the waiter has created the lock's key, but too slowly for its TTL. */
+  isTtlTooShort = false
   /** Why the last request failed, if it did. */
   lastError: ShardglassError | null = null
   /** Keys that this waiter may have written and has not deleted. */
@@ -160,6 +162,7 @@ export class LockWaiter {
     if (leased === null) return null
     if (sinceSent() > ttlMs / 2 && !wanted.aborted) {
       // The response took so long that the key may expire before its first renewal, or has already.
+      this.isTtlTooShort = true
       const sinceRenewal = stopwatch()
       if (await renewKey(this.store, leased, this.persistently)) sinceSent = sinceRenewal
       else return this.remove(leased).then(() => null)

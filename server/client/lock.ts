@@ -101,13 +101,15 @@ function inCallOrder<T>(clerk: object, name: string, arrive: () => Promise<T>): 
   })
 }
 
-function notAcquired({ isContended, lastError }: LockWaiter, isAborted: boolean): ShardglassError {
+function notAcquired(waiter: LockWaiter, isAborted: boolean): ShardglassError {
+  const { isContended, isTtlTooShort, lastError } = waiter
   const outcome = 'not_applied'
   if (isAborted)
     return new ShardglassError({ code: 'aborted', detail: 'aborted by the caller', outcome })
-  const reason = isContended
-    ? 'another client holds the lock or is ahead in its queue'
+  const delay = isTtlTooShort
+    ? 'its TTL is too short for the time that a write takes'
     : 'the cluster did not respond in time'
+  const reason = isContended ? 'another client holds the lock or is ahead in its queue' : delay
   const detail = `the lock was not acquired: ${lastError?.detail ?? reason}`
   const Failure = isContended && lastError === null ? LockHeldError : ShardglassError
   return new Failure({ code: 'timeout', detail, outcome, cause: lastError ?? undefined })

@@ -32,6 +32,11 @@ const PATH = '/v1/locks'
 const ACQUIRES_MAX = 1_000
 /** Accepts the weak tag of a compressing proxy, and the bare number from the response's body. */
 const TOKEN_TAG = /^(?:W\/)?("?)([1-9]\d{0,15})\1$/
+/** An acquire's parameters as they look in JSON or a form, also under the Clerk's names. */
+const PARAMETERS_IN_BODY = [
+  ['ttl', /[{,]\s*"ttl(?:_?ms)?"\s*:|(?:^|&)ttl(?:_?ms)?=/i],
+  ['wait', /[{,]\s*"(?:wait|timeout)(?:_?ms)?"\s*:|(?:^|&)(?:wait|timeout)(?:_?ms)?=/i],
+] as const
 
 export function lockRoutes(options: KvRoutesOptions, watches: Watches): readonly Route[] {
   const locks = new Locks(options, new LockWatches(watches))
@@ -124,6 +129,13 @@ async function renew({ exchange, name, keys }: LockCall): Promise<Result> {
   const { ttlMs } = expiry
   // A default could silently shorten the TTL with which the lock was acquired.
   if (ttlMs === undefined) return problem('bad-request', 'a renewal needs ?ttl=')
+  const holder = await keys.get(name)
+  if (holder?.version === version && typeof holder.ttlMs !== 'number') {
+    return problem(
+      'condition-failed',
+      'the key is not a lock: it has no TTL, and a renewal would make it expire',
+    )
+  }
   const sinceSent = stopwatch()
   if (!(await keys.renew(name, version, ttlMs))) {
     return problem('condition-failed', 'the lock is lost: it has expired or was released')
@@ -158,6 +170,16 @@ async function acquireRequestOf(
   const body = await new Promise<Buffer | Problem>(done => exchange.readBody(LABEL_BYTES_MAX, done))
   if (isProblem(body)) return body
   if (!isUtf8(body)) return problem('bad-request', "the body, the holder's label, must be UTF-8")
+  const misplaced = PARAMETERS_IN_BODY.find(
+    ([parameter, pattern]) =>
+      exchange.query.get(parameter) === undefined && pattern.test(body.toString()),
+  )
+  if (misplaced !== undefined) {
+    return problem(
+      'bad-request',
+      `the body is only the holder's label: put ?${misplaced[0]}= in the URL`,
+    )
+  }
   const tag = id === null ? '' : requestTag(`${id.client}/${id.number}${id.label ?? ''}`)
   const value = body.toString() + tag || randomUUID()
   return { name, value, ttlMs: expiry.ttlMs ?? LOCK_TTL_MS, waitMs, isRetryable: id !== null }

@@ -164,6 +164,9 @@ test('a mistaken request is refused with its cause', async () => {
     ['POST /v1/locks/x', { 'if-match': '"1"' }, 'renew with PUT'],
     ['POST /v1/locks/x', { body: 'x'.repeat(1025) }, 'exceeds 1024'],
     ['POST /v1/locks/x', { body: Buffer.from([255]) }, 'UTF-8'],
+    ['POST /v1/locks/x', { body: '{"ttl":60}' }, 'put ?ttl= in the URL'],
+    ['POST /v1/locks/x', { body: '{"by": "a", "ttlMs": 60}' }, 'put ?ttl= in the URL'],
+    ['POST /v1/locks/x?ttl=1', { body: 'ttl=1&wait=5' }, 'put ?wait= in the URL'],
     ['PUT /v1/locks/x?ttl=1', {}, 'If-Match'],
     ['PUT /v1/locks/x', { 'if-match': '1' }, 'needs ?ttl='],
     ['DELETE /v1/locks/x', { 'if-match': '*' }, 'If-Match'],
@@ -185,6 +188,20 @@ test('a node takes 1,000 acquires of one lock at a time', async () => {
   node.backend.submit = submit
   for (const call of held) submit(...call)
   assert.is((await Promise.all(all)).filter(({ status }) => status === 409).length, 999)
+})
+
+test('a renewal does not make a permanent key expire', async () => {
+  const { version } = await api.clerk.put('permanent', 'data')
+  assert.match((await renew('permanent', { etag: `"${version}"` })).json.detail, 'not a lock')
+  assert.is((await api.clerk.lockInfo('permanent')).holder.ttlMs, null)
+})
+
+test('a TTL that is shorter than a write is named as the cause', async () => {
+  const node = new KvNode()
+  const submit = node.backend.submit.bind(node.backend)
+  node.backend.submit = (...call) => setTimeout(submit, 5, ...call)
+  const response = await node.request('POST', '/v1/locks/tiny?ttl=1ms')
+  assert.match((await response.json()).detail, 'its TTL is too short')
 })
 
 test.run()
