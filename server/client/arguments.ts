@@ -1,6 +1,7 @@
 // Validates the arguments of the client library before anything is queued. Types are not enough:
 // parsed JSON and plain JavaScript can pass any value.
 
+import { brandError } from './error-brand.ts'
 import type { Outcome } from './problem.ts'
 
 /** The arguments of a call are invalid. Nothing was sent, and a retry would fail the same way. */
@@ -15,6 +16,7 @@ export class ArgumentError extends TypeError {
     this.detail = detail
   }
 }
+brandError(ArgumentError, 'ArgumentError')
 
 /** Returns null for a valid value, otherwise what was expected, such as 'a whole number'. */
 type Check = (value: unknown) => string | null

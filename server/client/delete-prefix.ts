@@ -5,6 +5,7 @@
 import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean } from './arguments.ts'
 import { Batches } from './batches.ts'
 import type { Clerk } from './clerk.ts'
+import { brandError } from './error-brand.ts'
 import type { ListedKey, ListOptions } from './list.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
@@ -36,6 +37,7 @@ export class PartialDeleteError extends ShardglassError {
     this.deleted = deleted
   }
 }
+brandError(PartialDeleteError, 'PartialDeleteError')
 
 /** Implements `Clerk.deletePrefix`. */
 export async function deletePrefix(

@@ -3,6 +3,7 @@
 
 import { isRecord } from '../base/json.ts'
 import type { ProblemCode } from '../base/problem-code.ts'
+import { brandError } from './error-brand.ts'
 
 /**
  * Whether a failed request had an effect. `not_applied`: certainly none. `unknown`: the request may
@@ -56,6 +57,7 @@ export class ShardglassError extends Error {
     return new ShardglassError({ code, detail, status, cause, outcome: 'unknown' })
   }
 }
+brandError(ShardglassError, 'ShardglassError')
 
 /** Whether `error` is a ShardglassError with one of these codes, which the compiler checks. */
 export function hasCode<Code extends ErrorCode>(

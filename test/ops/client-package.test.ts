@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
@@ -98,6 +99,25 @@ test('strict TypeScript of both module kinds checks error codes, and `await usin
   run(join(ROOT, 'node_modules/.bin/tsc'), ['-p', '.'])
   for (const file of ['strict.mjs', 'strict.cjs'])
     assert.is(run('node', [file]), 'true\nnull\nconflict')
+})
+
+test("instanceof treats another copy's errors like the library's own", () => {
+  const exported = { ...library }
+  const copy = createRequire(join(app, 'main.js'))('shardglass-client')
+  const names = Object.keys(library).filter(name => exported[name].prototype instanceof Error)
+  class Derived extends library.ShardglassError {}
+  const types = [...names.map(name => exported[name]), Derived]
+  assert.ok(names.length >= 3)
+  for (const name of names) {
+    const [own, foreign] = [library, copy].map(from => new from[name]({}))
+    const expected = types.map(type => Object.prototype.isPrototypeOf.call(type.prototype, own))
+    assert.equal(
+      types.map(type => foreign instanceof type),
+      expected,
+      name,
+    )
+    assert.not.ok([null, 'text', new Error()].some(value => value instanceof exported[name]))
+  }
 })
 
 test.run()
