@@ -170,11 +170,17 @@ export abstract class Exchange implements Caller {
       if (!signal.aborted) return result
       this.abandon()
       const outcome = 'code' in result ? result.outcome : 'unknown'
-      return { ...(signal.reason === REVOKED ? REVOKED : CLOSING), outcome }
+      return { ...(signal.reason === REVOKED ? this.lostGrant() : CLOSING), outcome }
     } finally {
       unsubscribe()
       traffic.waits.delete(control)
     }
+  }
+
+  /** Returns what a new request would be told about the token, such as that it has expired. */
+  private lostGrant(): Problem {
+    const result = this.shared.auth.authenticate(this)
+    return 'code' in result && result.code === 'unauthorized' ? result : REVOKED
   }
 
   /** Calls the listener if the client disconnects before the response, or has done so already. */

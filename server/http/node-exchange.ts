@@ -168,7 +168,7 @@ async function pump(
 ): Promise<void> {
   for await (const event of events) {
     if (outgoing.destroyed) return
-    if (!isGranted()) throw new Error('its token has been revoked or changed')
+    if (!isGranted()) throw new Error('its token has expired, or was revoked or changed')
     if (outgoing.write(event)) continue
     await new Promise<void>(resolve => {
       const stopTimer = closeIfUnread(outgoing, unreadMs)

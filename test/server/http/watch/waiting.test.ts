@@ -192,6 +192,18 @@ test('a token waits only within its prefix, and only until it is revoked', async
   )
 })
 
+test('a wait that loses its token is given the same reason as a new request', async () => {
+  const token = await api.tenant('bob')
+  await api.untilWaiting(0)
+  const waiting = read('bob/key', '"0"', '1h', { token })
+  await api.untilWaiting(1)
+  await api.masters.tokens.revoke('bob')
+  assert.is(
+    (await waiting).json.detail,
+    (await api.send('GET /v1/kv/bob/key', { token })).json.detail,
+  )
+})
+
 test('waits count neither as slow nor as failed', async () => {
   const { text } = await api.send('GET /metrics')
   assert.match(text, /requests_total\{.*op="wait"/)
