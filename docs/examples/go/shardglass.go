@@ -5,21 +5,26 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 )
 
 type Call struct {
-	Method, Path, Key, After, Prefix, IfMatch, IfNoneMatch string
-	Body                                                   []byte
-	TTL, Wait                                              time.Duration
-	Within                                                 time.Duration // a time limit for all attempts, beside that of the context
+	Method, Path, Key, IfMatch, IfNoneMatch string
+	Query                                   map[string]string // any other parameters
+	Body                                    []byte
+	TTL, Wait                               time.Duration
+	Within                                  time.Duration // a time limit for all attempts, beside that of the context
 }
 
 type Reply struct {
@@ -40,7 +45,10 @@ func Request(ctx context.Context, call Call) (Reply, error) {
 	if _, err := rand.Read(id); err != nil {
 		return Reply{}, err
 	}
-	query := given(map[string]string{"key": call.Key, "prefix": call.Prefix, "after": call.After})
+	query := given(call.Query)
+	if call.Key != "" {
+		query.Set("key", call.Key)
+	}
 	for name, duration := range map[string]time.Duration{"ttl": call.TTL, "wait": call.Wait} {
 		if duration != 0 {
 			query.Set(name, fmt.Sprintf("%dms", duration.Milliseconds()))
@@ -48,6 +56,7 @@ func Request(ctx context.Context, call Call) (Reply, error) {
 	}
 	target := url.URL{Path: "/v1/" + call.Path, RawQuery: query.Encode()}
 	nodes := strings.Split(os.Getenv("SHARDGLASS_URL"), ",")
+	untrusted, doubt := map[int]bool{}, ""
 	for attempt := 0; ; attempt++ {
 		node := strings.Trim(nodes[attempt%len(nodes)], " /")
 		request, err := http.NewRequestWithContext(ctx, call.Method, node+target.String(), bytes.NewReader(call.Body))
@@ -60,6 +69,9 @@ func Request(ctx context.Context, call Call) (Reply, error) {
 			"If-Match":        call.IfMatch,
 			"If-None-Match":   call.IfNoneMatch,
 		}))
+		if len(call.Body) > 0 { // routes that take a raw value ignore the type
+			request.Header.Set("Content-Type", "application/json")
+		}
 		var reply Reply
 		response, err := (&http.Client{Timeout: call.Wait + 3*time.Second}).Do(request)
 		if err == nil {
@@ -75,13 +87,30 @@ func Request(ctx context.Context, call Call) (Reply, error) {
 			case status == 404 && bytes.Contains(reply.Body, []byte("no-such-key")):
 				return Reply{Status: 404, ETag: reply.ETag}, nil
 			case status < 500 && status != 408 && status != 429:
-				return reply, err
+				return reply, fmt.Errorf("%s%w", doubt, err)
 			}
 		}
+		if isUntrusted(err) {
+			untrusted[attempt%len(nodes)] = true
+		} else if call.Method != "GET" && !errors.Is(err, syscall.ECONNREFUSED) && !bytes.Contains(reply.Body, []byte(`"not_applied"`)) {
+			doubt = "the write may have been applied: "
+		}
+		if len(untrusted) == len(nodes) {
+			return Reply{}, fmt.Errorf("%s%w", doubt, err)
+		}
+		if attempt < len(nodes) && ctx.Err() == nil {
+			log.Printf("shardglass: %v; retrying", err)
+		}
 		if !sleep(ctx, (50+time.Duration(id[attempt%len(id)]))*time.Millisecond) {
-			return Reply{}, fmt.Errorf("%w (last attempt: %v)", ctx.Err(), err)
+			return Reply{}, fmt.Errorf("%s%w (last attempt: %v)", doubt, ctx.Err(), err)
 		}
 	}
+}
+
+// isUntrusted reports whether a node's certificate failed verification.
+func isUntrusted(err error) bool {
+	return errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.HostnameError{}) ||
+		errors.As(err, &x509.CertificateInvalidError{}) || errors.As(err, &x509.SystemRootsError{})
 }
 
 // given leaves out the empty values.
@@ -129,26 +158,37 @@ func Watch(ctx context.Context, key string, onValue func([]byte)) error {
 	}
 }
 
-// WithLock runs work with the fencing token, and a context that ends once the lock may be lost.
+// WithLock runs work with the fencing token, and a context that ends with the TTL.
 func WithLock(ctx context.Context, name string, ttl time.Duration, work func(context.Context, string) error) error {
 	grant, err := Request(ctx, Call{Method: "POST", Path: "locks", Key: name, TTL: ttl, Wait: 5 * time.Minute})
 	if err != nil {
 		return err
 	}
 	defer Request(context.Background(), Call{Method: "DELETE", Path: "locks", Key: name, IfMatch: grant.ETag, Within: ttl})
-	renew := Call{Method: "PUT", Path: "locks", Key: name, IfMatch: grant.ETag, TTL: ttl, Within: ttl / 4}
-	if _, err = Request(ctx, renew); err != nil { // the grant may have been delayed
+	held, cancel := context.WithTimeout(ctx, ttl) // counted from a renewal: the grant may have been delayed
+	defer cancel()
+	if _, err := Request(held, Call{Method: "PUT", Path: "locks", Key: name, IfMatch: grant.ETag, TTL: ttl, Within: ttl / 4}); err != nil {
 		return err
 	}
-	held, lose := context.WithCancel(ctx)
-	defer lose()
-	go func() {
+	return work(held, strings.Trim(grant.ETag, `W/"`))
+}
+
+// WithRenewedLock is like WithLock, but the context lasts until the lock may be lost.
+func WithRenewedLock(ctx context.Context, name string, ttl time.Duration, work func(context.Context, string) error) error {
+	return WithLock(ctx, name, ttl, func(_ context.Context, fencingToken string) error {
+		renew := Call{Method: "PUT", Path: "locks", Key: name, IfMatch: `"` + fencingToken + `"`, TTL: ttl, Within: ttl / 4}
+		held, lose := context.WithCancel(ctx)
 		defer lose()
-		for err == nil && sleep(held, ttl/4) {
-			_, err = Request(held, renew)
-		}
-	}()
-	return work(held, strings.Trim(grant.ETag, `"`))
+		go func() {
+			defer lose()
+			for sleep(held, ttl/4) {
+				if _, err := Request(held, renew); err != nil {
+					return
+				}
+			}
+		}()
+		return work(held, fencingToken)
+	})
 }
 
 // Register keeps key alive until ctx ends, and writes it again if it has expired.
@@ -172,11 +212,13 @@ func Discover(ctx context.Context, prefix string, onFound func(map[string]string
 			Reset, Current bool
 			Cursor         string
 			Changes        []struct {
-				Key, Value string
-				Deleted    bool
+				Key     string
+				Value   jsonValue
+				Deleted bool
 			}
 		}
-		reply, err := Request(ctx, Call{Method: "GET", Path: "changes", Prefix: prefix, After: cursor, Wait: 30 * time.Second})
+		query := map[string]string{"prefix": prefix, "after": cursor}
+		reply, err := Request(ctx, Call{Method: "GET", Path: "changes", Query: query, Wait: 30 * time.Second})
 		if err != nil {
 			return err
 		}
@@ -190,11 +232,24 @@ func Discover(ctx context.Context, prefix string, onFound func(map[string]string
 			if change.Deleted {
 				delete(found, change.Key)
 			} else {
-				found[change.Key] = change.Value
+				found[change.Key] = string(change.Value)
 			}
 		}
 		if page.Current {
 			onFound(found)
 		}
 	}
+}
+
+// jsonValue is a value in a response: a string, or {"base64": …} if it is not UTF-8.
+type jsonValue string
+
+func (value *jsonValue) UnmarshalJSON(data []byte) error {
+	if data[0] != '{' {
+		return json.Unmarshal(data, (*string)(value))
+	}
+	var binary struct{ Base64 []byte }
+	err := json.Unmarshal(data, &binary)
+	*value = jsonValue(binary.Base64)
+	return err
 }

@@ -81,6 +81,46 @@ func TestAWriteWhoseResponseIsLostIsAppliedOnce(t *testing.T) {
 	equal(t, <-dropped, 200)
 }
 
+func TestJSONBodiesAndAnyParametersAreSent(t *testing.T) {
+	ops := `{"ops": [{"op": "put", "key": "list/a", "value": ""}, {"op": "put", "key": "list/b", "value": ""}]}`
+	must(Request(background, Call{Method: "POST", Path: "atomic", Body: []byte(ops)}))
+	query := map[string]string{"prefix": "list/", "reverse": "true"}
+	var page struct{ Keys []struct{ Key string } }
+	equal(t, json.Unmarshal(must(Request(background, Call{Method: "GET", Path: "keys", Query: query})).Body, &page), nil)
+	equal(t, fmt.Sprint(page.Keys), "[{list/b} {list/a}]")
+}
+
+func TestAnUntrustedCertificateEndsAWatch(t *testing.T) {
+	node := httptest.NewTLSServer(http.NotFoundHandler())
+	defer node.Close()
+	t.Setenv("SHARDGLASS_URL", node.URL)
+	equal(t, strings.Contains(fmt.Sprint(Watch(background, "a", nil)), "x509"), true)
+}
+
+func TestAFailedWriteSaysWhetherItMayHaveBeenApplied(t *testing.T) {
+	node := os.Getenv("SHARDGLASS_URL")
+	for _, outcome := range []string{"unknown", "not_applied"} {
+		body := fmt.Sprintf(`{"outcome":%q}`, outcome)
+		failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, body, 504) }))
+		defer failing.Close()
+		t.Setenv("SHARDGLASS_URL", failing.URL+","+node)
+		_, err := Request(background, Call{Method: "PUT", Path: "kv"}) // the node refuses it for lack of a key
+		equal(t, strings.Contains(err.Error(), "the write may have been applied"), outcome == "unknown")
+	}
+}
+
+func TestAnAddressNeedNotBeUTF8(t *testing.T) {
+	ctx, stop := context.WithCancel(background)
+	defer stop()
+	equal(t, Put(ctx, "raw/1", []byte{255}), nil)
+	var address string
+	Discover(ctx, "raw/", func(found map[string]string) {
+		address = found["raw/1"]
+		stop()
+	})
+	equal(t, address, "\xff")
+}
+
 func TestASettingIsFollowedFromAbsentToDeleted(t *testing.T) {
 	ctx, stop := context.WithCancel(background)
 	defer stop()
@@ -96,6 +136,9 @@ func TestASettingIsFollowedFromAbsentToDeleted(t *testing.T) {
 func TestALockHasOneHolderAtATime(t *testing.T) {
 	results := make(chan error)
 	work := func(ctx context.Context, fencingToken string) error {
+		if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > time.Minute {
+			t.Error("the work may outlast the lock")
+		}
 		return Put(ctx, "turns", append(must(Get(ctx, "turns")), fencingToken+" "...))
 	}
 	for i := 0; i < 5; i++ {
@@ -110,7 +153,7 @@ func TestALockHasOneHolderAtATime(t *testing.T) {
 }
 
 func TestALockIsRenewedAndItsLossIsReported(t *testing.T) {
-	err := WithLock(background, "leader", 16*time.Second, func(held context.Context, _ string) error {
+	err := WithRenewedLock(background, "leader", 16*time.Second, func(held context.Context, _ string) error {
 		must(Request(held, Call{Method: "POST", Path: "touch", Key: "leader", TTL: time.Hour}))
 		var lock struct{ Holder struct{ TTL float64 } }
 		for lock.Holder.TTL == 0 || lock.Holder.TTL > 16 { // until a renewal sets the TTL back

@@ -1,9 +1,9 @@
 """A Shardglass client to copy into your program. docs/develop/python.md explains it."""
 
-import json, math, os, random, threading, time, uuid
+import base64, json, logging, math, os, random, ssl, threading, time, uuid
 from contextlib import contextmanager, suppress
 from http.client import HTTPException
-from urllib.error import HTTPError
+from urllib.error import HTTPError, URLError
 from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
 
@@ -14,7 +14,13 @@ def request(method, path, body=None, headers={}, expect=(), within=30, **query):
     token = os.environ["SHARDGLASS_TOKEN"].strip()
     # All attempts share one Idempotency-Key, so a write is applied at most once.
     headers = {"Authorization": f"Bearer {token}", "Idempotency-Key": str(uuid.uuid4()), **headers}
+    if body:  # routes that take a raw value ignore the type
+        headers = {"Content-Type": "application/json", **headers}
+    query = {k: json.dumps(v) if isinstance(v, bool) else v for k, v in query.items() if v is not None}
     wait = query.get("wait", 0)
+    if isinstance(wait, str):
+        raise TypeError(f"wait must be a number of seconds, not {wait!r}")
+    failures, untrusted, doubt = {}, set(), ""
     deadline = time.monotonic() + wait + within
     while (left := deadline - time.monotonic()) > 0:
         url = f"{nodes[0].strip(' /')}/v1/{quote(path)}?{urlencode(query)}"
@@ -28,13 +34,24 @@ def request(method, path, body=None, headers={}, expect=(), within=30, **query):
             if status < 300 or status in expect:
                 return status, response.headers["ETag"], data
             failure = f"{status} {data.decode(errors='replace')}"
-            if status < 500 and status not in (408, 429):
-                break
+            final = status < 500 and status not in (408, 429)
+            unknown = b'"outcome":"unknown"' in data or not (final or status == 429 or b'"not_applied"' in data)
         except (OSError, HTTPException) as error:
-            failure = error
+            failure = error.reason if isinstance(error, URLError) else error
+            if isinstance(failure, ssl.SSLCertVerificationError):
+                untrusted.add(nodes[0])
+            final = untrusted == set(nodes)
+            unknown = not isinstance(failure, (ConnectionRefusedError, ssl.SSLCertVerificationError))
+        if unknown and method != "GET":
+            doubt = doubt or f"the write may have been applied ({failure}); "
+        if not final and nodes[0] not in failures:
+            logging.getLogger(__name__).warning("%s %s at %s: %s; retrying", method, path, nodes[0], failure)
+        failures[nodes[0]] = f"{nodes[0]}: {failure}"
+        if final:
+            break
         nodes.append(nodes.pop(0))
         time.sleep(random.uniform(0.05, 0.25))
-    raise OSError(f"{method} {path}: {failure}")
+    raise OSError(f"{method} {path}: {doubt}{'; '.join(failures.values())}")
 
 
 def get(key):
@@ -59,19 +76,31 @@ def watch(key):
 
 @contextmanager
 def lock(name, ttl=20, wait=300):
-    """Yields the fencing token, and an Event that is set once the lock may be lost."""
-    held, lost = {"If-Match": request("POST", "locks", key=name, ttl=ttl, wait=wait)[1]}, threading.Event()
-    renew = lambda: request("PUT", "locks", None, held, within=ttl / 4, key=name, ttl=ttl)
-    def keep_alive():
-        with suppress(OSError):
-            while not lost.wait(ttl / 4): renew()
-        lost.set()
+    """Yields the fencing token, and the time.monotonic() by which the work must end."""
+    held = {"If-Match": request("POST", "locks", key=name, ttl=ttl, wait=wait)[1]}
     try:
-        threading.Thread(target=keep_alive, daemon=True).start()
-        yield json.loads(renew()[2])["version"], lost  # renew first: the grant may have been delayed
+        deadline = time.monotonic() + ttl  # counted from a renewal: the grant may have been delayed
+        _, _, lease = request("PUT", "locks", None, held, within=ttl / 4, key=name, ttl=ttl)
+        yield json.loads(lease)["version"], deadline
     finally:
-        lost.set()
         request("DELETE", "locks", None, held, key=name)
+
+
+@contextmanager
+def renewed_lock(name, ttl=20, wait=300):
+    """Yields the fencing token, and an Event that is set once the lock may be lost."""
+    with lock(name, ttl, wait) as (fencing_token, _):
+        held, lost = {"If-Match": f'"{fencing_token}"'}, threading.Event()
+        def keep_alive():
+            with suppress(OSError):
+                while not lost.wait(ttl / 4):
+                    request("PUT", "locks", None, held, within=ttl / 4, key=name, ttl=ttl)
+            lost.set()
+        threading.Thread(target=keep_alive, daemon=True).start()
+        try:
+            yield fencing_token, lost
+        finally:
+            lost.set()
 
 
 def register(key, address, stop, ttl=10):
@@ -92,7 +121,9 @@ def discover(prefix):
         for change in page["changes"]:
             if change.get("deleted"):
                 found.pop(change["key"], None)
-            else:
-                found[change["key"]] = change["value"]
+            elif isinstance(value := change["value"], str):
+                found[change["key"]] = value
+            else:  # not UTF-8
+                found[change["key"]] = base64.b64decode(value["base64"]).decode(errors="surrogateescape")
         if page["current"] and found != shown:
             yield (shown := dict(found))

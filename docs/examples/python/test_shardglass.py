@@ -1,11 +1,12 @@
 """Tests against `shardglass dev`, which must be on the PATH: python3 -m unittest"""
 
-import json, os, socket, subprocess, threading, unittest
+import json, os, socket, ssl, subprocess, threading, time, unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
+from urllib.error import URLError
 from urllib.parse import urlsplit
 
-from shardglass import discover, get, lock, put, register, request, watch
+from shardglass import discover, get, lock, put, register, renewed_lock, request, watch
 
 
 def setUpModule():
@@ -43,6 +44,29 @@ class Client(unittest.TestCase):
                 request("POST", "add", key="visits")
         self.assertEqual((dropped.result(), get("visits")), (b"HTTP/1.1 200", b"1"))
 
+    def test_json_bodies_and_any_parameters_are_sent(self):
+        ops = [{"op": "put", "key": key, "value": ""} for key in ["list/a", "list/b"]]
+        request("POST", "atomic", json.dumps({"ops": ops}).encode())
+        put("list/a", "not JSON", keepTtl=True)
+        self.assertRegex(request("GET", "keys", prefix="list/", reverse=True, after=None)[2], b"list/b.*list/a")
+        with self.assertRaisesRegex(TypeError, "number of seconds"):
+            request("GET", "kv", key="a", wait="1s")
+
+    def test_an_untrusted_certificate_ends_a_watch(self):
+        with patch("shardglass.urlopen", side_effect=[URLError(ssl.SSLCertVerificationError("wrong CA"))]):
+            self.assertRaisesRegex(OSError, "wrong CA", next, watch("a"))
+
+    def test_a_failed_write_says_whether_it_may_have_been_applied(self):
+        for first, unknown in [(ConnectionResetError(), True), (URLError(ConnectionRefusedError()), False)]:
+            with patch("shardglass.urlopen", side_effect=[first, URLError(ssl.SSLCertVerificationError())]):
+                with self.assertLogs("shardglass"), self.assertRaises(OSError) as raised:
+                    put("a", "b")
+            self.assertEqual("the write may have been applied" in str(raised.exception), unknown)
+
+    def test_an_address_need_not_be_utf8(self):
+        put("raw/1", b"\xff")
+        self.assertEqual(next(discover("raw/")), {"raw/1": "\udcff"})
+
     def test_a_setting_is_followed_from_absent_to_deleted(self):
         colours = watch("colour")
         self.assertIsNone(next(colours))
@@ -53,7 +77,8 @@ class Client(unittest.TestCase):
 
     def test_a_lock_has_one_holder_at_a_time(self):
         def work(_):
-            with lock("jobs/nightly report") as (fencing_token, lost):
+            with lock("jobs/nightly report") as (fencing_token, deadline):
+                self.assertLess(deadline, time.monotonic() + 20)
                 put("turns", json.dumps(json.loads(get("turns") or "[]") + [fencing_token]))
                 return fencing_token
         with ThreadPoolExecutor(5) as pool:
@@ -62,7 +87,7 @@ class Client(unittest.TestCase):
 
     def test_a_lock_is_renewed_and_its_loss_is_reported(self):
         remaining = lambda: json.loads(request("GET", "locks/leader")[2])["holder"]["ttl"]
-        with lock("leader", ttl=16) as (_, lost):
+        with renewed_lock("leader", ttl=16) as (_, lost):
             request("POST", "touch", key="leader", ttl=3600)
             while remaining() > 16:  # until a renewal sets the TTL back
                 self.assertFalse(lost.wait(0.05))

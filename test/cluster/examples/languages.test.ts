@@ -36,7 +36,7 @@ for (const [language, [program, ...args], passed] of [
     if (error?.code === 'ENOENT') return console.log(`\nSKIPPED: ${program} is not installed`)
     const output = `${stdout}${stderr}`
     assert.is(error, null, output)
-    assert.is(output.match(passed)?.length, 7, output)
+    assert.is(output.match(passed)?.length, 11, output)
   })
 
   test(`all code on the ${language} page is from those files`, () => {
