@@ -71,6 +71,13 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     by: { file: FORWARDING, test: 'a dead group' },
   },
   {
+    name: 'turn-starts-all-requests',
+    file: 'server/http/fast/intake.ts',
+    find: 'if (this.count >= this.quota) return false',
+    replace: '',
+    by: { file: 'test/server/http/fast/intake.test.ts', test: 'a flood starts' },
+  },
+  {
     name: 'retries-without-budget',
     file: 'server/client/retry-budget.ts',
     find: 'if (isPrompt) this.balance -= SUCCESSES_PER_RETRY',

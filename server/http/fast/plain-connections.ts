@@ -9,6 +9,7 @@ import type { Socket } from 'node:net'
 import { DirectWriter, readShared } from '../../sockets/direct.ts'
 import type { HttpApp, Router } from '../app.ts'
 import type { ExchangeShared } from '../exchange.ts'
+import { Intake } from './intake.ts'
 import { type PlainChannel, type PlainHead, readPlainRequest } from './plain-exchange.ts'
 
 export type PlainOptions = Pick<HttpApp, 'shared'> & {
@@ -54,6 +55,9 @@ export class PlainConnections {
  * since the connections of one client program mostly send the same headers.
  */
 let latestHead: PlainHead | null = null
+
+/** One for the process, like the event loop. */
+const intake = new Intake()
 
 class PlainConnection implements PlainChannel {
   readonly socket: Socket
@@ -122,7 +126,8 @@ class PlainConnection implements PlainChannel {
     this.isBusy = true
     this.head = exchange.head
     latestHead = exchange.head
-    router.serve(exchange, route)
+    if (intake.tryStart()) router.serve(exchange, route)
+    else intake.defer(() => this.socket.destroyed || router.serve(exchange, route))
   }
 
   sendSoon(text: string): void {
