@@ -46,7 +46,7 @@ const OPTIONAL_PROBLEM_FIELDS = {
     description: 'present for mutating requests',
   },
   version: { ...natural, description: "the key's present version; 0: it is absent" },
-  key: { ...text, description: 'in a transaction, the key whose condition failed' },
+  key: { ...text, description: 'in a transaction, the key whose condition or only add failed' },
   deleted: { ...natural, description: 'in a delete by prefix, the keys known to be gone' },
   latest: { ...natural, description: 'number of the latest configuration' },
   config: { ...natural, description: 'configuration in which another group serves the key' },
