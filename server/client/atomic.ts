@@ -13,12 +13,13 @@ import {
   resultsIn,
 } from './atomic-form.ts'
 import type { Clerk } from './clerk.ts'
+import { type Conflict, conflictPauseMs } from './conflict-backoff.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
 import { keyBytes } from './operation.ts'
 import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from './problem.ts'
 import { type Prefetched, ReadSet } from './read-set.ts'
-import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from './retry.ts'
+import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 import { type Check, Transaction } from './transaction.ts'
 
@@ -51,8 +52,8 @@ export type AtomicSources = {
 
 /** After this long without a response, another node is tried. */
 const ATTEMPT_MS_MAX = 3_000
-/** The backoff after a conflict is short, because the conflicting write has already happened. */
-const BACKOFF_MS_MAX = 20
+/** With less time left, another attempt would only turn a definite failure into `unknown`. */
+const RETRY_MS_MIN = 10
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const ATOMIC_OPTIONS = new Map([...CALL_OPTIONS, ['results', isBoolean]])
 
@@ -218,7 +219,11 @@ export async function transact<T>(
   const time = new CallTime(timeoutMs ?? Number.POSITIVE_INFINITY, signal)
   const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
   const timeLeft = () => (timeoutMs === undefined ? options : remaining(time))
-  const commit: Commit = (checks, operations) => clerk.atomic(checks, operations, timeLeft())
+  let commitSentAt = performance.now()
+  const commit: Commit = (checks, operations) => {
+    commitSentAt = performance.now()
+    return clerk.atomic(checks, operations, timeLeft())
+  }
   const reads = new Set<Promise<unknown>>()
   const get = (key: string) => {
     const read = clerk.get(key, timeLeft())
@@ -253,17 +258,24 @@ export async function transact<T>(
       )
       if (result.isDone) return result.value
       readSet.onConflict(transaction)
-      const pauseMs = backoffMs(tries, BACKOFF_MS_MAX)
-      if (performance.now() + pauseMs >= retryUntil) {
-        const detail = `every attempt conflicted on ${JSON.stringify(result.key)}`
-        throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
-      }
-      await sleep(pauseMs)
+      const now = performance.now()
+      const conflict = { tries, commitMs: now - commitSentAt, leftMs: retryUntil - now }
+      await backOff(result.key, conflict, time)
     }
     throw notSent(time)
   } finally {
     time.close()
   }
+}
+
+/** Pauses after a conflict on `key`, until an abort at most. Throws if no time would be left. */
+async function backOff(key: string, conflict: Conflict, time: CallTime): Promise<void> {
+  const pauseMs = conflictPauseMs(conflict, Math.random())
+  if (pauseMs + RETRY_MS_MIN >= conflict.leftMs) {
+    const detail = `every attempt conflicted on ${JSON.stringify(key)}`
+    throw new ShardglassError({ code: 'timeout', detail, outcome: 'not_applied' })
+  }
+  await time.during(sleep(pauseMs))
 }
 
 type Commit = (

@@ -2,6 +2,7 @@
 // client that only reads. Times are virtual: they count the network and the disks, but no CPU.
 
 import { RULES } from '../../server/base/rules.ts'
+import { conflictPauseMs } from '../../server/client/conflict-backoff.ts'
 import type { Item } from '../../server/shardkv/kv/operation.ts'
 import { Random } from '../support/random.ts'
 import { Scenario } from './backup/scenario.ts'
@@ -34,8 +35,8 @@ export type HotAccountsFigures = {
 
 const ACCOUNTS = 10
 const PATIENT = { attemptTimeout: 10_000_000, giveUpAfter: 10_000_000 }
-/** As in the Clerk's `transact`. */
-const BACKOFF_MS_MAX = 20
+/** The Clerk's default, which shortens the pauses of a late `transact`. */
+const TIMEOUT_MS = 10_000
 
 export function measureHotAccounts(options: HotAccountsOptions): Promise<HotAccountsFigures> {
   const rules = RULES.slice(0, (options.version ?? RULES.length - 1) + 1)
@@ -156,23 +157,28 @@ class HotAccounts {
       const isAcross = new Set(keys.map(groupOf)).size > 1
       if (options.isAcross && !isAcross) continue
       const since = this.nowMs
-      for (let tries = 0; !this.isOver && !(await this.transfer(clerk, keys)); tries++) {
-        const ceiling = tries === 0 ? BACKOFF_MS_MAX / 2 : BACKOFF_MS_MAX
-        await scenario.tasks.sleep(random.between(ceiling / 2, ceiling))
+      for (let tries = 0; !this.isOver; tries++) {
+        const { isDone, commitMs } = await this.transfer(clerk, keys)
+        if (isDone) break
+        const conflict = { tries, commitMs, leftMs: since + TIMEOUT_MS - this.nowMs }
+        await scenario.tasks.sleep(
+          Math.ceil(conflictPauseMs(conflict, random.between(0, 99) / 100)),
+        )
       }
       this.commits.push({ ms: this.nowMs - since, isAcross })
     }
   }
 
   /** The first account pays 1 to each of the others. */
-  private async transfer(clerk: Clerk, keys: readonly string[]): Promise<boolean> {
+  private async transfer(clerk: Clerk, keys: readonly string[]) {
     const items: Item[] = []
     for (const key of keys) {
       items.push(await this.itemFor(clerk, key, key === keys[0] ? 1 - keys.length : 1))
     }
+    const sentAt = this.nowMs
     const ended = await this.scenario.tasks.promise<Ended | null>(done => clerk.change(items, done))
     if (ended?.type !== 'ok' && ended?.type !== 'checkFailed') this.failed += 1
-    return ended?.type === 'ok'
+    return { isDone: ended?.type === 'ok', commitMs: this.nowMs - sentAt }
   }
 
   private async itemFor(clerk: Clerk, key: string, amount: number): Promise<Item> {

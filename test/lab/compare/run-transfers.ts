@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Clerk } from 'shardglass'
 import { columns } from '../../../ops/views/cluster-view.ts'
+import { conflictPauseMs } from '../../../server/client/conflict-backoff.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { backoffMs } from '../../../server/client/retry.ts'
 import { Random } from '../../support/random.ts'
 import { flagsOf } from '../usage.ts'
 import { startEtcd } from './peers.ts'
@@ -32,7 +32,6 @@ type Transfer = (from: string, to: string) => Promise<void>
 type Load = { readonly accounts: number; readonly clients: number; readonly seconds: number }
 
 const TIMEOUT_MS = 10_000
-const BACKOFF_MS_MAX = 20
 
 function byClerk(clerk: Clerk): Transfer {
   return (from, to) =>
@@ -62,8 +61,12 @@ function byEtcd(connections: Connections, url: string): Transfer {
     for (let tries = 0; performance.now() < deadline; tries++) {
       const both = await Promise.all([change(from, -1), change(to, 1)])
       const txn = { compare: both.map(({ check }) => check), success: both.map(({ put }) => put) }
+      const sentAt = performance.now()
       if ((await post('txn', txn)).succeeded) return
-      await sleep(backoffMs(tries, BACKOFF_MS_MAX))
+      const now = performance.now()
+      await sleep(
+        conflictPauseMs({ tries, commitMs: now - sentAt, leftMs: deadline - now }, Math.random()),
+      )
     }
     throw new Error('every attempt conflicted')
   }
