@@ -134,7 +134,8 @@ for (const call of ['query', 'members'] as const) {
 
 test('nodes are asked for shardmasters after a second without one, and once a second', () => {
   const places = new ShardmasterDiscovery(['http://m'])
-  const asksAt = (times: readonly number[]) => times.filter(ms => places.onMissed(places.current, ms))
+  const asksAt = (times: readonly number[]) =>
+    times.filter(ms => places.onMissed(places.current, ms))
   assert.equal(asksAt([0, 900, 1_000, 1_900, 2_100]), [1_000, 2_100])
   places.onAnswered()
   assert.equal(asksAt([9_000, 9_900]), [])
