@@ -13,6 +13,13 @@ export const CONTENTION_MUTANTS: readonly Mutant[] = [
     by: by('locks no participant'),
   },
   {
+    name: 'contention-precheck-outlives-transaction',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: 'transaction.precheck.cancel()\n    this.tasks.onEnded',
+    replace: 'this.tasks.onEnded',
+    by: by('not decided again'),
+  },
+  {
     name: 'contention-checks-reserve',
     file: 'server/shardkv/atomic/precheck.ts',
     find: 'checked.filter(excludesOthers)',

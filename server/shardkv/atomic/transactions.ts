@@ -238,6 +238,8 @@ export class Transactions {
     if (result.type !== 'decided' && result.type !== 'refused') return
     const { txn, ids } = transaction
     this.active.delete(`${txn.client}/${txn.number}`)
+    // A participant's rejection ends the transaction while its checks are still watched.
+    transaction.precheck.cancel()
     this.tasks.onEnded(txn)
     if (result.reply.type === 'ok') {
       this.finish(txn, context)

@@ -69,6 +69,24 @@ test('a failed check on the coordinator locks no participant', () => {
   assert.equal([world.said(id), sent('hold')], ['checkFailed', []])
 })
 
+test('a transaction that a participant rejects is not decided again by its precheck', () => {
+  const world = cluster()
+  const session = { client: 'late', number: 5, acked: 4 }
+  world.request(2, { type: 'atomic', items: [put('g')], session })
+  world.settle()
+  const id = begin(world, 1, 'late', put('d', 1), put('g'))
+  world.settle()
+  const rejection = world.said(id)
+  assert.is.not(rejection, 'nothing')
+  world.put(1, 'd', 'x')
+  world.pass(200)
+  world.settle()
+  assert.equal(
+    [world.said(id), eventsOf(world, 'atomicDecided').filter(({ number }) => number === 1)],
+    [rejection, []],
+  )
+})
+
 test('a failed check does not queue for another key, except at version 3', () => {
   for (const [version, expected] of [
     [4, 'checkFailed'],
