@@ -18,8 +18,8 @@ import { hasBenchmarks, runsNpm, TIERS, type Tier, tierOf } from './support/runn
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-/** Twelve nodes whose every message passes through a proxy need the machine to themselves. */
-const ALONE = /\/course-real\/shardkv/
+/** Twelve nodes need the machine to themselves if they start at once, or talk through proxies. */
+const ALONE = /\/course-real\/shardkv|\/local-cluster\.test/
 /** Ends a file that hangs: several times what the longest takes. */
 const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
