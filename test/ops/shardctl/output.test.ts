@@ -56,7 +56,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, import, restore, joi
   shardglass rebuild-admin, shardglass refound, shardglass refresh`
 /** Their output is a log, or that of another program. */
 const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
-  shardglass shardkv, shardglass archive, shardglass dashboard, shardglass help`
+  shardglass shardkv, shardglass archive, shardglass dashboard, shardglass dev, shardglass help`
 
 const KEY = await age.generateX25519Identity()
 const PUBLIC = await age.identityToRecipient(KEY)
