@@ -258,7 +258,7 @@ test('the status of a node has the protocol of each of its connections', async (
   const own = peers.filter(({ gid }) => gid === 1)
   assert.equal(
     own.map(({ versions }) => versions?.wire),
-    [5, 5],
+    [6, 6],
   )
 })
 
