@@ -60,3 +60,10 @@ export function* histogramsBy(
   for (const [value, histogram] of histograms)
     yield { labels: { [label]: String(value) }, histogram }
 }
+
+/** The histograms that have any value. Empty ones are omitted, since each would add 10 to 18 series. */
+export function used(
+  histograms: Readonly<Record<string, Histogram>>,
+): (readonly [string, Histogram])[] {
+  return Object.entries(histograms).filter(([, { counts }]) => counts.some(count => count > 0))
+}

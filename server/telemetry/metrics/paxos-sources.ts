@@ -1,10 +1,9 @@
 // The sources of the Paxos metrics: the replica's status, and the counts of paxos-metrics.ts.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
-import type { Histogram } from '../../base/histogram.ts'
 import { instanceTraceId } from '../otlp/span-model.ts'
 import type { HealthName } from './health-signals.ts'
-import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
+import { by, histogramsBy, type Sample, type SourcesOf, used } from './metric-sources.ts'
 import { named } from './named-counts.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 
@@ -95,11 +94,6 @@ type StatusName =
   | 'data_missing'
   | 'paxos_ballot_round'
   | 'paxos_leader_contact_age_seconds'
-
-/** The histograms that have any value. Empty ones are omitted, since each would add 18 series. */
-function used(histograms: Readonly<Record<string, Histogram>>): (readonly [string, Histogram])[] {
-  return Object.entries(histograms).filter(([, { counts }]) => counts.some(count => count > 0))
-}
 
 /** The gauges that are read from the replica's current status. */
 function statusSources({ status }: NodeNumbers): SourcesOf<StatusName> {
