@@ -31,7 +31,7 @@ export const HTTP_MEANINGS = {
   'shard-moving': "The key's shard is unavailable. Retry after `Retry-After`.",
   'not-ready': 'The node is starting, or its group is still adopting the cluster version. Retry.',
   overloaded:
-    'The request [could not be served before its deadline](../concepts/overload.md), or a queue is full. Retry after `Retry-After`. A Clerk also throws it for calls that wait too long in its own queue.',
+    'The request [could not be served before its deadline](../concepts/overload.md), or a queue is full. Retry after `Retry-After`. In a Clerk it is the `cause` of a `timeout`.',
   'key-locked': 'The key is [still locked](../develop/transactions.md#contention). Retry.',
   restoring: 'A [backup](../operate/backup.md) is being restored into the cluster. Retry.',
   'given-up': 'The transaction was aborted. Retry with a **new** `Idempotency-Key`.',
@@ -44,7 +44,7 @@ export const HTTP_MEANINGS = {
 /** The codes that the client library adds. */
 export const CLERK_MEANINGS = {
   timeout:
-    "The call's deadline passed. `cause` is the error of the last attempt, at a shardmaster if the Clerk has no configuration yet. `detail` repeats it.",
+    "The call's deadline passed, or cannot be met under overload. `cause` is the error of the last attempt, at a shardmaster if the Clerk has no configuration yet. `detail` repeats it.",
   aborted: 'The signal was aborted, or the Clerk was closed.',
   tls: 'A [TLS mistake](../operate/tls.md#find-a-mistake), such as a wrong CA. While other nodes remain to be tried, it is the `cause` of a `timeout`. A watch throws it if every node fails like this before the first event.',
   unreachable: 'A connection failed; usually the `cause` of a `timeout`.',
