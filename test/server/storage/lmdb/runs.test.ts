@@ -135,7 +135,7 @@ on('a later page looks into no run that has nothing for it', { isAlways: true },
   }
   const { rest } = base.page({ from: '1', to: '3' }, 3)
   const first = reads
-  assert.is(base.page({ from: rest ?? '', to: '3' }, 3).entries.length, 3)
+  assert.is(base.page(rest, 3).entries.length, 3)
   assert.ok(first >= 20 && reads - first <= 3, `${first}, then ${reads - first} blocks`)
 })
 
