@@ -1,6 +1,6 @@
 // Metrics of the process: the host, the transport, the event loop, the trace exporter and the
 // archive. prom-client adds its own process_* and nodejs_* families. Broken invariants have no
-// counter, because one ends the process before any scrape.
+// coarse, counter, because one ends the process before any scrape.
 
 import { createPeerCounters } from '../../network/counters.ts'
 import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'
@@ -52,7 +52,7 @@ export const PROCESS_FAMILIES = {
   }),
   transport_round_trip_seconds: histogram(
     NODES,
-    ROUND_TRIP,
+    coarse(ROUND_TRIP),
     'Round-trip time of pings and calls to a peer',
   ),
   transport_dials_total: counter(NODES, 'Connections opened to other nodes'),
@@ -102,7 +102,7 @@ export const PROCESS_FAMILIES = {
   trace_queue_spans: gauge(NODES, 'Spans queued for export'),
   trace_export_duration_seconds: histogram(
     NODES,
-    LATENCY,
+    coarse(LATENCY),
     'Duration of span exports, including failed ones',
   ),
   archive_spans_total: counter(ARCHIVE, 'Spans received or removed, by result', {

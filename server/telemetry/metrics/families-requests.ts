@@ -9,6 +9,7 @@ import {
   RESPONSE_CODES,
 } from '../../http/traffic.ts'
 import {
+  coarse,
   counter,
   GROUPS,
   gauge,
@@ -81,7 +82,7 @@ export const REQUEST_FAMILIES = {
   }),
   read_wait_seconds: histogram(
     NODES,
-    LATENCY,
+    coarse(LATENCY),
     'Per confirmation: how long the oldest read that it released had waited',
     { path: ['quorum', 'lease'] },
   ),
