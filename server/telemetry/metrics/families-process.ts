@@ -1,12 +1,13 @@
 // Metrics of the process: the host, the transport, the event loop, the trace exporter and the
 // archive. prom-client adds its own process_* and nodejs_* families. Broken invariants have no
-// coarse, counter, because one ends the process before any scrape.
+// counter, because one ends the process before any scrape.
 
 import { createPeerCounters } from '../../network/counters.ts'
 import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'
 import { AUDIT_CHECKS, SPAN } from '../otlp/span-model.ts'
 import {
   ARCHIVE,
+  coarse,
   counter,
   gauge,
   histogram,
