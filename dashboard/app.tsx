@@ -35,6 +35,7 @@ import {
   type PageContext,
 } from './page.ts'
 import { metricsResponse } from './recorder/own-metrics.ts'
+import { redirectOf } from './redirects.ts'
 import type { Services } from './services.ts'
 import { jsonUrl, partOf, splitUrl, streamUrl } from './views/part.tsx'
 import { type Env, type Request, Responses } from './views/responses.tsx'
@@ -224,6 +225,8 @@ export class Dashboard {
     if (!isTextEncoded(splitUrl(url).query))
       return this.responses.error(request, session, 400, NOT_UTF8)
     const context = this.context(session, found.params, splitUrl(url).query)
+    const moved = redirectOf(target, context.query)
+    if (moved !== null) return redirect(moved)
     const pageUrl = target.path + splitUrl(url).query
     if (target.part === 'live') return this.live(request, pageUrl, found.page, context)
     const model = await loadPage(found.page, context)

@@ -5,7 +5,7 @@
 // compressed length would leak the secret (BREACH).
 
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -23,6 +23,8 @@ type Asset = { readonly type: string; readonly plain: Buffer; readonly zipped: B
 
 const SCRIPT = 'text/javascript; charset=utf-8'
 const HTMX = ['dist/htmx.min.js', 'dist/ext/hx-sse.min.js']
+/** Styles that all pages share. They come first, so that the styles of a page can override them. */
+const SHARED_STYLES = ['base.css', 'frame.css', 'tables.css', 'forms.css', 'groups.css']
 
 export class Assets {
   readonly urls: AssetUrls
@@ -32,7 +34,7 @@ export class Assets {
     const htmx = dirname(createRequire(import.meta.url).resolve('htmx.org/package.json'))
     const folder = assetFolder()
     this.urls = {
-      style: this.add('dashboard.css', join(folder, 'dashboard.css'), 'text/css; charset=utf-8'),
+      style: this.add('dashboard.css', styleFiles(folder), 'text/css; charset=utf-8'),
       script: this.add('dashboard.js', join(folder, 'dashboard.js'), SCRIPT),
       // htmx and its extension are served as one file: htmx scans the page as soon as its script
       // has run, so an extension loaded later would miss the scan.
@@ -67,6 +69,13 @@ export class Assets {
     this.byPath.set(path, { type, plain, zipped: gzipSync(plain) })
     return path
   }
+}
+
+/** The files of styles/, which are served as one stylesheet. */
+function styleFiles(assets: string): readonly string[] {
+  const folder = join(assets, 'styles')
+  const names = readdirSync(folder).filter(name => name.endsWith('.css'))
+  return [...new Set([...SHARED_STYLES, ...names.sort()])].map(name => join(folder, name))
 }
 
 /** The compiler does not copy assets, so a build in dist/ reads them from the source tree. */

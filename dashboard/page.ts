@@ -31,9 +31,9 @@ export type Section =
   | 'overview'
   | 'timeline'
   | 'requests'
-  | 'reconfigure'
+  | 'clients'
+  | 'network'
   | 'configs'
-  | 'groups'
   | 'machines'
   | 'nodes'
   | 'shards'
@@ -42,7 +42,6 @@ export type Section =
   | 'traces'
   | 'audit'
   | 'keys'
-  | 'charts'
   | 'settings'
 
 export type Page<Model> = {
@@ -122,6 +121,13 @@ export function page<Model>(definition: Page<Model>): AnyPage {
       }
     },
   }
+}
+
+/** The JSON form of a page that was merged into another. Its path must be in redirects.ts. */
+export function jsonPage<Model>(
+  definition: Pick<Page<Model>, 'path' | 'role' | 'section' | 'load' | 'json'>,
+): AnyPage {
+  return page({ ...definition, title: () => '', view: () => null })
 }
 
 /** Loads a page, turning a cluster error into `Missing`. */

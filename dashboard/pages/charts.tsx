@@ -30,7 +30,7 @@ const GROUPS_DRAWN = 9
 export const charts = page<ChartsModel>({
   path: '/charts',
   role: 'monitor',
-  section: 'charts',
+  section: 'timeline',
   title: () => 'Metrics',
   isReloading: true,
   async load({ services, query }) {

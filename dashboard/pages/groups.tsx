@@ -26,7 +26,7 @@ type GroupsModel = { readonly at: number; readonly groups: readonly GroupView[] 
 export const groupsPage = page<GroupsModel>({
   path: '/groups',
   role: 'monitor',
-  section: 'groups',
+  section: 'nodes',
   title: () => 'Groups',
   isReloading: true,
   async load({ services }) {
@@ -97,7 +97,7 @@ type GroupModel = {
 export const groupPage = page<GroupModel>({
   path: '/groups/{gid}',
   role: 'monitor',
-  section: 'groups',
+  section: 'nodes',
   title: ({ group }) => titleOf(group),
   async load({ services, session, params }) {
     const gid = wholeParam(params.gid, 0, 2 ** 31)
@@ -317,7 +317,7 @@ export const stepDownAction: Action = {
       return {
         type: 'show',
         status: 409,
-        section: 'groups',
+        section: 'nodes',
         title: 'Request failed',
         body: (
           <Notice level="warn">The group has no leader at the moment; nothing was done.</Notice>
@@ -336,7 +336,7 @@ export const stepDownAction: Action = {
     return {
       type: 'show',
       status: 502,
-      section: 'groups',
+      section: 'nodes',
       title: 'Request failed',
       body: (
         <Notice level="warn">

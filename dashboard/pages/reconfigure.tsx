@@ -54,7 +54,7 @@ const BOXES_MAX = 1_024
 export const reconfigure = page<ReconfigureModel>({
   path: '/reconfigure',
   role: 'reader',
-  section: 'reconfigure',
+  section: 'configs',
   title: () => 'Reconfigure',
   async load({ services, query }) {
     const view = await services.reader.current()
@@ -281,7 +281,7 @@ type PlanModel = { readonly preview: Preview | null; readonly problem: string | 
 export const planPage = page<PlanModel>({
   path: '/reconfigure/plan',
   role: 'admin',
-  section: 'reconfigure',
+  section: 'configs',
   title: ({ preview }) => (preview === null ? 'No plan' : `Plan: ${changeText(preview.wish)}`),
   async load(context) {
     const wish = parseChange(context.query)
@@ -392,5 +392,5 @@ function moved(fresh: Preview, base: number, session: Session): Outcome {
 }
 
 function shown(status: number, body: Html): Outcome {
-  return { type: 'show', status, section: 'reconfigure', title: 'Reconfigure', body }
+  return { type: 'show', status, section: 'configs', title: 'Reconfigure', body }
 }

@@ -28,7 +28,7 @@ const CHANGED = 'The cluster has changed since the preview: read it again.'
 export const recoveryPage = page<RecoveryModel>({
   path: '/groups/{gid}/recovery',
   role: 'admin',
-  section: 'groups',
+  section: 'nodes',
   title: ({ gid }) => titleOf(gid),
   async load(context) {
     const gid = gidIn(context.params.gid)
@@ -229,7 +229,7 @@ function outcomeOf(gid: number, result: ProcedureResult): Outcome {
       </p>
     </>
   )
-  return { type: 'show', status: 200, section: 'groups', title: titleOf(gid), body }
+  return { type: 'show', status: 200, section: 'nodes', title: titleOf(gid), body }
 }
 
 function notDone(gid: number, status: number, text: string): Outcome {
@@ -242,7 +242,7 @@ function notDone(gid: number, status: number, text: string): Outcome {
       </p>
     </>
   )
-  return { type: 'show', status, section: 'groups', title: 'Request failed', body }
+  return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
 }
 
 async function lostAt({ services }: PageContext, gid: number): Promise<readonly number[]> {

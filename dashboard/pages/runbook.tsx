@@ -7,7 +7,7 @@ import { type Block, readRunbook, type Span } from '../runbook-text.ts'
 export const runbook = page<readonly Block[]>({
   path: '/runbook',
   role: 'monitor',
-  section: 'charts',
+  section: 'timeline',
   title: () => 'Runbook',
   load: async () => readRunbook(),
   view: blocks => <article class="prose">{blocks.map(blockView)}</article>,

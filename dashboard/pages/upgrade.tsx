@@ -22,7 +22,7 @@ const ASK_MS = 3_000
 export const upgradePage = page<UpgradeModel>({
   path: '/upgrade',
   role: 'monitor',
-  section: 'groups',
+  section: 'nodes',
   title: () => 'Upgrade',
   async load(context) {
     const view = await context.services.reader.current()
@@ -211,5 +211,5 @@ function notDone(status: number, text: string): Outcome {
       </p>
     </>
   )
-  return { type: 'show', status, section: 'groups', title: 'Request failed', body }
+  return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
 }

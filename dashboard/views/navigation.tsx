@@ -12,28 +12,23 @@ const AREAS: readonly Area[] = [
   {
     name: 'Timeline',
     tabs: [
-      ['timeline', '/timeline', 'Events'],
+      ['timeline', '/timeline', 'Timeline'],
       ['requests', '/requests', 'Slow requests', 'reader'],
-      ['charts', '/charts', 'Metrics'],
     ],
   },
   {
     name: 'Cluster',
     tabs: [
-      ['groups', '/groups', 'Groups'],
       ['machines', '/machines', 'Machines'],
       ['nodes', '/nodes', 'Nodes'],
       ['shards', '/shards', 'Shards', 'reader'],
       ['configs', '/configs', 'Configurations'],
-      ['handoffs', '/handoffs', 'Handoffs', 'reader'],
-      ['reconfigure', '/reconfigure', 'Reconfigure', 'reader'],
     ],
   },
   {
     name: 'Traces',
     tabs: [
       ['traces', '/traces', 'Spans', 'reader'],
-      ['instances', '/instances', 'Instances', 'reader'],
       ['audit', '/audit', 'Audit', 'reader'],
     ],
   },

@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
+import { REDIRECTS } from '../../dashboard/redirects.ts'
 import { readTokens } from '../../server/credentials/tokens-file.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 
@@ -131,7 +132,7 @@ test('below a path every address is there, whether a proxy takes the path off or
   const set = response.headers.get('set-cookie') ?? ''
   assert.match(set, /; Path=\/deep\/shards;/)
   const cookie = set.split(';')[0] ?? ''
-  for (const page of PAGES) {
+  for (const page of PAGES.filter(({ path }) => !REDIRECTS.has(path))) {
     const html = await (await rig.get(base + filled(page.path), { cookie })).text()
     const addresses = [...html.matchAll(/\s(?:href|src|action|hx-[\w:]+)="(\/[^"]*)"/g)]
     assert.ok(addresses.length > 10, page.path)

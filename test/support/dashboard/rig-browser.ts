@@ -1,0 +1,82 @@
+// Opens the pages of a simulated dashboard in Chromium, and checks that they are usable.
+// With SCREENSHOTS=folder, `checkPages` also saves a picture of each page.
+
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import * as assert from 'uvu/assert'
+import { startHttpServer } from '../../../server/http/server.ts'
+import { axeFindings, CHROMIUM, launchBrowser, type ViewOptions, watchedPage } from './browser.ts'
+import { type DashboardRig, TOKEN } from './dashboard-rig.ts'
+
+/** Opens `path` in a new window, as an admin. */
+type Open = (path: string, options?: ViewOptions) => Promise<Page>
+
+const VIEWS = { desktop: {}, 'phone-dark': { isPhone: true, isDark: true } } as const
+
+/** Serves the rig on a free port while `use` runs. Without Chromium, reports a skipped test. */
+export async function inBrowser(
+  rig: DashboardRig,
+  use: (open: Open) => Promise<void>,
+): Promise<void> {
+  if (CHROMIUM === undefined) return console.log('SKIPPED: pages in a browser: needs Chromium')
+  const [name = '', value = ''] = (await rig.login(TOKEN.admin)).cookie.split('=')
+  await rig.poll()
+  const browser = await launchBrowser()
+  const { http } = rig.dashboard
+  // The rig outlives this server, so closing the server must not make it refuse new streams.
+  const app = { ...http.app, endStreams: () => undefined }
+  const server = await startHttpServer({ ...http, app, host: '127.0.0.1', port: 0 })
+  const url = `http://127.0.0.1:${server.port}`
+  try {
+    await use(async (path, options) => {
+      const { page, context } = await watchedPage(browser, url, options)
+      page.setDefaultTimeout(120_000)
+      await context.addCookies([{ name, value, url }])
+      await page.goto(url + path)
+      return page
+    })
+  } finally {
+    await browser.close()
+    await server.close({ graceMs: 0 })
+  }
+}
+
+/** Each page loads, fits the window and passes axe, on a light desktop and on a dark phone. */
+export function checkPages(rig: DashboardRig, paths: readonly string[]): Promise<void> {
+  return visit(rig, paths, process.env.SCREENSHOTS, async (page, label) => {
+    const overflow = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
+    assert.ok(Number(overflow) <= 0, `${label} is ${overflow} px too wide`)
+    assert.equal(await axeFindings(page), [], label)
+  })
+}
+
+/** Saves the pictures of `checkPages` without its checks, which take most of the time. */
+export function screenshots(
+  rig: DashboardRig,
+  paths: readonly string[],
+  folder: string,
+): Promise<void> {
+  return visit(rig, paths, folder, async () => undefined)
+}
+
+function visit(
+  rig: DashboardRig,
+  paths: readonly string[],
+  folder: string | undefined,
+  check: (page: Page, label: string) => Promise<void>,
+): Promise<void> {
+  return inBrowser(rig, async open => {
+    for (const [view, options] of Object.entries(VIEWS)) {
+      const page = await open('/login', options)
+      for (const path of paths) {
+        const response = await page.goto(new URL(path, page.url()).href)
+        assert.is(response?.status(), 200, path)
+        const name = `${path.slice(1, 60).replace(/\W+/g, '-') || 'overview'}-${view}.png`
+        if (folder !== undefined)
+          await page.screenshot({ path: join(folder, name), fullPage: true, scale: 'css' })
+        await check(page, `${path} (${view})`)
+      }
+      await page.close()
+    }
+  })
+}
