@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
+import { Names } from '../../ops/views/names.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import {
   type ConfigView,
@@ -95,6 +96,8 @@ export class ClusterReader {
   readonly metrics: MetricsReader
   readonly health: ClusterHealth
   view: ClusterView = { version: 0, at: 0, config: null, configError: null, recent: [], nodes: [] }
+  /** The names of nodes and machines, as of the last poll. */
+  names = new Names([])
   private readonly options: ClusterReaderOptions
   /** Two connections per node, so that a status request does not wait behind a metrics scrape. */
   private readonly connections = new Connections({ perNode: 2 })
@@ -113,6 +116,7 @@ export class ClusterReader {
     this.health = new ClusterHealth({
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
+      machineOf: url => this.names.machine(url),
       archive: options.archive ?? (() => null),
       scrape: (target, token) => this.source.metrics(target, token),
       onScraped: ({ nodes }, scraped) => {
@@ -213,7 +217,11 @@ export class ClusterReader {
     const late = others.length === 0 ? [] : await this.statuses(others, token)
     const leavers = leaversIn({ ...before, config, nodes: views })
     const wanted = new Set([...urlsOf(this.options, config), ...departed, ...leavers])
-    const nodes = [...views, ...late].filter(({ url }) => wanted.has(url)).sort(byGroupAndReplica)
+    const polled = [...views, ...late].filter(({ url }) => wanted.has(url))
+    this.names = this.namesOf(polled, config)
+    const nodes = polled
+      .map(node => ({ ...node, name: this.names.node(node.url) }))
+      .sort(byGroupAndReplica)
     const recent = await this.recent(before, config, token)
     const at = this.options.nowMs()
     const version = before.version + 1
@@ -221,6 +229,19 @@ export class ClusterReader {
     this.handoffs.note(before, this.view)
     this.health.scrapeIfDue(this.view, token, at - this.watchedAt < WATCH_EXPIRY_MS)
     this.changes.emit('poll')
+  }
+
+  private namesOf(nodes: readonly NodeView[], config: ConfigView | null): Names {
+    const groups = { 0: this.options.shardmasters, ...config?.groups, ...config?.addresses }
+    const gids = new Map(
+      Object.entries(groups).flatMap(([gid, urls]) => urls.map(url => [url, Number(gid)] as const)),
+    )
+    const named = nodes.map(({ url, name, status }) => ({
+      url,
+      gid: status?.gid ?? gids.get(url),
+      name: name === hostOf(url) ? status?.name : name,
+    }))
+    return new Names(named, this.fleet.view?.machines)
   }
 
   private async configOrError(

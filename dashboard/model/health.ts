@@ -20,6 +20,7 @@ export type Level = 'ok' | 'note' | 'warn' | 'bad'
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
   readonly archive: () => string | null
+  readonly machineOf: (url: string) => string
   readonly scrape: (target: Target, token: string) => Promise<ScrapeResult>
   readonly onScraped: (view: ClusterView, scraped: readonly Scraped[]) => void
   readonly onFault: (error: unknown) => void
@@ -102,12 +103,16 @@ export class ClusterHealth {
   }
 
   private async scrapeAll(view: ClusterView, token: string): Promise<void> {
-    const { shardmasters, scrape, onScraped, nowMs } = this.options
+    const { shardmasters, machineOf, scrape, onScraped, nowMs } = this.options
     const archive = this.options.archive()
     const targets = replicasOf(view, shardmasters())
     if (archive !== null) targets.push(serviceTarget('archive', archive))
     const scraped: Scraped[] = await Promise.all(
-      targets.map(async one => ({ ...one, ...(await scrape(one, token)) })),
+      targets.map(async one => ({
+        ...one,
+        machine: machineOf(one.url),
+        ...(await scrape(one, token)),
+      })),
     )
     const text = await this.ownMetrics?.()
     if (text !== undefined) scraped.push({ ...serviceTarget('dashboard', '/'), type: 'up', text })

@@ -5,6 +5,7 @@ import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
+import { processName } from '../views/names.ts'
 import { replicaName } from './directories.ts'
 import { FILES, type MachineFile } from './folder.ts'
 
@@ -20,8 +21,6 @@ export type Surroundings = {
   readonly id: string
   readonly shardmasters: readonly string[]
 }
-
-const NAME_LENGTH_MAX = 64
 
 export function listenAddress(
   machine: MachineFile,
@@ -45,7 +44,7 @@ export function replicaProgram(
   const name = replicaName(gid)
   const flags = {
     cluster: machine.cluster,
-    name: `${name}-${machine.name.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX),
+    name: processName(gid, machine.name),
     'machine-id': id,
     ...(isLearner && ({ learner: true } as const)),
     replica,

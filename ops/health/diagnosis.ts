@@ -1,12 +1,13 @@
 // Turns the conditions (alert rules that currently match; see conditions.ts) into findings: ranked
 // causes, each with its symptoms.
 
-import { anchorOf, KINDS } from '../observe/alert.ts'
+import { anchorOf } from '../observe/alert.ts'
 import { CAUSES, ERRORS } from '../observe/inhibitions.ts'
 import type { Condition } from './conditions.ts'
 import { Evidence, type Observation } from './evidence.ts'
 import { groupBy, signatureOf } from './promql/series.ts'
-import { type Finding, type Level, worstOf } from './verdict.ts'
+import { byRank, rankOf, worstImpact } from './ranking.ts'
+import { type Finding, type Impact, type Level, worstOf } from './verdict.ts'
 
 export type Diagnosis = {
   readonly findings: readonly Finding[]
@@ -14,14 +15,12 @@ export type Diagnosis = {
   readonly suspect: Finding | null
 }
 
-const LEVELS = { critical: 'bad', warning: 'warn', info: 'note' } as const
-const SEVERITIES = Object.keys(LEVELS)
 const ENDED = 'This was not seen in the last minute; its alert clears later.'
 /** Above this count, the symptoms of one alert are summarized in one line. */
 const SYMPTOMS_LISTED = 3
 
 export function diagnose(conditions: readonly Condition[], observation: Observation): Diagnosis {
-  const ranked = conditions.toSorted(byUrgency)
+  const ranked = conditions.toSorted((one, other) => byRank(rankOf(one.alert), rankOf(other.alert)))
   const causes = causesOf(ranked)
   const rootOf = (one: Condition): Condition => {
     const cause = causes.get(one)
@@ -30,26 +29,28 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
   const roots = ranked.filter(one => !causes.has(one) && one.state !== 'pending')
   const symptoms = ranked.filter(one => causes.has(one))
   const confirmed = roots.filter(({ state }) => state === 'confirmed')
-  const findings = groupBy(confirmed, keyOf).map((group): Finding => {
+  const findings = groupBy(confirmed, keyOf).map(group => {
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
     const level = worstOf(counted.map(one => levelOf(one, observation)))
     const cause = summaryOf(group, observation)
     const listed = listOf(own, observation).filter(({ text }) => text !== cause.text)
-    return { ...cause, key: keyOf(group[0]), level, symptoms: listed }
+    const felt = own.filter(({ state }) => state === 'confirmed').map(impactOf)
+    const impact = worstImpact([cause.impact, ...felt])
+    const finding = { ...cause, key: keyOf(group[0]), level, impact, symptoms: listed }
+    return { finding, impact, level, kind: group[0].alert.kind }
   })
   const serious = roots.filter(one => levelOf(one, observation) !== 'note')
   const rivals = serious.filter(({ alert }) => alert.kind === serious[0]?.alert.kind)
   const suspect = rivals.find(({ state }) => state === 'probation')
-  return { findings, suspect: suspect === undefined ? null : findingOf(suspect, observation) }
+  return {
+    findings: findings.sort(byRank).map(({ finding }) => finding),
+    suspect: suspect === undefined ? null : findingOf(suspect, observation),
+  }
 }
 
-/** Orders by kind, then severity. Ties keep the order in which the alerts are declared. */
-function byUrgency({ alert: one }: Condition, { alert: other }: Condition): number {
-  return (
-    KINDS.indexOf(one.kind) - KINDS.indexOf(other.kind) ||
-    SEVERITIES.indexOf(one.severity) - SEVERITIES.indexOf(other.severity)
-  )
+function impactOf({ alert, hasEnded }: Condition): Impact {
+  return hasEnded ? 'none' : rankOf(alert).impact
 }
 
 /** Symptom → its most urgent confirmed cause. */
@@ -80,7 +81,7 @@ function keyOf({ alert, key, hasEnded }: Condition): string {
 
 function levelOf({ alert, since, hasEnded }: Condition, { at }: Observation): Level {
   if (hasEnded) return 'note'
-  const level = LEVELS[alert.severity]
+  const level = rankOf(alert).level
   return at - since < alert.forSeconds * 1000 ? (alert.pendingLevel ?? level) : level
 }
 
@@ -108,6 +109,7 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
   return {
     ...first,
     text: isSame ? first.text : `${first.text.slice(0, -1)} (and ${all.length - 1} more like it).`,
+    impact: worstImpact(all.map(({ impact }) => impact)),
     gid: all.every(({ gid }) => gid === first.gid) ? first.gid : null,
     nodes: [...new Set(all.flatMap(({ nodes }) => nodes))],
     since: Math.min(...all.map(({ since }) => since)),
@@ -122,6 +124,7 @@ function findingOf(condition: Condition, observation: Observation): Finding {
     key,
     condition: alert.name,
     level: levelOf(condition, observation),
+    impact: impactOf(condition),
     text: `${evidence.render(alert.summary)}.`,
     action: evidence.render((evidence.isManaged && alert.managedAction) || alert.action),
     gid,
@@ -132,7 +135,7 @@ function findingOf(condition: Condition, observation: Observation): Finding {
     ...(alert.mayNeedRecovery && { recovery: `/groups/${gid}/recovery` }),
     symptoms: [],
     ...alert.explain?.(evidence),
-    ...(condition.hasEnded && { action: ENDED }),
+    ...(condition.hasEnded && { action: ENDED, impact: 'none' }),
   }
 }
 

@@ -75,8 +75,13 @@ export class Evidence {
     return this.replicas.filter(({ type }) => type !== 'up')
   }
 
-  nameOf(replica: string | undefined): string {
-    return this.replicas.find(one => String(one.replica) === replica)?.name ?? `replica ${replica}`
+  /** The name of a replica of this group, or of group `gid`. */
+  nameOf(replica: string | undefined, gid?: number): string {
+    const replicas =
+      gid === undefined
+        ? this.replicas
+        : this.observation.targets.filter(one => one.gid === gid && one.role === roleOf(gid))
+    return replicas.find(one => String(one.replica) === replica)?.name ?? `replica ${replica}`
   }
 
   /** Returns the series of a detail query that belong to this group and have the given labels. */

@@ -7,7 +7,7 @@ import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
 /** Overrides the fields rendered from the alert's templates. */
-export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes'>>
+export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes' | 'impact'>>
 
 /** A leader change longer ago than this is unrelated to the present failure. */
 const FAILOVER_SECONDS_MAX = 600
@@ -122,7 +122,18 @@ export function diskFull(evidence: Evidence): Explanation {
     return { text: `${evidence.process}: its disk was full in the last 5 minutes.` }
   const isRefusing = gid !== 0 && 2 * full.length >= replicas.length
   const effect = isRefusing ? ', so writes that add data are refused' : ''
-  return { text: `${group}: the disk is full on ${namesOf(full)}${effect}.` }
+  return {
+    text: `${group}: the disk is full on ${namesOf(full)}${effect}.`,
+    impact: isRefusing ? 'failing' : 'none',
+  }
+}
+
+/** Clients feel a stalling replica if it leads, or if the quorum needs it. */
+export function stalledReplica(evidence: Evidence): Explanation {
+  const isLeader =
+    evidence.ofGroup('leaders', { replica: `${evidence.target?.replica}` }).length > 0
+  const isNeeded = evidence.ofGroup('failuresTolerated')[0]?.value === 0
+  return evidence.gid !== 0 && (isLeader || isNeeded) ? { impact: 'slow' } : {}
 }
 
 export function handoffStuck({ observation }: Evidence): Explanation {

@@ -6,6 +6,8 @@ import { TlsError } from '../../server/client/tls-error.ts'
 export type Target = {
   readonly url: string
   readonly name: string
+  /** The name of the machine that runs the process; default: the URL's host. */
+  readonly machine?: string
   readonly role: 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
   readonly gid: number
   readonly replica: number

@@ -2,6 +2,10 @@
 
 export type Level = 'bad' | 'warn' | 'unknown' | 'note'
 
+/** What clients feel, the worst first: wrong or lost data, failed requests, slow requests. */
+export const IMPACTS = ['data', 'failing', 'slow', 'none'] as const
+export type Impact = (typeof IMPACTS)[number]
+
 export type Finding = {
   /** An id that stays the same for as long as the finding lasts. */
   readonly key: string
@@ -9,6 +13,8 @@ export type Finding = {
   readonly condition: string
   /** For a cause, the worst level among itself and its symptoms. */
   readonly level: Level
+  /** For a cause, the worst impact among itself and its symptoms. */
+  readonly impact: Impact
   readonly text: string
   readonly action: string
   /** Null unless the finding concerns one group. */
@@ -68,5 +74,5 @@ export function unknown(
   fields: Pick<Finding, 'condition' | 'text' | 'since'> & Partial<Finding>,
 ): Finding {
   const rest = { action: '', gid: null, nodes: [], href: null, runbook: null, symptoms: [] }
-  return { key: fields.condition, level: 'unknown', ...rest, ...fields }
+  return { key: fields.condition, level: 'unknown', impact: 'none', ...rest, ...fields }
 }

@@ -3,8 +3,12 @@
 
 import type { Evidence } from '../health/evidence.ts'
 import type { Explanation } from '../health/explanations.ts'
+import type { Impact } from '../health/verdict.ts'
 
-/** Findings are ranked in this order, so that a specific cause precedes signs of general load. */
+/**
+ * Findings with the same impact and level are ranked in this order, so that a specific cause
+ * precedes signs of general load.
+ */
 export const KINDS = [
   'integrity', // data may be wrong or lost
   'outage', // keys are unavailable, for a known reason
@@ -33,6 +37,12 @@ export type Alert = {
   readonly action: string
   /** Replaces `action` in a cluster with agents, which start and replace processes themselves. */
   readonly managedAction?: string
+  /**
+   * What clients feel while the condition holds; absent if they feel nothing. Findings are ranked by
+   * impact first (health/ranking.ts). `explain` may override it, and a cause inherits the impact of
+   * its symptoms.
+   */
+  readonly impact?: Impact
   readonly kind: (typeof KINDS)[number]
   /**
    * How long `expr` must hold before it is shown as a finding; default `forSeconds`. It is often

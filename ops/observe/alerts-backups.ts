@@ -28,6 +28,7 @@ export const BACKUP_ALERTS: readonly Alert[] = [
     expr: 'min by (cluster) (shardglass_restore_in_progress) == 1',
     forSeconds: 1_800,
     findingSeconds: 0,
+    impact: 'failing',
     kind: 'outage',
     severity: 'warning',
     summary: 'A restore has not finished, so all clients are refused',

@@ -9,6 +9,7 @@ export const CHECK_ALERTS: readonly Alert[] = [
     // StatesDiffer and MovedShardDiffers.
     expr: 'sum by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0',
     forSeconds: 0,
+    impact: 'data',
     kind: 'integrity',
     severity: 'critical',
     summary:
@@ -24,6 +25,7 @@ export const CHECK_ALERTS: readonly Alert[] = [
     expr: 'max by (cluster, group) (label_replace(shardglass_probe_failing_seconds, "group", "$1", "probed_group", "(.+)")) > 10',
     forSeconds: 60,
     findingSeconds: 0,
+    impact: 'failing',
     kind: 'degraded',
     severity: 'critical',
     summary:

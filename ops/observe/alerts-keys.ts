@@ -20,6 +20,7 @@ export const KEY_ALERTS: readonly Alert[] = [
   {
     ...SHARED,
     name: 'ShardglassContendedKey',
+    impact: 'slow',
     expr: `max by (${GROUP_LABELS}) (shardglass_contended_key_shard and (shardglass_contended_key_conflicts_per_second >= ${CONTENDED_KEY.conflictsPerSecond} or shardglass_contended_key_waiters >= ${CONTENDED_KEY.waiters}))`,
     summary:
       'Group {{ $labels.group }} has a contended key in shard {{ $value }}: its writers conflict or queue for its lock',

@@ -1,7 +1,7 @@
 // Alerts on client-visible errors and latency, on processes, and on their disks.
 
 import type { RequestOp } from '../../server/http/traffic.ts'
-import { diskFull } from '../health/explanations.ts'
+import { diskFull, stalledReplica } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
 import { REPLICA_LABELS, type RecordedName, UNLESS_LEFT } from './recording-rules.ts'
@@ -37,6 +37,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     expr: budgetBurn(14.4, '1h', '5m'),
     forSeconds: 60,
     lingers: true,
+    impact: 'failing',
     kind: 'symptom',
     severity: 'critical',
     summary:
@@ -94,6 +95,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     // The first part names the group that refuses, even if its clients call another group's nodes.
     expr: 'sum by (cluster, role, group) (rate(shardglass_host_admission_refusals_total[1m])) > 1 or sum by (cluster, role, group) (rate(shardglass_requests_total{code="overloaded"}[1m])) > 1',
     forSeconds: 60,
+    impact: 'failing',
     kind: 'capacity',
     severity: 'warning',
     summary: '{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests',
@@ -126,6 +128,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     managedAction:
       'Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or decommission its machine.',
     isMerged: true,
+    explain: stalledReplica,
     panel: ['runtime-and-tracing', 'Time frozen'],
   },
   {
@@ -208,6 +211,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     action: 'Stop what else uses that disk, or replace it.',
     managedAction: 'Stop what else uses that disk, or decommission its machine.',
     isMerged: true,
+    explain: stalledReplica,
     panel: ['runtime-and-tracing', 'Median of recent fsyncs'],
   },
   {
@@ -245,6 +249,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     name: 'ShardglassWritesMayBeLost',
     expr: 'shardglass_disk_lost_writes_directories > 0',
     forSeconds: 0,
+    impact: 'data',
     kind: 'integrity',
     severity: 'critical',
     summary: `${WHO} has quarantined acknowledged writes that its group may have lost`,

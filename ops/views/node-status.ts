@@ -86,6 +86,8 @@ const status = z.object({
   kind: z.enum(['shardmaster', 'shardkv']),
   cluster: z.string(),
   version: z.string().catch(''),
+  /** The process name. Older releases do not report it; see names.ts. */
+  name: z.string().optional(),
   uptimeSeconds: count,
   storage: z.string().catch(''),
   gid: z.number(),

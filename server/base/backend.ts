@@ -41,6 +41,8 @@ export type NodeStatus = ReplicaStatus & {
   readonly cluster: string
   readonly version: string
   readonly commit: string
+  /** The process's name, as in its log. Absent while the node copies a store. */
+  readonly name?: string
   readonly uptimeSeconds: number
   readonly storage: 'disk' | 'memory'
   /** The transport's connections to peers (`PeerState` in network/channel.ts). */

@@ -284,6 +284,7 @@ export class HostedReplica<Request, Reply> {
       status: () => ({
         ...withReplacement(host.status(), this.parts.found),
         ...this.diskStatus(),
+        name: options.name,
         peers: transport.peers(),
         ...(this.placement.isDraining && { isDraining: true }),
       }),

@@ -4,6 +4,7 @@
 import { isIP } from 'node:net'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { type Listener, portOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { processName } from '../../views/names.ts'
 import { GENERATED } from '../machine-files.ts'
 import {
   groupUrls,
@@ -16,7 +17,6 @@ import {
 type Flags = Readonly<Record<string, string | number | true>>
 type Process = { readonly name: string; readonly program: string; readonly flags: Flags }
 
-const NAME_LENGTH_MAX = 64
 const CREDENTIALS = {
   'tokens-file': 'tokens.json',
   'peer-token-file': 'peer.token',
@@ -40,7 +40,7 @@ function processesOf(
     const name = gid === 0 ? 'shardmaster' : `kv${gid}`
     const flags = {
       cluster: plan.cluster,
-      name: `${name}-${host.replaceAll(':', '.')}`.slice(0, NAME_LENGTH_MAX),
+      name: processName(gid, host),
       ...membership(plan, replica),
       advertise: urlAt({ host, basePort: plan.basePort }, gid),
       archive,

@@ -135,6 +135,7 @@ const STATUS_MEMBERS = {
   cluster: text,
   version: text,
   commit: text,
+  name: { ...text, description: 'the name of the process, as in its log' },
   uptimeSeconds: { type: 'number' },
   storage: { type: 'string', enum: ['disk', 'memory'] },
   disk: DISK,
@@ -194,7 +195,14 @@ const STATUS_MEMBERS = {
     description: 'specific to the kind of node',
   },
 }
-const STATUS = object(STATUS_MEMBERS, ['peers', 'snapshot', 'isDraining', 'disk', 'isGroupFull'])
+const STATUS = object(STATUS_MEMBERS, [
+  'name',
+  'peers',
+  'snapshot',
+  'isDraining',
+  'disk',
+  'isGroupFull',
+])
 
 /** The body of `/healthz` and `/readyz`, which every process serves. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })

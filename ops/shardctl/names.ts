@@ -1,0 +1,34 @@
+// Finds the names of nodes and machines for a command's output.
+
+import { ShardglassError } from '../../server/client/problem.ts'
+import { localCluster } from '../local/defaults.ts'
+import { type NamedMachine, Names } from '../views/names.ts'
+import type { NodeStatus } from '../views/node-status.ts'
+import type { Session } from './session.ts'
+
+type Polled = { readonly url: string; readonly gid?: number; readonly status: NodeStatus | null }
+
+/** Names are a convenience, so a command does not wait long for the registry. */
+const REGISTRY_MS = 1_000
+
+/** The names of these nodes, including those that did not respond, and of their machines. */
+export async function namesIn(session: Session, nodes: readonly Polled[]): Promise<Names> {
+  const local = localCluster().nodes
+  const named = nodes.map(({ url, gid, status }) => ({
+    url,
+    gid: gid ?? status?.gid,
+    name: status?.name ?? local.find(node => node.url === url)?.name,
+  }))
+  return new Names(named, await registeredMachines(session))
+}
+
+async function registeredMachines(session: Session): Promise<readonly NamedMachine[]> {
+  if (!session.isKnown.shardmasters) return []
+  try {
+    return (await session.shardmasters.machines(0, { isStale: true, timeoutMs: REGISTRY_MS }))
+      .machines
+  } catch (error) {
+    if (!(error instanceof ShardglassError)) throw error
+    return []
+  }
+}

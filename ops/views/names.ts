@@ -1,0 +1,81 @@
+// The one name by which people know a node or a machine.
+//
+// A node is called by its process name, as in its log: `kv1a`, `kv1-m2`. A machine is called by its
+// name in the registry, or by its host in a cluster without agents. A dead node cannot report its
+// name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
+
+import { type Listener, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { type MachineRecord, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
+
+/** `name` is the name that the node reported, or that a flag gave it. */
+export type NamedNode = {
+  readonly url: string
+  readonly gid?: number | undefined
+  readonly name?: string | undefined
+}
+
+export type NamedMachine = Pick<MachineRecord, 'name' | 'host' | 'basePort' | 'state' | 'replicas'>
+
+const NAME_LENGTH_MAX = 64
+
+/** The name that a deployment gives to the replica of group `gid` on a machine. */
+export function processName(gid: number, machine: string): string {
+  const program = gid === 0 ? 'shardmaster' : `kv${gid}`
+  return `${program}-${machine.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX)
+}
+
+/** Looks up names by base URL. */
+export class Names {
+  private readonly nodes = new Map<string, string>()
+  private readonly machines = new Map<string, string>()
+
+  constructor(nodes: readonly NamedNode[], machines: readonly NamedMachine[] = []) {
+    // A machine may have taken over the address of a retired one.
+    for (const one of machines) if (one.state === 'retired') this.addMachine(one)
+    for (const one of machines) if (one.state !== 'retired') this.addMachine(one)
+    const derived = ({ url, gid }: NamedNode): string | null =>
+      gid === undefined ? null : processName(gid, this.machine(url))
+    const isDeployment = nodes.some(node => node.name === derived(node))
+    for (const node of nodes) {
+      // A node without --name reports its listen address, which may be 0.0.0.0 on all machines.
+      const given = node.name && !/:\d+$/.test(node.name) ? node.name : null
+      const name = given ?? this.nodes.get(node.url) ?? (isDeployment ? derived(node) : null)
+      if (name !== null) this.nodes.set(node.url, name)
+    }
+    this.dropAmbiguous(new Set(nodes.map(({ url }) => url)))
+  }
+
+  /** The process name, or host and port if the node has no name of its own. */
+  node(url: string): string {
+    return this.nodes.get(url) ?? (URL.canParse(url) ? new URL(url).host : url)
+  }
+
+  /** The machine that runs the node or service at `url`. */
+  machine(url: string): string {
+    return this.machines.get(url) ?? hostnameOf(url)
+  }
+
+  private addMachine(machine: NamedMachine): void {
+    const listeners: Listener[] = ['agent', ...SERVICES, ...machine.replicas.map(({ gid }) => gid)]
+    for (const listener of listeners) {
+      const url = urlAt(machine, listener)
+      this.machines.set(url, machine.name)
+      if (typeof listener === 'number') this.nodes.set(url, processName(listener, machine.name))
+    }
+  }
+
+  private dropAmbiguous(urls: ReadonlySet<string>): void {
+    const firstUrls = new Map<string, string>()
+    for (const url of urls) {
+      const name = this.node(url)
+      const first = firstUrls.get(name)
+      if (first === undefined) firstUrls.set(name, url)
+      else for (const one of [first, url]) this.nodes.delete(one)
+    }
+  }
+}
+
+/** The host without its port, and without the brackets of an IPv6 address. */
+export function hostnameOf(url: string): string {
+  return URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : url
+}
