@@ -11,7 +11,6 @@ export type Unit =
   | 'perSecond'
   | 'count'
   | 'ratio'
-  | 'instant'
   | 'state'
 
 export type Query = {
@@ -31,11 +30,13 @@ export type Panel = {
   readonly kind: PanelKind
   /** Unique within its board. */
   readonly title: string
+  /** The question of the runbook or the docs that the panel answers. */
+  readonly question: `${string}?`
   /** What the panel shows, and which values are good or bad. */
   readonly description: string
   readonly unit: Unit
   readonly queries: readonly Query[]
-  /** The width in grid columns, of which the page has 24. */
+  /** The minimum width, of 24 grid columns. Panels grow to fill their line. */
   readonly width: 4 | 6 | 8 | 12 | 24
   readonly height?: number
   /** The admin dashboard's page with the details. */

@@ -66,7 +66,19 @@ function positionsOf(row: Row, top: number): readonly Positioned[] {
     x += panel.width
     tallest = Math.max(tallest, h)
   }
-  return positions
+  return [...new Set(positions.map(({ position }) => position.y))].flatMap(lineY =>
+    stretched(positions.filter(({ position }) => position.y === lineY)),
+  )
+}
+
+/** Widens the panels of one line in proportion, so that the line has no gap. */
+function stretched(line: readonly Positioned[]): readonly Positioned[] {
+  const scale = WIDTH / line.reduce((sum, { panel }) => sum + panel.width, 0)
+  return line.map(({ panel, position }) => {
+    const x = Math.round(position.x * scale)
+    const w = Math.round((position.x + position.w) * scale) - x
+    return { panel, position: { ...position, x, w } }
+  })
 }
 
 function panelOf(panel: Panel, position: sdk.GridPos, id: number): sdk.Panel {
@@ -74,7 +86,7 @@ function panelOf(panel: Panel, position: sdk.GridPos, id: number): sdk.Panel {
   return panelBuilder(panel)
     .id(id)
     .title(panel.title)
-    .description(panel.description)
+    .description(`**${panel.question}** ${panel.description}`)
     .datasource(DATASOURCE)
     .gridPos(position)
     .links(panelLinks(panel))
@@ -108,7 +120,7 @@ function panelLinks(panel: Panel): sdk.DashboardLinkBuilder[] {
 
 /** Passes Grafana's time range on to pages that search traces. */
 function withInterval(page: string): string {
-  if (!/^\/(?:traces|instances|handoffs)\b/.test(page)) return page
+  if (!page.startsWith('/traces')) return page
   const interval = `from=\${__from:date:iso}&to=\${__to:date:iso}`
   return `${page}${page.includes('?') ? '&' : '?'}${interval}`
 }

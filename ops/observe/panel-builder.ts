@@ -19,7 +19,6 @@ const UNITS: Readonly<Record<Unit, string>> = {
   perSecond: units.CountsPerSecond,
   count: units.Short,
   ratio: units.PercentUnit,
-  instant: units.DateTimeFromNow,
   state: units.NoUnit,
 }
 

@@ -67,17 +67,6 @@ export function quantileOf(
   return `histogram_quantile(${quantile}, ${sumBy(labels, buckets)})`
 }
 
-/** A quantile over a longer window, for rare events. An empty window gives NaN. */
-export function quantileWithin(
-  window: string,
-  quantile: number,
-  histogram: FamilyName,
-  by: string,
-): string {
-  const buckets = `increase(${selected(`${histogram}_bucket`)}[${window}])`
-  return `histogram_quantile(${quantile}, ${sumBy(`le, ${by}`, buckets)})`
-}
-
 /** A histogram's mean, grouped by the labels in `by`. */
 export function meanOf(histogram: FamilyName, by: string): string {
   const sum = sumBy(by, rateOf(`${histogram}_sum`))

@@ -12,6 +12,7 @@ const panels: readonly Panel[] = [
   {
     ...LINES,
     title: 'Time frozen',
+    question: 'Was a process suspended or blocked?',
     description:
       'Share of the last 15 s in which a process was suspended or blocked, not counting waits for a CPU.',
     unit: 'ratio',
@@ -22,6 +23,7 @@ const panels: readonly Panel[] = [
   {
     ...LINES,
     title: 'Median of recent fsyncs',
+    question: 'Which disk is slow now?',
     description: 'Of the last 31 log writes within 20 s. It is 0 while there are too few writes.',
     unit: 'seconds',
     alerts: ['ShardglassDiskSlow'],
@@ -31,6 +33,7 @@ const panels: readonly Panel[] = [
   {
     ...LINES,
     title: 'Corrupt replicas',
+    question: 'Which replica has corrupt data?',
     description:
       '1 for a replica that differed in its last consistency check, or keeps a quarantined store.',
     unit: 'count',
@@ -44,48 +47,6 @@ const panels: readonly Panel[] = [
         expr: `count by (role, group, replica) (${selected('store_quarantine_age_seconds')} >= 0)`,
         legend: `${WHO} quarantined`,
         emptyWhile: 'no store is quarantined',
-      },
-    ],
-  },
-  {
-    ...LINES,
-    title: 'Time since states differed',
-    description:
-      'Since a consistency check last found differences that no majority could settle. Empty if none did.',
-    unit: 'seconds',
-    queries: [
-      {
-        expr: `min by (role, group) (${selected('state_mismatch_age_seconds')} >= 0)`,
-        legend: '{{role}} {{group}}',
-        emptyWhile: 'all replicas agree',
-      },
-    ],
-  },
-  {
-    ...LINES,
-    title: 'Previous leaders',
-    description: "Each group's previous leader, and the time since another replica took over.",
-    unit: 'seconds',
-    queries: [
-      {
-        expr: `min by (role, group, peer) (${selected('paxos_former_leader_age_seconds')} >= 0)`,
-        legend: PEER,
-        emptyWhile: 'no leader has changed',
-      },
-    ],
-  },
-  {
-    ...LINES,
-    title: 'Time since shard data arrived',
-    description:
-      'During a move this stays near 0 at the destination. After 20 s the move counts as stuck.',
-    unit: 'seconds',
-    page: '/handoffs',
-    queries: [
-      {
-        expr: `min by (group) (${selected('handoff_arrival_age_seconds')} >= 0)`,
-        legend: 'group {{group}}',
-        emptyWhile: 'no shard has moved',
       },
     ],
   },

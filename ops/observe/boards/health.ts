@@ -1,4 +1,4 @@
-// The tiles and alert panels at the top of the Grafana overview. They cover the whole cluster,
+// The tiles and alert panels of the Grafana overview. They cover the whole cluster,
 // whatever group is selected. A dead process reports nothing, so the queries start from the groups
 // and shards that should exist, and subtract the healthy ones.
 
@@ -32,6 +32,7 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Groups without a leader',
+    question: 'Can every group serve?',
     description:
       'Groups that cannot serve requests, including the shardmasters and groups whose replicas are all down. Should be 0.',
     unit: 'count',
@@ -49,6 +50,7 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Unavailable shards',
+    question: 'Are any keys unavailable?',
     description:
       'Shards assigned to no group, or to one without a leader or without its data, and shards that a recovery has left closed. No data while the shardmasters are down, or above 64 groups.',
     unit: 'count',
@@ -66,6 +68,7 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Groups failing probes',
+    question: 'Does a read through each group succeed?',
     description:
       'Groups through which the admin dashboard cannot read, whatever their nodes report. No data unless it runs and is scraped.',
     unit: 'count',
@@ -79,6 +82,7 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Critical alerts',
+    question: 'Does anything need attention now?',
     description: 'Critical alerts that fire now. The table below lists them, and the warnings.',
     unit: 'count',
     width: 6,
@@ -89,10 +93,11 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Replicas that are down',
+    question: 'Is every replica running?',
     description:
       'Replicas that Prometheus cannot scrape, among groups in the configuration. Should be 0.',
     unit: 'count',
-    width: 4,
+    width: 6,
     page: '/nodes',
     alerts: ['ShardglassReplicaDown', 'ShardglassNoTargets'],
     warnFrom: 1,
@@ -107,10 +112,11 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Fault tolerance of the weakest group',
+    question: 'Can every group survive another failure?',
     description:
       'Voters the weakest group can lose and keep quorum. At 0 the next failure stops it; below 0 it has lost quorum.',
     unit: 'count',
-    width: 4,
+    width: 6,
     page: '/',
     alerts: ['ShardglassOneFailureFromLoss', 'ShardglassQuorumLost'],
     goodFrom: [0, 1],
@@ -124,45 +130,23 @@ export const HEALTH: readonly Panel[] = [
   {
     kind: 'number',
     title: 'Audit violations',
+    question: 'Has a safety rule been violated?',
     description:
       'Safety violations that nobody has acknowledged. No data while the archive is down.',
     unit: 'count',
-    width: 4,
+    width: 6,
     page: '/audit',
     badFrom: 1,
     queries: [{ expr: `sum(${inCluster('audit_open_violations')})`, legend: 'violations' }],
   },
   {
     kind: 'number',
-    title: 'Configuration',
-    description: 'Number of the newest configuration; each join, leave and move makes a new one.',
-    unit: 'state',
-    width: 4,
-    page: '/configs',
-    queries: [{ expr: `max(${inCluster('master_config_number')})`, legend: 'newest' }],
-  },
-  {
-    kind: 'number',
-    title: 'Shards in transit',
-    description: 'Handoffs in progress, counted at the destination.',
-    unit: 'count',
-    width: 4,
-    page: '/handoffs',
-    alerts: ['ShardglassHandoffStuck'],
-    queries: [
-      {
-        expr: `sum(${maxBy('group', inCluster('handoffs_in_progress', 'direction="in"'))})`,
-        legend: 'handoffs',
-      },
-    ],
-  },
-  {
-    kind: 'number',
     title: 'Error budget used in the last hour',
+    question: 'Do clients see more errors than the objective allows?',
     description:
       'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate. Unknown without requests, and while a group has no leader: dead nodes count no errors.',
     unit: 'ratio',
-    width: 4,
+    width: 6,
     page: '/runbook',
     alerts: ['ShardglassErrorBudgetBurnsFast', 'ShardglassErrorBudgetBurns'],
     warnFrom: 1,
@@ -184,6 +168,7 @@ export const ALERT_PANELS: readonly Panel[] = [
   {
     kind: 'table',
     title: 'Firing alerts',
+    question: 'What is wrong now?',
     description:
       'Empty while no alert fires. Includes symptoms that Alertmanager inhibits; the admin dashboard folds them under their cause.',
     unit: 'state',
@@ -201,6 +186,7 @@ export const ALERT_PANELS: readonly Panel[] = [
   {
     kind: 'states',
     title: 'Alert history',
+    question: 'What went wrong first?',
     description: 'When each alert fired. Empty if none fired in the selected time.',
     unit: 'state',
     width: 12,

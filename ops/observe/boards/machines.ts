@@ -1,12 +1,12 @@
 // The Grafana overview's row on machines and the controller.
 
 import type { Panel, Row } from '../board.ts'
-import { inCluster, maxBy, sumBy } from '../query.ts'
+import { inCluster, maxBy } from '../query.ts'
 
 const emptyWhile = 'the cluster has no agents'
 
 function panelOf(
-  panel: Pick<Panel, 'title' | 'description' | 'unit' | 'alerts' | 'keepsZeros'>,
+  panel: Pick<Panel, 'title' | 'question' | 'description' | 'unit' | 'alerts' | 'keepsZeros'>,
   ...queries: readonly (readonly [expr: string, legend: string])[]
 ): Panel {
   return {
@@ -20,16 +20,8 @@ export const MACHINES: Row = {
   panels: [
     panelOf(
       {
-        title: 'Machines by state',
-        description: 'Registered machines. This row is empty in a cluster without agents.',
-        unit: 'count',
-      },
-      [maxBy('state', inCluster('machines')), '{{state}}'],
-      [maxBy('', inCluster('machines_silent')), 'silent'],
-    ),
-    panelOf(
-      {
         title: 'Silent machines',
+        question: 'Which machine is unreachable, and when does its repair begin?',
         alerts: ['ShardglassMachineSilent', 'ShardglassUnusedMachineSilent'],
         description: 'Time since their last report, and until their repair is due.',
         unit: 'seconds',
@@ -40,6 +32,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Machines that are not admitted',
+        question: 'Which agent cannot join?',
         alerts: [
           'ShardglassMachineWaiting',
           'ShardglassMachineRefused',
@@ -53,6 +46,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Work of the controller',
+        question: 'Is a repair running or blocked?',
         alerts: ['ShardglassControllerBlocked'],
         description: 'All zero at rest. Blocked work needs an operator.',
         unit: 'count',
@@ -62,6 +56,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'State of the controller',
+        question: 'Would the controller repair a failure?',
         alerts: ['ShardglassControllerPaused', 'ShardglassControllerStandstill'],
         description: '1 while it repairs nothing.',
         unit: 'count',
@@ -71,18 +66,8 @@ export const MACHINES: Row = {
     ),
     panelOf(
       {
-        title: 'Steps of the controller',
-        description: 'Steps in the last five minutes. Each has a history entry and a trace.',
-        unit: 'count',
-      },
-      [
-        sumBy('op, purpose', `increase(${inCluster('controller_steps_total')}[5m])`),
-        '{{purpose}}: {{op}}',
-      ],
-    ),
-    panelOf(
-      {
         title: 'Unclean exits',
+        question: 'Which process keeps crashing?',
         alerts: ['ShardglassProcessCrashing'],
         description: 'Exits in the last five minutes, and processes that should run and do not.',
         unit: 'count',
@@ -99,32 +84,13 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Services',
+        question: 'Are the archive and the dashboard running?',
         alerts: ['ShardglassNoArchive'],
         description: '1 while a machine runs the service.',
         unit: 'count',
         keepsZeros: true,
       },
       [maxBy('service', inCluster('service_is_running')), '{{service}}'],
-    ),
-    panelOf(
-      {
-        title: 'Free space by machine',
-        description: 'The controller places a replica only where its data fits.',
-        unit: 'bytes',
-        keepsZeros: true,
-      },
-      [maxBy('machine', inCluster('machine_free_bytes')), '{{machine}}'],
-    ),
-    panelOf(
-      {
-        title: 'Certificate lifetime by machine',
-        description: 'Time until the certificate expires, also for machines without replicas.',
-        unit: 'seconds',
-      },
-      [
-        `${maxBy('machine', inCluster('machine_certificate_expiry_timestamp_seconds'))} - time()`,
-        '{{machine}}',
-      ],
     ),
   ],
 }

@@ -1,4 +1,4 @@
-// The overview board: the cluster's health, latency and activity.
+// The overview board: what clients see, then the cluster's health.
 
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
@@ -10,19 +10,21 @@ const requests: readonly Panel[] = [
   {
     kind: 'stacked',
     title: 'Request rate',
+    question: 'How much load do clients send?',
     description: 'Requests completed per second, by operation. A batch counts as one.',
     unit: 'operationsPerSecond',
-    width: 12,
+    width: 8,
     page: '/',
     queries: [{ expr: sumBy('op', rateOf('requests_total')), legend: '{{op}}' }],
   },
   {
     kind: 'lines',
     title: 'Error rate',
+    question: 'Do requests fail?',
     description:
       'Share of requests that failed with a server error: no leader, no group, shard moving, overloaded, timeout, full disk, internal. Client errors are excluded.',
     unit: 'ratio',
-    width: 12,
+    width: 8,
     page: '/',
     alerts: [
       'ShardglassErrorBudgetBurnsFast',
@@ -45,9 +47,10 @@ const requests: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Request latency',
+    question: 'How long do clients wait?',
     description: 'p50 and p99 request latency. Dots are exemplars: click one to open its trace.',
     unit: 'seconds',
-    width: 12,
+    width: 8,
     page: '/traces?name=request&order=slowest',
     alerts: ['ShardglassSlowRequests'],
     badFrom: 0.25,
@@ -60,9 +63,10 @@ const requests: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Latency by operation',
+    question: 'Which operation is slow?',
     description: 'p99 request latency by operation.',
     unit: 'seconds',
-    width: 12,
+    width: 8,
     page: '/traces?name=request&order=slowest',
     alerts: ['ShardglassSlowRequests'],
     queries: [
@@ -72,6 +76,7 @@ const requests: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Errors by code',
+    question: 'Why do requests fail?',
     description: 'Unsuccessful requests per second, by error code.',
     unit: 'operationsPerSecond',
     width: 8,
@@ -86,21 +91,8 @@ const requests: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Request rate by group',
-    description: 'Requests completed per second by the replicas of each group.',
-    unit: 'operationsPerSecond',
-    width: 8,
-    page: '/',
-    queries: [
-      {
-        expr: sumBy('role, group', rateOf('requests_total')),
-        legend: '{{role}} {{group}}',
-      },
-    ],
-  },
-  {
-    kind: 'lines',
     title: 'Requests in flight',
+    question: 'Where do requests pile up?',
     description: 'Requests awaiting a response. Event streams and long waits are shown separately.',
     unit: 'count',
     width: 8,
@@ -120,80 +112,16 @@ const requests: readonly Panel[] = [
   },
 ]
 
-const readsAndVersions: readonly Panel[] = [
-  {
-    kind: 'lines',
-    title: 'Reads by consistency path',
-    description:
-      'quorum: a majority confirmed the leader. lease: the leader held a valid lease. stale: the client allowed a stale read.',
-    unit: 'operationsPerSecond',
-    width: 8,
-    page: '/',
-    queries: [{ expr: sumBy('path', rateOf('reads_total')), legend: '{{path}}' }],
-  },
-  {
-    kind: 'lines',
-    title: 'Read confirmation latency',
-    description: 'p99 wait of the oldest read released by each leadership confirmation.',
-    unit: 'seconds',
-    width: 8,
-    page: '/',
-    queries: [{ expr: quantileOf(0.99, 'read_wait_seconds', { by: 'path' }), legend: '{{path}}' }],
-  },
-  {
-    kind: 'lines',
-    title: 'Client traffic',
-    description: 'Request and response body bytes per second.',
-    unit: 'bytesPerSecond',
-    width: 8,
-    page: '/',
-    queries: [{ expr: sumBy('direction', rateOf('request_bytes_total')), legend: '{{direction}}' }],
-  },
-  {
-    kind: 'lines',
-    title: 'Operations inside batches',
-    description: 'Operations of batch requests per second, by kind and outcome.',
-    unit: 'operationsPerSecond',
-    width: 8,
-    page: '/',
-    queries: [
-      { expr: sumBy('op, code', rateOf('batch_operations_total')), legend: '{{op}} {{code}}' },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Deduplicated retries',
-    description:
-      'Retries per second served from the session’s cached response. A few follow every leader change.',
-    unit: 'operationsPerSecond',
-    width: 8,
-    page: '/',
-    queries: [
-      { expr: sumBy('group', rateOf('duplicate_requests_total')), legend: 'group {{group}}' },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Client sessions',
-    description: 'Sessions deduplicate retries and move with their shard.',
-    unit: 'count',
-    width: 8,
-    page: '/',
-    queries: [
-      {
-        expr: maxBy('role, group', selected('client_sessions')),
-        legend: '{{role}} {{group}}',
-      },
-    ],
-  },
+const versions: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Cluster version by replica',
+    question: 'Which replica holds back an upgrade?',
     description:
       'The highest version each replica supports, and the active version of each group. Replicas on the first release report none.',
     unit: 'count',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassReleasesDiffer', 'ShardglassReleaseTooOld'],
     queries: [
       { expr: selected('rules_newest'), legend: '{{role}} {{group}}-{{replica}} supported' },
@@ -204,22 +132,13 @@ const readsAndVersions: readonly Panel[] = [
     ],
   },
   {
-    kind: 'lines',
-    title: 'Unknown message parts skipped',
-    description:
-      'Message parts per second that the receiver does not recognize, by message type. Normal during an upgrade.',
-    unit: 'perSecond',
-    width: 12,
-    page: '/groups',
-    queries: [{ expr: sumBy('type', rateOf('transport_skipped_total')), legend: '{{type}}' }],
-  },
-  {
     kind: 'table',
     title: 'Build versions',
+    question: 'Which release does each process run?',
     columns: ['role', 'group', 'replica', 'version', 'node_version'],
     description: 'Shardglass and Node.js version of each process.',
     unit: 'state',
-    width: 24,
+    width: 12,
     page: '/',
     queries: [
       {
@@ -235,11 +154,11 @@ export const OVERVIEW: Board = {
   title: 'Shardglass: overview',
   description: 'Cluster health, request rates, errors and latency.',
   rows: [
+    { title: 'Clients', panels: requests },
     { title: 'Health', panels: HEALTH },
     { title: 'Alerts', panels: ALERT_PANELS },
-    { title: 'Requests', panels: requests },
     PROBES,
     MACHINES,
-    { title: 'Reads, batches, versions', panels: readsAndVersions },
+    { title: 'Versions', panels: versions },
   ],
 }

@@ -2,18 +2,16 @@
 
 import type { Board, Panel } from '../board.ts'
 import {
-  bucketsOf,
   DOWN,
+  inCluster,
   maxBy,
   meanOf,
   quantileOf,
-  quantileWithin,
   rateOf,
   selected,
   stateOrDown,
   sumBy,
 } from '../query.ts'
-import { AUDIT } from './audit.ts'
 import { FOLLOWERS } from './paxos-followers.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
@@ -23,10 +21,11 @@ const leaders: readonly Panel[] = [
   {
     kind: 'states',
     title: 'Leader by replica',
+    question: 'Which replica leads each group?',
     description: 'One row per replica. A healthy group has exactly one leader.',
     unit: 'state',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassNoLeader', 'ShardglassTwoLeaders', 'ShardglassLeaderFlapping'],
     words: [DOWN, [0, 'follower', 'blue'], [1, 'leader', 'green'], [-1, 'no known leader', 'red']],
     queries: [
@@ -41,11 +40,12 @@ const leaders: readonly Panel[] = [
   {
     kind: 'states',
     title: 'Readiness and voter status',
+    question: 'Which replicas count towards a quorum?',
     description:
       'Ready: has a leader and is caught up. A replica that lost its data is a learner until it is promoted.',
     unit: 'state',
     width: 12,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassReplicaNotReady', 'ShardglassReplicaHasNoVote'],
     words: [
       DOWN,
@@ -64,6 +64,7 @@ const leaders: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Elections and leader changes',
+    question: 'Is leadership stable?',
     description:
       'Per 10 minutes: elections by result, and leader changes seen by a replica. Normally 0.',
     unit: 'count',
@@ -84,6 +85,7 @@ const leaders: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Leader timeouts and step-downs',
+    question: 'Why did the leader change?',
     description: 'Per 10 minutes: leader timeouts on followers, and step-downs by reason.',
     unit: 'count',
     width: 8,
@@ -102,36 +104,12 @@ const leaders: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Election duration',
-    description: 'p99 time from requesting votes to reaching a quorum, measured on the winner.',
-    unit: 'seconds',
-    width: 8,
-    page: '/traces?name=paxos.election&order=slowest',
-    queries: [
-      {
-        expr: quantileWithin('1h', 0.99, 'paxos_election_duration_seconds', 'role, group'),
-        legend: GROUP,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Time since last leader contact',
-    description: 'Rises up to the election timeout when messages from the leader do not arrive.',
-    unit: 'seconds',
-    width: 8,
-    page: '/groups',
-    queries: [
-      { expr: maxBy('role, group', selected('paxos_leader_contact_age_seconds')), legend: GROUP },
-    ],
-  },
-  {
-    kind: 'lines',
     title: 'Ballot round and member count',
+    question: 'Do elections keep repeating?',
     description: 'Each election raises the round. Members are the voters of the group.',
     unit: 'count',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     queries: [
       { expr: maxBy('role, group', selected('paxos_ballot_round')), legend: `${GROUP} round` },
       { expr: maxBy('role, group', selected('paxos_members')), legend: `${GROUP} members` },
@@ -140,6 +118,7 @@ const leaders: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Rejected Paxos messages',
+    question: 'Do two proposers compete?',
     description:
       'Messages per second that peers rejected (rejected, by phase) and that this replica rejected (refused, by reason).',
     unit: 'perSecond',
@@ -163,27 +142,14 @@ const leaders: readonly Panel[] = [
 
 const instances: readonly Panel[] = [
   {
-    kind: 'stacked',
-    title: 'Instance rate',
-    description: 'Per second, by origin: own values, values of earlier leaders, and noops.',
-    unit: 'perSecond',
-    width: 8,
-    page: '/instances',
-    queries: [
-      {
-        expr: sumBy('role, group, origin, outcome', rateOf('paxos_instances_total')),
-        legend: `${GROUP} {{origin}} {{outcome}}`,
-      },
-    ],
-  },
-  {
     kind: 'lines',
     title: 'Instance latency',
+    question: 'Which group is slow to decide?',
     description:
       'p99 time from proposal to quorum on the leader. Dots are exemplars: click one to open its trace.',
     unit: 'seconds',
     width: 8,
-    page: '/instances?order=slowest',
+    page: '/traces?name=paxos.instance&order=slowest',
     alerts: ['ShardglassSlowRequests', 'ShardglassFsyncSlow'],
     queries: [
       {
@@ -194,24 +160,14 @@ const instances: readonly Panel[] = [
     ],
   },
   {
-    kind: 'heat',
-    title: 'Instances by duration',
-    description: 'Distribution of instance latency. Two bands mean two kinds of instances.',
-    unit: 'seconds',
-    width: 8,
-    page: '/instances?order=slowest',
-    queries: [
-      { expr: bucketsOf('paxos_instance_duration_seconds'), legend: '{{le}}', hasExemplars: true },
-    ],
-  },
-  {
     kind: 'stacked',
     title: 'Instance latency by phase',
+    question: 'Do writes wait in the queue, for a quorum, or to be applied?',
     description:
       'Mean time per phase: queueing of the oldest command, acceptance by a quorum, and apply.',
     unit: 'seconds',
     width: 8,
-    page: '/instances?order=slowest',
+    page: '/traces?name=paxos.instance&order=slowest',
     alerts: ['ShardglassSlowRequests'],
     queries: [
       { expr: meanOf('paxos_phase_duration_seconds', 'phase'), legend: '{{phase}}' },
@@ -221,11 +177,12 @@ const instances: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Accept latency by acceptor',
+    question: 'Which acceptor is slow?',
     description:
       'p99 time from proposal to each acceptor’s response, including responses after the quorum.',
     unit: 'seconds',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassPeerSlow'],
     badFrom: 0.15,
     queries: [
@@ -242,10 +199,11 @@ const instances: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Disk latency by acceptor',
+    question: 'Is an acceptor slow because of its disk?',
     description: 'How long each acceptor took to make its record durable, by its own clock (p99).',
     unit: 'seconds',
     width: 8,
-    page: '/groups',
+    page: '/nodes',
     alerts: ['ShardglassFsyncSlow'],
     queries: [
       {
@@ -254,46 +212,20 @@ const instances: readonly Panel[] = [
       },
     ],
   },
-  {
-    kind: 'heat',
-    title: 'Commands per instance',
-    description: 'Batches grow under load, because queued commands share the next instance.',
-    unit: 'count',
-    width: 8,
-    page: '/instances',
-    queries: [{ expr: bucketsOf('paxos_batch_commands'), legend: '{{le}}' }],
-  },
-  {
-    kind: 'lines',
-    title: 'Bytes per instance',
-    description: 'p50 and p99 size of a proposed value.',
-    unit: 'bytes',
-    width: 8,
-    page: '/instances',
-    queries: [0.5, 0.99].map(quantile => ({
-      expr: quantileOf(quantile, 'paxos_batch_bytes', { by: 'role, group' }),
-      legend: `${GROUP} p${quantile * 100}`,
-    })),
-  },
-  {
-    kind: 'lines',
-    title: 'In-flight and queued work',
-    description:
-      'On the leader: instances proposed and not decided, commands waiting for one, reads waiting for a confirmation.',
-    unit: 'count',
-    width: 8,
-    page: '/groups',
-    alerts: ['ShardglassOverloaded'],
-    queries: [
-      {
-        expr: sumBy('role, group', selected('paxos_in_flight_instances')),
-        legend: `${GROUP} instances`,
-      },
-      { expr: sumBy('role, group', selected('paxos_queue_commands')), legend: `${GROUP} commands` },
-      { expr: sumBy('role, group', selected('paxos_waiting_reads')), legend: `${GROUP} reads` },
-    ],
-  },
 ]
+
+const audit: Panel = {
+  kind: 'lines',
+  title: 'Open audit violations',
+  question: 'Which safety rule was violated?',
+  description: 'Violations that nobody has acknowledged.',
+  unit: 'count',
+  width: 8,
+  page: '/audit',
+  alerts: ['ShardglassAuditViolation'],
+  badFrom: 1,
+  queries: [{ expr: sumBy('check', inCluster('audit_open_violations')), legend: '{{check}}' }],
+}
 
 export const PAXOS: Board = {
   name: 'paxos',
@@ -303,6 +235,6 @@ export const PAXOS: Board = {
     { title: 'Leaders', panels: leaders },
     { title: 'Instances', panels: instances },
     { title: 'Followers', panels: FOLLOWERS },
-    AUDIT,
+    { title: 'Audit', panels: [audit] },
   ],
 }

@@ -2,10 +2,10 @@
 // each group (probes), and its recording of the timeline.
 
 import type { Panel, Row } from '../board.ts'
-import { inCluster, maxBy, sumBy } from '../query.ts'
+import { inCluster, maxBy } from '../query.ts'
 
 function panelOf(
-  panel: Partial<Panel> & Pick<Panel, 'title' | 'description' | 'unit' | 'alerts'>,
+  panel: Partial<Panel> & Pick<Panel, 'title' | 'question' | 'description' | 'unit' | 'alerts'>,
   expr: string,
 ): Panel {
   const legend = expr.includes('probed_group') ? 'group {{probed_group}}' : 'dashboard'
@@ -18,6 +18,7 @@ export const PROBES: Row = {
     panelOf(
       {
         title: 'Probe result',
+        question: 'When was each group unavailable?',
         description:
           'Whether a linearizable read through each group succeeds. Group 0 is the shardmasters. A gap means that the dashboard did not probe.',
         kind: 'states',
@@ -31,28 +32,8 @@ export const PROBES: Row = {
     ),
     panelOf(
       {
-        title: 'Failed probes',
-        description:
-          'The dashboard probes each group every 5 s, so 0.2 per second is a full outage.',
-        unit: 'perSecond',
-      },
-      sumBy(
-        'probed_group',
-        `rate(${inCluster('probes_total', 'result="failed"')}[$__rate_interval])`,
-      ),
-    ),
-    panelOf(
-      {
-        title: 'Probe latency',
-        description:
-          'Duration of the last probe, including the network between dashboard and group.',
-        unit: 'seconds',
-      },
-      maxBy('probed_group', inCluster('probe_duration_seconds')),
-    ),
-    panelOf(
-      {
         title: 'Outage duration',
+        question: 'How long has a group been unavailable?',
         alerts: ['ShardglassProbeFailing'],
         description: 'Time since the first of the consecutive probes that failed. Normally 0.',
         unit: 'seconds',
@@ -62,6 +43,7 @@ export const PROBES: Row = {
     panelOf(
       {
         title: 'Recording',
+        question: 'Is the timeline being recorded?',
         alerts: ['ShardglassNotRecording'],
         description:
           'Whether the dashboard records the timeline. If not, its Timeline page names the cause.',
@@ -73,15 +55,6 @@ export const PROBES: Row = {
         ],
       },
       `min(${inCluster('recorder_is_recording')} or ${inCluster('up', 'role="dashboard"')} == 0)`,
-    ),
-    panelOf(
-      {
-        title: 'Recorded history',
-        description:
-          "Samples and events in the dashboard's data folder: at most 7 days and 208 MiB.",
-        unit: 'bytes',
-      },
-      `max(${inCluster('recorder_bytes')})`,
     ),
   ],
 }

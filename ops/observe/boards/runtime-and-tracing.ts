@@ -2,7 +2,7 @@
 // archive.
 
 import type { Board, Panel } from '../board.ts'
-import { exported, inCluster, quantileOf, rateOf, selected, sumBy } from '../query.ts'
+import { inCluster, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { FAULTS } from './faults.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
@@ -12,6 +12,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Event loop utilization',
+    question: 'Which process is at its CPU limit?',
     description: 'Share of time that the event loop was busy. Near 1 everything waits for it.',
     unit: 'ratio',
     width: 8,
@@ -24,6 +25,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Event loop lag',
+    question: 'Which process waits for a CPU?',
     description: 'p99 delay before a callback runs. Peers can mistake long pauses for a failure.',
     unit: 'seconds',
     width: 8,
@@ -35,6 +37,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Time in the replica core',
+    question: 'Is the time spent in replication or in I/O?',
     description: 'Share of time spent inside the core. The rest is disk, network and HTTP.',
     unit: 'ratio',
     width: 8,
@@ -43,31 +46,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Inputs per step',
-    description: 'A step processes all inputs from one event loop iteration. Grows under load.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    queries: [
-      {
-        expr: `${sumBy(BY_WHO, rateOf('host_inputs_total'))} / ${sumBy(BY_WHO, rateOf('host_steps_total'))}`,
-        legend: WHO,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Pending replica requests',
-    description: 'Requests of clients and peers that the replica has not replied to yet.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassOverloaded'],
-    queries: [{ expr: selected('host_waiting_requests'), legend: WHO }],
-  },
-  {
-    kind: 'lines',
     title: 'Admission queue',
+    question: 'Which leader is at its capacity?',
     description: 'Requests that wait because their leader is at its capacity.',
     unit: 'count',
     width: 8,
@@ -77,18 +57,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Admission wait',
-    description:
-      'Seconds of waiting per second: the mean number of waiting requests that were served later.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassOverloaded'],
-    queries: [{ expr: sumBy(BY_WHO, rateOf('host_admission_wait_seconds_total')), legend: WHO }],
-  },
-  {
-    kind: 'lines',
     title: 'Admission refusals',
+    question: 'Why does a leader shed load?',
     description:
       'Attempts refused per second: on arrival (predicted), after waiting (expired), or at a size limit (full).',
     unit: 'operationsPerSecond',
@@ -104,16 +74,8 @@ const loop: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'CPU',
-    description: 'Seconds of CPU per second, all threads of the process.',
-    unit: 'ratio',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: rateOf('process_cpu_seconds_total'), legend: WHO }],
-  },
-  {
-    kind: 'lines',
     title: 'Memory',
+    question: 'Is a process running out of memory?',
     description: 'Resident memory of the process, and JavaScript heap in use.',
     unit: 'bytes',
     width: 8,
@@ -126,6 +88,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Garbage collection',
+    question: 'Does garbage collection cause the pauses?',
     description: 'Share of time spent in garbage collection, by kind.',
     unit: 'ratio',
     width: 8,
@@ -140,6 +103,7 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Open files and connections',
+    question: 'Is a process running out of file descriptors?',
     description: 'File descriptors in use, as a share of the limit.',
     unit: 'ratio',
     width: 8,
@@ -153,9 +117,10 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Uptime',
+    question: 'Which process restarted, and when?',
     description: 'Process uptime. A drop indicates a restart.',
     unit: 'age',
-    width: 12,
+    width: 8,
     page: '/nodes',
     alerts: ['ShardglassRestarting'],
     queries: [{ expr: `time() - ${selected('process_start_time_seconds')}`, legend: WHO }],
@@ -163,9 +128,10 @@ const loop: readonly Panel[] = [
   {
     kind: 'table',
     title: 'Node identities',
+    question: 'Was a data directory replaced?',
     description: 'Names in log lines, ids, and the incarnation of the data directory.',
     unit: 'state',
-    width: 12,
+    width: 8,
     page: '/nodes',
     queries: [
       { expr: `max by (name, kind, gid, id, incarnation) (${selected('node_info')})`, legend: '' },
@@ -174,9 +140,10 @@ const loop: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Certificate expiry',
+    question: 'When must certificates be renewed?',
     description: 'Time until the TLS certificate in use, and its CA, expire.',
     unit: 'age',
-    width: 24,
+    width: 8,
     page: '/nodes',
     alerts: ['ShardglassCertificateExpiring'],
     queries: [
@@ -192,92 +159,35 @@ const loop: readonly Panel[] = [
 const transport: readonly Panel[] = [
   {
     kind: 'lines',
-    title: 'Messages between nodes',
-    description: 'Sent per second, by type.',
-    unit: 'perSecond',
-    width: 8,
-    page: '/charts',
-    queries: [
-      {
-        expr: sumBy('type', rateOf('transport_messages_total', 'direction="sent"')),
-        legend: '{{type}}',
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Bytes between nodes',
-    description: 'Per second, by direction, for the selected nodes.',
-    unit: 'bytesPerSecond',
-    width: 8,
-    page: '/charts',
-    queries: [
-      {
-        expr: sumBy('role, direction', rateOf('transport_bytes_total')),
-        legend: '{{role}} {{direction}}',
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Peer round-trip time',
-    description: 'p99 round-trip time of completed pings and calls.',
-    unit: 'seconds',
-    width: 8,
-    page: '/charts',
-    alerts: ['ShardglassPeerSlow'],
-    queries: [
-      { expr: quantileOf(0.99, 'transport_round_trip_seconds', { by: BY_WHO }), legend: WHO },
-    ],
-  },
-  {
-    kind: 'lines',
     title: 'Peer send failures',
+    question: 'Why do messages between nodes fail?',
     description: 'Per second, by reason. Connections to a stopped node are retried continually.',
     unit: 'perSecond',
     width: 8,
-    page: '/charts',
+    page: '/nodes',
     alerts: ['ShardglassReplicaSilent'],
     queries: [{ expr: sumBy('reason', rateOf('transport_failures_total')), legend: '{{reason}}' }],
   },
   {
     kind: 'lines',
-    title: 'Connections opened to other nodes',
-    description: 'Per second. Connections are persistent, so this is normally 0.',
-    unit: 'perSecond',
-    width: 8,
-    page: '/charts',
-    alerts: ['ShardglassReplicaSilent'],
-    queries: [{ expr: sumBy(BY_WHO, rateOf('transport_dials_total')), legend: WHO }],
-  },
-  {
-    kind: 'lines',
-    title: 'Peer send queue',
-    description: 'Bytes queued for peers. Messages are dropped when the queue is full.',
-    unit: 'bytes',
-    width: 8,
-    page: '/charts',
-    alerts: ['ShardglassReplicaSilent'],
-    queries: [{ expr: selected('transport_queue_bytes'), legend: WHO }],
-  },
-  {
-    kind: 'lines',
     title: 'Peers reached through a relay',
+    question: 'Which nodes have a broken link?',
     description:
       'Normally 0. Above that, a direct link is broken, and the log of the node names the peer.',
     unit: 'count',
-    width: 12,
-    page: '/charts',
+    width: 8,
+    page: '/nodes',
     alerts: ['ShardglassReplicaSilent'],
     queries: [{ expr: selected('transport_relayed_peers'), legend: WHO }],
   },
   {
     kind: 'lines',
     title: 'Relayed traffic',
+    question: 'Which node relays for a broken link?',
     description: 'Bytes per second that a node carries between two others whose link is broken.',
     unit: 'bytesPerSecond',
-    width: 12,
-    page: '/charts',
+    width: 8,
+    page: '/nodes',
     alerts: ['ShardglassReplicaSilent'],
     queries: [{ expr: sumBy(BY_WHO, rateOf('transport_relayed_bytes_total')), legend: WHO }],
   },
@@ -287,6 +197,7 @@ const traces: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Span export results',
+    question: 'Are spans being lost?',
     description:
       'Finished spans per second, by result. Every instance and handoff produces one. Dropped and failed should be 0.',
     unit: 'perSecond',
@@ -297,16 +208,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Spans by name',
-    description: 'Finished spans per second, by name.',
-    unit: 'perSecond',
-    width: 8,
-    page: '/traces',
-    queries: [{ expr: sumBy('span', rateOf('trace_spans_total')), legend: '{{span}}' }],
-  },
-  {
-    kind: 'lines',
     title: 'Span export queue',
+    question: 'Do spans wait for the archive?',
     description:
       'Spans queue while the archive is down. When the queue is full they are dropped and counted.',
     unit: 'count',
@@ -317,18 +220,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Export latency',
-    description: 'p99 duration of a span export, including failed exports.',
-    unit: 'seconds',
-    width: 8,
-    page: '/traces',
-    queries: [
-      { expr: quantileOf(0.99, 'trace_export_duration_seconds', { by: BY_WHO }), legend: WHO },
-    ],
-  },
-  {
-    kind: 'lines',
     title: 'Archive ingestion',
+    question: 'Does the archive store what it receives?',
     description: 'Spans per second: stored, duplicate, rejected, and deleted for age or size.',
     unit: 'perSecond',
     width: 8,
@@ -344,6 +237,7 @@ const traces: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Archive responses by status',
+    question: 'Why does the archive reject spans?',
     description: 'Exports received per second, by status code. 200 means success.',
     unit: 'perSecond',
     width: 8,
@@ -359,6 +253,7 @@ const traces: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Archive write latency',
+    question: 'Is the disk of the archive too slow?',
     description: 'p99 duration of an insert transaction.',
     unit: 'seconds',
     width: 8,
@@ -372,44 +267,8 @@ const traces: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Archive size',
-    description: 'Size on disk. The oldest spans are deleted as it nears its limit.',
-    unit: 'bytes',
-    width: 8,
-    page: '/traces',
-    queries: [{ expr: inCluster('archive_bytes'), legend: 'on disk' }],
-  },
-  {
-    kind: 'number',
-    title: 'Spans in the archive',
-    description: 'Spans available to queries.',
-    unit: 'count',
-    width: 4,
-    height: 8,
-    page: '/traces',
-    queries: [{ expr: `max(${inCluster('archive_stored_spans')})`, legend: 'spans' }],
-  },
-  {
-    kind: 'number',
-    title: 'Oldest archived span',
-    description: 'Start time of the oldest stored span.',
-    unit: 'instant',
-    width: 4,
-    height: 8,
-    page: '/traces',
-    queries: [
-      {
-        expr: `min(${exported('archive_oldest_timestamp_seconds')}{cluster="$cluster"} > 0) * 1000`,
-        legend: 'oldest',
-      },
-    ],
-  },
-]
-
-const retention: readonly Panel[] = [
-  {
-    kind: 'lines',
     title: 'How far back traces reach',
+    question: 'Does the archive still have the traces of an incident?',
     description:
       'Rare, failed and slow spans last the whole retention period; the others until space runs out.',
     unit: 'age',
@@ -418,18 +277,9 @@ const retention: readonly Panel[] = [
     queries: [{ expr: inCluster('archive_class_reach_seconds'), legend: '{{class}}' }],
   },
   {
-    kind: 'stacked',
-    title: 'Archive size by class',
-    description:
-      'Overflow is what a flood of rare, failed or slow spans brought beyond their allowance.',
-    unit: 'bytes',
-    width: 8,
-    page: '/traces',
-    queries: [{ expr: inCluster('archive_class_bytes'), legend: '{{class}}' }],
-  },
-  {
     kind: 'states',
     title: 'Archive full',
+    question: 'Has the archive run out of space?',
     alerts: ['ShardglassArchiveFull'],
     description: 'While its disk is full, the archive rejects spans.',
     unit: 'state',
@@ -452,6 +302,5 @@ export const RUNTIME_AND_TRACING: Board = {
     FAULTS,
     { title: 'Between nodes', panels: transport },
     { title: 'Traces and their archive', panels: traces },
-    { title: 'Trace retention', panels: retention },
   ],
 }

@@ -1,17 +1,7 @@
 // The board on storage: the write-ahead log and the store.
 
 import type { Board, Panel } from '../board.ts'
-import {
-  bucketsOf,
-  DOWN,
-  inCluster,
-  maxBy,
-  quantileOf,
-  rateOf,
-  selected,
-  stateOrDown,
-  sumBy,
-} from '../query.ts'
+import { bucketsOf, DOWN, inCluster, quantileOf, selected, stateOrDown } from '../query.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const BY_WHO = 'role, group, replica'
@@ -20,6 +10,7 @@ const log: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'WAL fsync latency',
+    question: 'Which disk delays writes?',
     description:
       'p99 latency of a WAL write with its fdatasync. Every client write waits for one on a quorum of disks. Empty with --storage memory.',
     unit: 'seconds',
@@ -32,6 +23,7 @@ const log: readonly Panel[] = [
   {
     kind: 'heat',
     title: 'WAL fsyncs by duration',
+    question: 'Does something else use the disk?',
     description:
       'Distribution of fsync latency. A second band means that something shares the disk.',
     unit: 'seconds',
@@ -41,41 +33,9 @@ const log: readonly Panel[] = [
     queries: [{ expr: bucketsOf('wal_sync_duration_seconds'), legend: '{{le}}' }],
   },
   {
-    kind: 'lines',
-    title: 'WAL write throughput',
-    description: 'Bytes per second that are made durable before they are acknowledged.',
-    unit: 'bytesPerSecond',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: sumBy(BY_WHO, rateOf('wal_written_bytes_total')), legend: WHO }],
-  },
-  {
-    kind: 'lines',
-    title: 'Records per fsync',
-    description: 'Average records per fdatasync. Batching should raise it under load.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    queries: [
-      {
-        expr: `${sumBy(BY_WHO, rateOf('wal_records_total'))} / ${sumBy(BY_WHO, rateOf('wal_sync_duration_seconds_count'))}`,
-        legend: WHO,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Records awaiting fsync',
-    description: 'Written and not durable yet. Grows when the disk does not keep up.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassFsyncSlow', 'ShardglassDiskFull'],
-    queries: [{ expr: selected('wal_waiting_records'), legend: WHO }],
-  },
-  {
     kind: 'states',
     title: 'Disk full',
+    question: 'Which disk is full?',
     description:
       'At most the reserve is left, or the WAL cannot grow. A group refuses new data unless a majority has space.',
     unit: 'state',
@@ -93,6 +53,7 @@ const log: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Free disk space',
+    question: 'Which disk fills up next?',
     keepsZeros: true,
     description: 'Free share of the disk with the data directory. Replicas may share a disk.',
     unit: 'ratio',
@@ -106,6 +67,7 @@ const log: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'WAL size',
+    question: 'Does the log take up the space?',
     description:
       'All WAL files, including preallocated ones. The WAL is truncated after the store is flushed.',
     unit: 'bytes',
@@ -114,21 +76,13 @@ const log: readonly Panel[] = [
     alerts: ['ShardglassStoreBehind'],
     queries: [{ expr: selected('wal_bytes'), legend: WHO }],
   },
-  {
-    kind: 'lines',
-    title: 'WAL segments',
-    description: 'Segments that hold records which are still needed.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: selected('wal_segments'), legend: WHO }],
-  },
 ]
 
-const slots: readonly Panel[] = [
+const store: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Store flush backlog',
+    question: 'Does the store keep up with the log?',
     description:
       'Applied slots that would be replayed from the WAL after a crash. Drops with each store flush.',
     unit: 'count',
@@ -144,50 +98,8 @@ const slots: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Flushed slots still in the WAL',
-    description: 'Slots that can be truncated once the other replicas have them.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassStoreBehind'],
-    queries: [
-      {
-        expr: `${selected('paxos_durable_slot')} - ${selected('paxos_trimmed_slot')}`,
-        legend: WHO,
-      },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Log in memory: bytes',
-    description: 'Values cached for replicas that need to catch up.',
-    unit: 'bytes',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: maxBy(BY_WHO, selected('paxos_log_bytes')), legend: WHO }],
-  },
-  {
-    kind: 'lines',
-    title: 'Log in memory: slots',
-    description:
-      'Slots held, and how far back they reach. A replica that is further behind gets a snapshot.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    queries: [
-      { expr: selected('paxos_log_entries'), legend: `${WHO} held` },
-      {
-        expr: `${selected('paxos_decided_slot')} - ${selected('paxos_first_slot')}`,
-        legend: `${WHO} back`,
-      },
-    ],
-  },
-]
-
-const store: readonly Panel[] = [
-  {
-    kind: 'lines',
     title: 'Store flush duration',
+    question: 'Are flushes slow?',
     description: 'p99 duration of a background flush, which is one disk transaction.',
     unit: 'seconds',
     width: 8,
@@ -199,48 +111,8 @@ const store: readonly Panel[] = [
   },
   {
     kind: 'lines',
-    title: 'Store flush wait',
-    description: 'p99 time from requesting a flush up to a slot until that slot is durable.',
-    unit: 'seconds',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassStoreBehind'],
-    queries: [
-      { expr: quantileOf(0.99, 'store_flush_duration_seconds', { by: BY_WHO }), legend: WHO },
-    ],
-  },
-  {
-    kind: 'lines',
-    title: 'Bytes written by the store',
-    description: 'Bytes of changes flushed per second.',
-    unit: 'bytesPerSecond',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: sumBy(BY_WHO, rateOf('store_round_bytes_total')), legend: WHO }],
-  },
-  {
-    kind: 'lines',
-    title: 'Unflushed changes',
-    description: 'Bytes of changes that the store has not written to disk yet.',
-    unit: 'bytes',
-    width: 8,
-    page: '/nodes',
-    alerts: ['ShardglassStoreBehind'],
-    queries: [{ expr: selected('store_layer_bytes'), legend: WHO }],
-  },
-  {
-    kind: 'lines',
-    title: 'Changes awaiting compaction',
-    description:
-      'Scattered changes are written separately and compacted into the tree once about four share a page. 0 for small stores.',
-    unit: 'count',
-    width: 8,
-    page: '/nodes',
-    queries: [{ expr: selected('store_unmerged_changes'), legend: WHO }],
-  },
-  {
-    kind: 'lines',
     title: 'Store size',
+    question: 'How fast does the data grow?',
     description: 'Store size per replica, including unflushed changes.',
     unit: 'bytes',
     width: 8,
@@ -250,6 +122,7 @@ const store: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Flushes failed on a full disk',
+    question: 'Does a full disk block the store?',
     description: 'Per 10 minutes: flushes retried because the disk was full. Should be 0.',
     unit: 'count',
     width: 8,
@@ -266,6 +139,7 @@ const store: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Reclaimable space',
+    question: 'How much would a defragmentation free?',
     description:
       'Free pages in the store. New data reuses them, and shardctl defrag returns them to the file system.',
     unit: 'bytes',
@@ -276,6 +150,7 @@ const store: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Possibly lost writes',
+    question: 'May a quarantined directory hold lost writes?',
     description:
       'Quarantined directories that may hold acknowledged writes which the group has lost. Should be 0.',
     unit: 'count',
@@ -290,6 +165,7 @@ const backups: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Age of the last backup',
+    question: 'Which backup job is overdue?',
     description:
       'Time since each job last reported a finished backup, and its deadline. No line: none was ever made.',
     unit: 'seconds',
@@ -318,6 +194,7 @@ const backups: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Restore in progress',
+    question: 'Is a restore keeping clients out?',
     description:
       '1 while a backup is restored into the whole cluster. Clients are refused meanwhile.',
     unit: 'count',
@@ -334,7 +211,6 @@ export const STORAGE: Board = {
   description: 'The write-ahead log that makes promises durable, and the store behind it.',
   rows: [
     { title: 'Write-ahead log', panels: log },
-    { title: 'Slots', panels: slots },
     { title: 'Store', panels: store },
     { title: 'Backups', panels: backups },
   ],

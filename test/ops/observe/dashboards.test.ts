@@ -55,14 +55,37 @@ test('every expression is PromQL and names metrics and labels that exist', () =>
   assert.equal(faults, [])
 })
 
-test('every metric is on a panel', () => {
-  const shown = new Set(
-    dashboards
-      .flatMap(dashboard => expressionsOf(dashboard))
-      .flatMap(({ expr }) => familiesIn(expr)),
+test('each panel begins its description with a question that no other panel answers', () => {
+  const questions = PANELS.filter(({ type }) => type !== 'row').map(({ title, description }) => {
+    const question = /^\*\*([A-Z].+\?)\*\* ./.exec(description)?.[1]
+    assert.ok(question, title)
+    return question
+  })
+  assert.equal(questions, [...new Set(questions)])
+})
+
+// rules.test.ts checks the converse for alerts and the runbook: the panels that they name exist.
+test('the runbook or the monitoring guide names each panel, and the guide names no other', () => {
+  const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+  const runbook = read('ops/RUNBOOK.md')
+  const table =
+    /^\| question \| dashboard.*?\n\n/ms.exec(read('docs/on-call/observe.md'))?.[0] ?? ''
+  const inGuide = [...table.matchAll(/"(.+?)"/g)].map(match => match[1])
+  const titles = BOARDS.flatMap(panelsOf).map(({ title }) => title)
+  const unused = titles.filter(title => !runbook.includes(`"${title}"`) && !inGuide.includes(title))
+  assert.equal(unused, [])
+  assert.equal(
+    inGuide.filter(title => !titles.includes(title)),
+    [],
   )
-  const hidden = CATALOG.map(({ name }) => name).filter(name => !shown.has(name))
-  assert.equal(hidden, [])
+})
+
+test('the overview begins with what clients see', () => {
+  const { panels } = dashboards.find(({ uid }) => uid === 'shardglass-overview')
+  assert.equal(
+    panels.slice(0, 4).map(({ title }) => title),
+    ['Clients', 'Request rate', 'Error rate', 'Request latency'],
+  )
 })
 
 test('exemplars are asked for where the metric has them, and nowhere else', () => {

@@ -186,7 +186,7 @@ if (!hasPrometheus) {
     const asked = [...panels, ...recorded]
     assert.equal(await neverWithData(asked, 30_000), [])
     assert.equal(load.misunderstood, [])
-    assert.ok(asked.length > 140, `${asked.length} expressions`)
+    assert.ok(panels.length > BOARDS.flatMap(panelsOf).length, `${asked.length} expressions`)
     assert.equal(await prometheus.ruleErrors(), [])
   })
 

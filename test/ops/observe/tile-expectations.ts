@@ -1,7 +1,6 @@
 // What each Grafana tile shows for three shardmasters, two groups of three replicas and 64 shards:
 // healthy, and after all of group 2 was killed. A tile that is missing here fails the tests.
 
-const sinceStart = (value, { startedAt }) => value >= startedAt && value <= Date.now()
 const always = (value, color) => ({ healthy: [value, color], dead: [value, color] })
 
 /** [value or a test of it, color]. Null: no data. */
@@ -17,15 +16,4 @@ export const TILES = {
   'Error budget used in the last hour': { healthy: [0, 'green'], dead: [null, 'gray'] },
   'Groups failing probes': { healthy: [0, 'green'], dead: [1, 'red'] },
   'Audit violations': always(0, 'green'),
-  Configuration: always(2, 'plain'),
-  'Shards in transit': always(0, 'plain'),
-  'Last configuration change': always(
-    (value, { configAt }) => Math.round(value) === configAt,
-    'plain',
-  ),
-  'Spans in the archive': always(
-    (value, { spansBefore, spans }) => value > 0 && value >= spansBefore && value <= spans,
-    'plain',
-  ),
-  'Oldest archived span': always(sinceStart, 'plain'),
 }

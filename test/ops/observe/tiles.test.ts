@@ -24,20 +24,15 @@ if (!hasPrometheus) {
 const test = suite('Grafana tiles against a real Prometheus')
 const tiles = PANELS.filter(({ type }) => type === 'stat')
 const POLL_MS = 500
-const known = { startedAt: Date.now(), configAt: 0, spansBefore: 0 }
 let cluster: TestCluster
 let prometheus: Prometheus
-let archive = ''
 
 prepare(test, async () => {
-  const [first, dashboard] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
-  archive = first
+  const [archive, dashboard] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
   cluster = await TestCluster.start({ groups: [3, 3], flags: ['--archive', `http://${archive}`] })
   await Promise.all([cluster.startArchive(archive), cluster.startDashboard(dashboard)])
   const shardmasters = cluster.shardmasters()
   await until('both groups joined', async () => (await shardmasters.query()).num === 2)
-  known.configAt = (await shardmasters.query()).at
-  known.spansBefore = (await get(`http://${archive}/v1/archive/status`)).spans
   const config = prometheusConfig({
     cluster: 'tiles',
     shardmasters: cluster.shardmasterUrls,
@@ -95,8 +90,7 @@ async function wrongTiles(state: 'healthy' | 'dead', variables = {}): Promise<st
   const critical = (await prometheus.firing()).filter(
     ({ labels }) => labels.severity === 'critical',
   )
-  const { spans } = await get(`http://${archive}/v1/archive/status`)
-  const facts = { ...known, spans, criticalAlerts: critical.length }
+  const facts = { criticalAlerts: critical.length }
   const wrong = []
   for (const tile of tiles) {
     assert.ok(TILES[tile.title], `no expectation for "${tile.title}"`)
