@@ -77,6 +77,8 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   load: ['load/run-load.ts', 'generate load on a running cluster'],
   compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
   scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
+  'scale-out': ['compare/run-scale-out.ts', 'CPU of the busiest process at 1 to 8 groups'],
+  work: ['work/run-work.ts', 'count calls, allocation and system calls per put and get'],
   overload: ['load/run-overload.ts', 'responses and elections at five times the capacity'],
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
   members: ['load/run-members.ts', 'latency while replicas are replaced'],

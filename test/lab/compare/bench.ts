@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { STORE_FLUSH_MS } from '../../../server/base/limits.ts'
 import { pause } from '../chaos/command.ts'
+import { Deployed } from './deployed.ts'
 import { drive } from './drive.ts'
 import { startBareHono, startBareLog, startEtcd, startRedis } from './peers.ts'
 import { FILLED_KEYS, FILLED_VALUE_BYTES, type SystemName } from './rows.ts'
@@ -90,6 +91,12 @@ export class Bench {
     switch (name) {
       case 'etcd':
         return startEtcd(this.folder)
+      case 'etcd-tls':
+        return startEtcd(this.folder, { hasTls: true })
+      case 'deployed':
+        return Deployed.start()
+      case 'deployed-other':
+        return Deployed.start(other)
       case 'redis':
         return startRedis(this.folder)
       case 'bare':

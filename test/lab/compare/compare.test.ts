@@ -42,7 +42,7 @@ test('a row is met by the median of its pairs, in the direction that is wanted',
   assert.equal([throughput?.ratio?.median, throughput?.isMet], [4.3, true])
   assert.equal([p99?.isMet, cpu?.isMet], [true, false])
   assert.match(textTable([throughput!]), /43\.0\/s +10\.0\/s +4\.30 \(1\.00–5\.00\) +≥ 4\.2 +ok$/)
-  assert.match(pageTable([throughput!]), '| put-64 | puts | 43.0/s | 10.0/s | 4.30 |')
+  assert.match(pageTable([throughput!]), '| put-64 | puts | 43.0/s | 10.0/s | 4.30 (1.00–5.00) |')
 })
 
 test('a row without a target never misses', () => {

@@ -11,6 +11,8 @@ import { flagsOf } from '../load/generator.ts'
 import { importLines } from '../load/import-lines.ts'
 import type { LoadPlan, LoadTargetName } from '../load/plan.ts'
 import type { LoadResult } from '../load/result.ts'
+import { sampleValue } from '../load/target.ts'
+import { goLoad } from './go-load.ts'
 import { cpuMicros } from './program.ts'
 import type { System } from './system.ts'
 
@@ -34,6 +36,8 @@ export type Drive = {
   readonly isOwn?: boolean
   /** By `shardctl import`, of keys that are new each time. */
   readonly isImport?: boolean
+  /** By load.go: net/http for Shardglass, and etcd's own client for etcd. */
+  readonly isGo?: boolean
 }
 
 /** Latencies in ms, of requests; processor time in µs for each operation. */
@@ -59,8 +63,8 @@ export function httpGenerator(wanted: Generator | null): Generator {
   return wanted ?? (hasProgram('wrk') ? 'wrk' : 'load')
 }
 
-export function needsWrk({ nodes, hasOptions }: Drive): boolean {
-  return nodes !== undefined || hasOptions === true
+export function needsWrk({ nodes, hasOptions, isGo }: Drive): boolean {
+  return !isGo && (nodes !== undefined || hasOptions === true)
 }
 
 /** Runs the load for so long and says what it came to. Throws where it got no answers at all. */
@@ -77,7 +81,7 @@ export async function drive(
   const isHttp = !isClient && load.target !== 'redis' && load.op !== 'puthash'
   const byWrk = options.generator === 'wrk' && isHttp && isPlain && load.isOwn !== true
   const before = cpuMicros(system.pids)
-  const generate = load.isImport === true ? imported : byWrk ? wrk : own
+  const generate = load.isGo ? go : load.isImport ? imported : byWrk ? wrk : own
   const run = await generate(system, load, url, options)
   if (run.operations === 0) throw new Error(`no answers from ${url}: ${run.trouble ?? ''}`)
   const systemMicros = (cpuMicros(system.pids) - before) / (run.operations + run.early)
@@ -111,7 +115,9 @@ async function own(
   }
   const spreading = ['--processes', String(processes ?? 1)]
   const args = [...labProgram('load/run-load.ts'), ...flagsOf(plan), ...spreading]
-  const { printed } = await output(process.execPath, args)
+  const { printed } = await output(process.execPath, args, {
+    env: { NODE_EXTRA_CA_CERTS: system.caFile },
+  })
   const result: LoadResult = JSON.parse(printed.trim().split('\n').at(-1) ?? '')
   const { operations, early, perSecond, failed, trouble, latencyMs, generatorMicros } = result
   const { p50, p99 } = latencyMs
@@ -150,6 +156,31 @@ async function wrk(
     p99,
     clientMicros,
   }
+}
+
+async function go(
+  system: System,
+  { target, op, clients, nodes, keys = KEYS, valueBytes = VALUE_BYTES, rate = 0, count = 0 }: Drive,
+  url: string,
+  { seconds }: { readonly seconds: number },
+): Promise<Run> {
+  const urls = nodes === undefined ? url : system.nodeUrls.slice(0, nodes).join()
+  const flags = {
+    target,
+    urls,
+    op,
+    clients,
+    seconds,
+    keys,
+    rate,
+    count,
+    value: sampleValue(valueBytes),
+  }
+  const args = Object.entries(flags).map(([name, value]) => `-${name}=${value}`)
+  const env = { SSL_CERT_FILE: system.caFile, SHARDGLASS_TOKEN: system.token ?? '' }
+  const { printed, micros } = await output(goLoad(), args, { env })
+  const run = JSON.parse(printed)
+  return { ...run, clientMicros: micros / (run.operations + run.early) }
 }
 
 /** From the start of shardctl to its end. It tells no latencies. */

@@ -4,8 +4,10 @@
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import { createCa } from '../../../ops/deploy/openssl.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { Connections } from '../../../server/client/connections.ts'
+import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { eventually } from '../chaos/command.ts'
 import { labProgram } from '../launcher.ts'
 import { Program } from './program.ts'
@@ -60,12 +62,14 @@ class Peer implements System {
 }
 
 /** Three members with the defaults of the package, but for a quota that a long run does not reach. */
-export async function startEtcd(parent: string): Promise<System> {
+export async function startEtcd(parent: string, { hasTls = false } = {}): Promise<System> {
   const folder = mkdtempSync(join(parent, 'etcd-'))
   const ports = await freePorts(6)
   const names = [0, 1, 2]
-  const clientUrl = (id: number): string => `http://127.0.0.1:${ports[id]}`
-  const peerUrl = (id: number): string => `http://127.0.0.1:${ports[3 + id]}`
+  const tls = hasTls ? etcdTls(folder) : null
+  const scheme = hasTls ? 'https' : 'http'
+  const clientUrl = (id: number): string => `${scheme}://127.0.0.1:${ports[id]}`
+  const peerUrl = (id: number): string => `${scheme}://127.0.0.1:${ports[3 + id]}`
   const cluster = names.map(id => `m${id}=${peerUrl(id)}`).join(',')
   const programs = names.map(id => {
     const urls = ['--listen-client-urls', clientUrl(id), '--advertise-client-urls', clientUrl(id)]
@@ -73,10 +77,18 @@ export async function startEtcd(parent: string): Promise<System> {
     const first = ['--initial-cluster', cluster, '--initial-cluster-state', 'new']
     const own = ['--name', `m${id}`, '--data-dir', join(folder, `m${id}`), '--log-level', 'error']
     const quota = ['--quota-backend-bytes', String(ETCD_QUOTA_BYTES)]
-    return new Program('etcd', [...own, ...urls, ...peers, ...first, ...quota])
+    return new Program('etcd', [
+      ...own,
+      ...urls,
+      ...peers,
+      ...first,
+      ...quota,
+      ...(tls?.flags ?? []),
+    ])
   })
   const urls = names.map(clientUrl)
-  const etcd = new Peer(programs, urls, { folder, leader: () => etcdLeader(urls) })
+  const etcd = new Peer(programs, urls, { folder, leader: () => etcdLeader(urls, tls?.ca) })
+  if (tls !== null) return Object.assign(etcd, { caFile: tls.caFile })
   // For the puts with a TTL of load.lua.
   const body = JSON.stringify({ ID: 1, TTL: ETCD_LEASE_SECONDS })
   const granted = await fetch(`${await etcd.leaderUrl()}/v3/lease/grant`, { method: 'POST', body })
@@ -85,8 +97,20 @@ export async function startEtcd(parent: string): Promise<System> {
   throw new Error(`etcd grants no lease: ${await granted.text()}`)
 }
 
-async function etcdLeader(urls: readonly string[]): Promise<string | null> {
-  const connections = new Connections({ perNode: 1 })
+/** As in a deployment of ours, peers show a certificate and clients do not. */
+function etcdTls(folder: string) {
+  const ca = createCa()
+  const { tlsCert, tlsKey, tlsCa } = tlsFiles(folder, loopbackCertificate(ca), ca.cert).options
+  const flags = [
+    ...['--cert-file', tlsCert, '--key-file', tlsKey],
+    ...['--peer-cert-file', tlsCert, '--peer-key-file', tlsKey],
+    ...['--peer-trusted-ca-file', tlsCa, '--peer-client-cert-auth'],
+  ]
+  return { flags, ca: ca.cert, caFile: tlsCa }
+}
+
+async function etcdLeader(urls: readonly string[], ca?: string): Promise<string | null> {
+  const connections = new Connections({ perNode: 1, ...(ca && { tls: { ca } }) })
   const headers = { 'content-type': 'application/json' }
   const request = { method: 'POST', path: '/v3/maintenance/status', headers, body: '{}' } as const
   try {

@@ -7,6 +7,7 @@ export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
   ...(['shardglass-5', 'shardglass-split', 'shardglass-filled'] as const),
   ...(['shardglass-other', 'shardglass-split-other'] as const),
+  ...(['deployed', 'deployed-other', 'etcd-tls'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -177,6 +178,34 @@ const SPREAD_ROWS: readonly Row[] = [
   ...(['put', 'get'] as const).map(op => spread(SIX_NODES, op)),
 ]
 
+/** A deployment from `init` beside etcd with TLS and its own client. Both get one address per machine. */
+function deployed(
+  client: 'http' | 'clerk',
+  clients: number,
+  ratios: Readonly<Record<'put' | 'get', number>>,
+): readonly Row[] {
+  return (['put', 'get'] as const).map(op => {
+    const load = { op, clients, keys: SPREAD_KEYS }
+    const byGo = { ...load, nodes: 3, isGo: true }
+    return {
+      ...{ name: `deployed-${client}-${op}-${clients}`, clients },
+      ours: {
+        system: 'deployed',
+        load: client === 'http' ? { ...byGo, target: 'shardglass' } : { ...load, target: 'clerk' },
+      },
+      theirs: { system: 'etcd-tls', load: { ...byGo, target: 'etcd' } },
+      wanted: [throughput(SPREAD_WORKS[op], ratios[op])],
+    }
+  })
+}
+
+const DEPLOYED_ROWS: readonly Row[] = [
+  ...deployed('http', 64, { put: 2, get: 2 }),
+  ...deployed('http', 1, { put: 1.3, get: 1.5 }),
+  ...deployed('clerk', 64, { put: 3, get: 4 }),
+  ...deployed('clerk', 256, { put: 5, get: 8 }),
+]
+
 /** How much of a ratio Node, its HTTP, the disk and this machine's cores allow: see bare-log.ts. */
 const LIMIT_ROWS: readonly Row[] = [
   ...(['put', 'get'] as const).flatMap(op =>
@@ -337,6 +366,7 @@ const OTHER_ROWS: readonly Row[] = [
 ]
 
 export const ROWS: readonly Row[] = [
+  ...DEPLOYED_ROWS,
   ...HTTP_ROWS,
   ...SPREAD_ROWS,
   ...LIMIT_ROWS,
@@ -347,6 +377,7 @@ export const ROWS: readonly Row[] = [
 ]
 
 const OTHER_BUILD: Partial<Record<SystemName, SystemName>> = {
+  deployed: 'deployed-other',
   shardglass: 'shardglass-other',
   'shardglass-split': 'shardglass-split-other',
 }

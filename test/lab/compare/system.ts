@@ -13,6 +13,8 @@ export interface System {
   /** What its client library is given. */
   readonly clientUrls: readonly string[]
   readonly token: string | null
+  /** With TLS, the path of the CA's certificate. */
+  readonly caFile?: string
   stop(): Promise<void>
 }
 

@@ -93,19 +93,20 @@ function short(value: number): string {
 
 const HEADS = ['row', 'work', 'clients', 'ours', 'theirs', 'ours ÷ theirs', 'wanted', '']
 
+function ratioText(ratio: Spread | null): string {
+  if (ratio === null) return ''
+  return `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})`
+}
+
 function cellsOf(line: Line): readonly string[] {
   const { row, work, clients, ours, theirs, ratio, wanted, isMet } = line
-  const range =
-    ratio === null
-      ? ''
-      : `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})`
   return [
     row,
     work,
     clients === 0 ? '' : String(clients),
     ours,
     theirs,
-    range,
+    ratioText(ratio),
     wanted,
     isMet === null ? '' : isMet ? 'ok' : 'short',
   ]
@@ -127,7 +128,7 @@ export function textTable(lines: readonly Line[]): string {
 /** Without the clients, whose number ends each row's name, and without what the command judges by. */
 export function pageTable(lines: readonly Line[]): string {
   const rows = lines.map(({ row, work, ours, theirs, ratio }) => {
-    return [row, work, ours, theirs, ratio === null ? '' : ratio.median.toFixed(2)]
+    return [row, work, ours, theirs, ratioText(ratio)]
   })
   return markdownTable(['row', 'work', 'ours', 'theirs', 'ours ÷ theirs'], rows)
 }

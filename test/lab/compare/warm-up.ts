@@ -17,8 +17,8 @@ const COMPILED_SECONDS = 5
 
 /** `seconds`: for one group. Two have twice as many processes that compile the same code. */
 export function warmUpSeconds(system: SystemName, seconds: number): number {
-  if (system === 'etcd' || system === 'redis') return Math.min(seconds, COMPILED_SECONDS)
-  return system.startsWith('shardglass-split') ? 2 * seconds : seconds
+  if (system.startsWith('etcd') || system === 'redis') return Math.min(seconds, COMPILED_SECONDS)
+  return /^(shardglass-split|deployed)/.test(system) ? 2 * seconds : seconds
 }
 
 export type WarmUp = { readonly seconds: number; readonly generator: Generator }

@@ -1,0 +1,89 @@
+// The cluster that `shardglass init` makes for three machines, with TLS, agents, the archive and the
+// dashboard.
+
+import { join } from 'node:path'
+import { ROOT } from '../../support/cluster/child.ts'
+import { ManagedCluster } from '../../support/cluster/managed.ts'
+import { areSettled } from '../load/settled.ts'
+import type { System } from './system.ts'
+
+const MACHINES = [1, 2, 3]
+
+export class Deployed implements System {
+  readonly cluster: ManagedCluster
+  private readonly gids: readonly number[]
+
+  private constructor(cluster: ManagedCluster, groups: number) {
+    this.cluster = cluster
+    this.gids = Array.from({ length: groups }, (_, index) => index + 1)
+  }
+
+  /** `root`: the checkout whose build runs. */
+  static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
+    const cluster = await ManagedCluster.init({ groups, flags: ['--shards', '64'] })
+    const system = new Deployed(cluster, groups)
+    try {
+      for (const number of MACHINES) {
+        cluster.install(number)
+        // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
+        const command = ['sh', join(root, 'ops/shardglass.sh'), 'run', cluster.home(number)]
+        cluster.agent(number).run(command, { NODE: process.execPath })
+      }
+      await cluster.fullStrength(system.gids)
+      await cluster.untilFleet('the shards have arrived', async () =>
+        areSettled(await system.views(), (await cluster.shardmasters.query()).num),
+      )
+      return system
+    } catch (error) {
+      const report = cluster.report()
+      await cluster.stop()
+      throw new Error(report, { cause: error })
+    }
+  }
+
+  get pids(): readonly number[] {
+    return MACHINES.flatMap(number => [
+      this.cluster.agent(number).pid,
+      ...this.cluster.children(number),
+    ])
+  }
+
+  get nodeUrls(): readonly string[] {
+    return this.gids.flatMap(gid => MACHINES.map(number => this.cluster.url(number, gid)))
+  }
+
+  get clientUrls(): readonly string[] {
+    return MACHINES.map(number => this.cluster.url(number, 0))
+  }
+
+  get token(): string {
+    return this.cluster.token
+  }
+
+  get caFile(): string {
+    return join(this.cluster.admin, 'ca.crt')
+  }
+
+  /** Waits until every group has a leader, and returns the first group's. */
+  async leaderUrl(): Promise<string> {
+    let leaders = []
+    await this.cluster.untilFleet('every group has a leader', async () => {
+      leaders = (await this.views()).filter(({ status }) => status?.role === 'leader')
+      return leaders.length === this.gids.length
+    })
+    return leaders[0].url
+  }
+
+  stop(): Promise<void> {
+    return this.cluster.stop()
+  }
+
+  private views() {
+    return Promise.all(
+      this.nodeUrls.map(async url => {
+        const response = await this.cluster.request(url, '/v1/status')
+        return { url, status: response.status === 200 ? JSON.parse(response.body) : null }
+      }),
+    )
+  }
+}

@@ -1,0 +1,181 @@
+// The load generator of the deployed comparison. It calls Shardglass through net/http and etcd
+// through its own client, so both sides pay for the same runtime and TLS library. SSL_CERT_FILE
+// names the CA, and SHARDGLASS_TOKEN the token. Prints one line of JSON.
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"math/rand"
+	"net/http"
+	"os"
+	"sort"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	etcd "go.etcd.io/etcd/client/v3"
+)
+
+var (
+	target  = flag.String("target", "shardglass", "shardglass or etcd")
+	urls    = flag.String("urls", "", "base URLs, separated by commas; requests take them in turn")
+	op      = flag.String("op", "put", "put or get")
+	clients = flag.Int("clients", 64, "callers, each with one request in flight")
+	seconds = flag.Float64("seconds", 10, "how long to run")
+	rate    = flag.Float64("rate", 0, "requests per second; 0: as fast as responses come")
+	keys    = flag.Int64("keys", 20000, "number of keys, chosen at random")
+	count   = flag.Int64("count", 0, "take this many keys in order, then stop")
+	value   = flag.String("value", "", "the value to put, and to expect from a get")
+)
+
+const requestTimeout = 10 * time.Second
+
+var errWrongValue = errors.New("a get did not return the value")
+
+type request func(ctx context.Context, key string) error
+
+// Requests go round robin, as those of etcd's client do.
+func shardglassRequest(endpoints []string) request {
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: *clients}}
+	authorization := "Bearer " + os.Getenv("SHARDGLASS_TOKEN")
+	method := strings.ToUpper(*op)
+	var turn atomic.Int64
+	return func(ctx context.Context, key string) error {
+		var body io.Reader
+		if method == http.MethodPut {
+			body = strings.NewReader(*value)
+		}
+		url := endpoints[int(turn.Add(1))%len(endpoints)] + "/v1/kv/" + key
+		outgoing, err := http.NewRequestWithContext(ctx, method, url, body)
+		if err != nil {
+			return err
+		}
+		outgoing.Header.Set("Authorization", authorization)
+		response, err := client.Do(outgoing)
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		text, err := io.ReadAll(response.Body)
+		if response.StatusCode >= 300 {
+			return fmt.Errorf("%s: %s", response.Status, text)
+		}
+		if err == nil && method == http.MethodGet && string(text) != *value {
+			return errWrongValue
+		}
+		return err
+	}
+}
+
+// All callers share one client, as etcd's documentation advises.
+func etcdRequest(endpoints []string) request {
+	client, err := etcd.New(etcd.Config{Endpoints: endpoints, TLS: &tls.Config{}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	return func(ctx context.Context, key string) error {
+		if *op == "put" {
+			_, err := client.Put(ctx, key, *value)
+			return err
+		}
+		response, err := client.Get(ctx, key)
+		if err == nil && (len(response.Kvs) != 1 || string(response.Kvs[0].Value) != *value) {
+			return errWrongValue
+		}
+		return err
+	}
+}
+
+type results struct {
+	sync.Mutex
+	latenciesMs []float64
+	failed      int
+	trouble     string
+}
+
+func (r *results) record(latency time.Duration, err error) {
+	r.Lock()
+	defer r.Unlock()
+	if err != nil {
+		r.failed++
+		r.trouble = err.Error()
+		return
+	}
+	r.latenciesMs = append(r.latenciesMs, latency.Seconds()*1000)
+}
+
+func (r *results) quantile(q float64) float64 {
+	if len(r.latenciesMs) == 0 {
+		return 0
+	}
+	sort.Float64s(r.latenciesMs)
+	return r.latenciesMs[int(q*float64(len(r.latenciesMs)))]
+}
+
+// With a rate, latency counts from the moment at which a request was due.
+func runCaller(send request, start time.Time, duration float64, sent *atomic.Int64, into *results) {
+	for time.Since(start).Seconds() < duration {
+		index := sent.Add(1) - 1
+		key := rand.Int63n(*keys)
+		if *count > 0 {
+			if index >= *count {
+				return
+			}
+			key = index
+		}
+		due := time.Now()
+		if *rate > 0 {
+			due = start.Add(time.Duration(float64(index) / *rate * float64(time.Second)))
+			time.Sleep(time.Until(due))
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		err := send(ctx, fmt.Sprintf("load-%08d", key))
+		cancel()
+		into.record(time.Since(due), err)
+	}
+}
+
+func run(send request, duration float64) (*results, float64) {
+	var all results
+	var sent atomic.Int64
+	var callers sync.WaitGroup
+	start := time.Now()
+	for i := 0; i < *clients; i++ {
+		callers.Add(1)
+		go func() {
+			defer callers.Done()
+			runCaller(send, start, duration, &sent, &all)
+		}()
+	}
+	callers.Wait()
+	return &all, time.Since(start).Seconds()
+}
+
+func main() {
+	flag.Parse()
+	connect := shardglassRequest
+	if *target == "etcd" {
+		connect = etcdRequest
+	}
+	send := connect(strings.Split(*urls, ","))
+	// The first second opens the connections, and does not count.
+	early, _ := run(send, 1)
+	all, elapsed := run(send, *seconds)
+	json.NewEncoder(os.Stdout).Encode(map[string]any{
+		"operations": len(all.latenciesMs),
+		"early":      len(early.latenciesMs),
+		"perSecond":  float64(len(all.latenciesMs)) / elapsed,
+		"failed":     all.failed,
+		"trouble":    all.trouble,
+		"p50":        all.quantile(0.5),
+		"p99":        all.quantile(0.99),
+	})
+}

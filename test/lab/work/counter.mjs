@@ -1,0 +1,57 @@
+// Preloaded into a node by run-work.ts. On SIGUSR2 it prints the work since the last signal: calls of
+// JavaScript functions and heap allocation on the main thread, and the system calls of all threads
+// that read or write. Counting calls turns V8's optimizer off, which makes allocation repeatable too.
+
+import { readFileSync } from 'node:fs'
+import { Session } from 'node:inspector/promises'
+import { GCProfiler, getHeapStatistics } from 'node:v8'
+import { isMainThread } from 'node:worker_threads'
+
+const sum = numbers => numbers.reduce((one, other) => one + other, 0)
+
+function systemCalls() {
+  const counts = readFileSync('/proc/self/io', 'utf8').matchAll(/^sysc[rw]: (\d+)/gm)
+  return sum([...counts].map(([, count]) => Number(count)))
+}
+
+/** Starts to count, and returns the function that stops. */
+function count(session) {
+  const collections = new GCProfiler()
+  collections.start()
+  const before = {
+    heap: getHeapStatistics().used_heap_size,
+    syscalls: systemCalls(),
+    at: performance.now(),
+  }
+  return async () => {
+    const grown = getHeapStatistics().used_heap_size - before.heap
+    const freed = collections
+      .stop()
+      .statistics.map(
+        ({ beforeGC, afterGC }) =>
+          beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize,
+      )
+    const work = {
+      bytes: grown + sum(freed),
+      syscalls: systemCalls() - before.syscalls,
+      ms: performance.now() - before.at,
+    }
+    const { result } = await session.post('Profiler.takePreciseCoverage')
+    const functions = result
+      .filter(({ url }) => url !== import.meta.url)
+      .flatMap(script => script.functions)
+    return { ...work, calls: sum(functions.map(({ ranges }) => ranges[0].count)) }
+  }
+}
+
+if (isMainThread) {
+  const session = new Session()
+  session.connect()
+  await session.post('Profiler.enable')
+  await session.post('Profiler.startPreciseCoverage', { callCount: true })
+  let stop = count(session)
+  process.on('SIGUSR2', async () => {
+    console.log(`work ${JSON.stringify(await stop())}`)
+    stop = count(session)
+  })
+}

@@ -1,0 +1,132 @@
+// Counts the work of three replicas per put and get, with TLS and tracing. Unlike CPU time, the counts
+// hardly depend on the machine: one request is in flight at a time, so no batch forms by chance, and
+// the work of an idle period is subtracted.
+
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createCa } from '../../../ops/deploy/openssl.ts'
+import { setTlsConnector } from '../../../server/client/connect.ts'
+import { Connections } from '../../../server/client/connections.ts'
+import { TlsContext } from '../../../server/tls/tls-context.ts'
+import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
+import { pause } from '../chaos/command.ts'
+import { markdownTable } from '../compare/table.ts'
+import { sampleValue } from '../load/target.ts'
+import { flagsOf } from '../usage.ts'
+
+const USAGE = `npm run lab -- work [--requests 600] [--root DIR]
+
+--root counts another built checkout.`
+const options = { requests: { type: 'string', default: '600' }, root: { type: 'string' } } as const
+const { values } = flagsOf(USAGE, { options }, ['requests'])
+const REQUESTS = Number(values.requests)
+const VALUE = sampleValue(256)
+const BATCH = 32
+const IDLE_MS = 4_000
+/** Long enough for the work that follows a response: the third replica's share, and span exports. */
+const TAIL_MS = 1_200
+const COUNTS = { calls: 'function calls', bytes: 'bytes allocated', syscalls: 'reads and writes' }
+
+type Workload = {
+  readonly name: string
+  readonly operations: number
+  run(index: number): Promise<unknown>
+}
+
+async function workOf(node: ClusterNode) {
+  const report = () => node.output.match(/(?<=^work ).*\n/gm)?.at(-1)
+  const previous = report()
+  process.kill(node.pid, 'SIGUSR2')
+  await until(`${node.name} reports its work`, () => report() !== previous)
+  return JSON.parse(report())
+}
+
+/** The replicas' work since the last call. */
+async function takeWork(cluster: TestCluster) {
+  const reports = await Promise.all(cluster.group(1).map(workOf))
+  return (name: string): number => reports.reduce((sum, report) => sum + report[name], 0)
+}
+
+async function workloads(cluster: TestCluster, connections: Connections): Promise<Workload[]> {
+  const clerk = cluster.clerk()
+  await clerk.put('ready', 'yes')
+  const leader = await cluster.leader(1)
+  const follower = cluster.group(1).find(node => node !== leader)
+  const http = (name: string, { url }: ClusterNode, request: object): Workload => ({
+    ...{ name, operations: 1 },
+    run: async index => {
+      const common = { path: `/v1/kv/key-${index}`, headers: { authorization: `Bearer ${TOKEN}` } }
+      const { status } = await connections.exchange(
+        url,
+        { ...common, ...request },
+        { timeoutMs: 30_000 },
+      )
+      if (status !== 200 && status !== 204) throw new Error(`${name}: status ${status}`)
+    },
+  })
+  const together = (name: string, call: (key: string) => Promise<unknown>): Workload => ({
+    ...{ name: `${name}, ${BATCH} at once by a Clerk`, operations: BATCH },
+    run: index => Promise.all(Array.from({ length: BATCH }, (_, at) => call(`key-${index}-${at}`))),
+  })
+  return [
+    http('put at the leader', leader, { method: 'PUT', body: VALUE }),
+    http('put at a follower', follower, { method: 'PUT', body: VALUE }),
+    together('put', key => clerk.put(key, VALUE)),
+    http('get at the leader', leader, { method: 'GET' }),
+    http('get at a follower', follower, { method: 'GET' }),
+    together('get', key => clerk.get(key)),
+  ]
+}
+
+async function repeat({ run }: Workload, times: number): Promise<void> {
+  for (let index = 0; index < times; index++) await run(index)
+}
+
+async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<string[][]> {
+  for (const workload of all) await repeat(workload, REQUESTS / 10)
+  await pause(TAIL_MS)
+  await takeWork(cluster)
+  await pause(IDLE_MS)
+  const idle = await takeWork(cluster)
+  const rows = []
+  for (const workload of all) {
+    await repeat(workload, REQUESTS)
+    await pause(TAIL_MS)
+    const work = await takeWork(cluster)
+    const cells = Object.keys(COUNTS).map(name => {
+      const own = work(name) - (idle(name) * work('ms')) / idle('ms')
+      return Number((own / (REQUESTS * workload.operations)).toPrecision(3)).toLocaleString('en')
+    })
+    rows.push([workload.name, ...cells])
+  }
+  return rows
+}
+
+const folder = mkdtempSync(join(tmpdir(), 'shardglass-work-'))
+const collector = createServer((request, response) =>
+  request.resume().on('end', () => response.end()),
+)
+const connections = new Connections({ perNode: 1 })
+let cluster: TestCluster | undefined
+try {
+  await once(collector.listen(0, '127.0.0.1'), 'listening')
+  const ca = createCa()
+  const tls = tlsFiles(folder, loopbackCertificate(ca), ca.cert)
+  setTlsConnector(await TlsContext.open(tls.options, { isPeer: false }))
+  process.env.NODE_OPTIONS = `--import ${new URL('counter.mjs', import.meta.url)}`
+  cluster = await TestCluster.start({
+    ...{ shardmasters: 1, root: values.root },
+    flags: [...tls.flags, '--archive', `http://127.0.0.1:${collector.address().port}`],
+    proxy: async ({ port }) => `https://127.0.0.1:${port}`,
+  })
+  const rows = await measure(cluster, await workloads(cluster, connections))
+  console.log(markdownTable(['work per operation', ...Object.values(COUNTS)], rows))
+} finally {
+  await Promise.all([cluster?.stop(), connections.close()])
+  collector.close()
+  rmSync(folder, { recursive: true })
+}
