@@ -44,11 +44,13 @@ export class PeerChannel {
   readonly queue = new PeerQueue<Outgoing>()
   /** The open connection, if there is one. */
   link: PeerLink | null = null
+  /** The relay of the open connection; null if it is direct. */
+  relay: string | null = null
+  /** The last dial reached a process, but one side rejected the other: the link is not at fault. */
+  isRejected = false
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
   private readonly paths: Paths
-  /** The relay of the open connection; null if it is direct. */
-  private relay: string | null = null
   /** The relayed connection that the open one has replaced. */
   private drained: PeerLink | null = null
   /** When silence was last reported to `paths`. */
@@ -248,9 +250,11 @@ export class PeerChannel {
     const { context } = this
     this.cancelDial = null
     if (dialled.type === 'open') {
-      if (this.onOpen(dialled, relay)) return
+      this.isRejected = !this.onOpen(dialled, relay)
+      if (!this.isRejected) return
       context.starts.checkEarlier(dialled.peer.from, () => {})
     } else {
+      this.isRejected = dialled.refused !== null
       context.counters.failures[dialled.failure] += 1
       if (dialled.failure === 'twin') context.onDuplicate(null)
       if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()

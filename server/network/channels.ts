@@ -15,7 +15,8 @@ import { countReceived, countSent, skippingOf } from './counters.ts'
 import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
-import { type PeerFrame, PONG, peerFrameSchema, wireOf } from './messages.ts'
+import { LinkMonitor } from './links/monitor.ts'
+import { type PeerFrame, PONG, peerFrameSchema, pingFrame, wireOf } from './messages.ts'
 import { Paths, relaysBetween } from './paths.ts'
 import { Relay } from './relay.ts'
 import { REQUESTER_WIRE } from './requester.ts'
@@ -32,6 +33,7 @@ const END_GRACE_MS = 250
 
 export class PeerChannels<Request, Reply> {
   readonly relay: Relay
+  readonly monitor: LinkMonitor
   private readonly paths: Paths
   private readonly context: TransportContext<Request, Reply>
   private readonly calls: PeerCalls<Reply>
@@ -39,6 +41,8 @@ export class PeerChannels<Request, Reply> {
   private readonly handlers: LinkHandlers
   private readonly dialled = new Map<number | string, PeerChannel>()
   private readonly accepted = new Map<number, PeerLink[]>()
+  /** The accepted connections that came without a relay. */
+  private readonly direct = new WeakSet<PeerLink>()
   /** The routes that have frames to write in this event-loop turn. */
   private readonly dirty = new Set<Route>()
   private readonly sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
@@ -52,6 +56,7 @@ export class PeerChannels<Request, Reply> {
     this.calls = calls
     this.relay = new Relay(context, url => this.groups().some(group => group.includes(url)))
     this.paths = this.createPaths()
+    this.monitor = this.createMonitor()
     this.schema = peerFrameSchema(context.calls)
     this.handlers = {
       isWanted({ wire, call }, { presence }) {
@@ -68,7 +73,10 @@ export class PeerChannels<Request, Reply> {
         counters.failures[failure] += items.length
         for (const item of items) if (item.call !== null) calls.fail(item.call)
       },
-      onRoundTrip: (peer, micros) => context.onRoundTrip(peer, micros),
+      onRoundTrip: (peer, micros) => {
+        context.onRoundTrip(peer, micros)
+        this.monitor.probeOf(peer)?.onRoundTrip(micros)
+      },
       onClosed(link, failure) {
         if (failure !== null) counters.failures[failure] += 1
         starts.leave(link.presence, link)
@@ -124,8 +132,8 @@ export class PeerChannels<Request, Reply> {
   }
 
   /** Takes over a connection that a peer has opened. `head` holds the bytes already received. */
-  accept(presence: Presence, socket: Duplex, head: Buffer): void {
-    const { handlers, accepted } = this
+  accept(presence: Presence, socket: Duplex, head: Buffer, isRelayed: boolean): void {
+    const { handlers, accepted, direct, monitor } = this
     const key = addressKey(presence.sender)
     this.context.reachability.onMet(presence.sender, presence.versions)
     const link = new PeerLink(presence, socket, new PeerQueue(), {
@@ -134,12 +142,16 @@ export class PeerChannels<Request, Reply> {
         const remaining = (accepted.get(key) ?? []).filter(other => other !== closed)
         if (remaining.length === 0) accepted.delete(key)
         else accepted.set(key, remaining)
+        if (!remaining.some(other => direct.has(other)))
+          monitor.probeOf(closed.peer)?.onInboundClosed()
         handlers.onClosed(closed, failure)
         handlers.onDropped(closed.queue.clear(), 'unreachable')
       },
     })
     const links = [...(accepted.get(key) ?? []), link]
     accepted.set(key, links)
+    if (!isRelayed) direct.add(link)
+    monitor.probeOf(link.peer)?.hurry()
     if (links.length > PEER_CHANNELS_PER_PEER_MAX) links[0]?.destroy(null)
     if (head.length > 0) link.read(head)
   }
@@ -160,6 +172,21 @@ export class PeerChannels<Request, Reply> {
     for (const channel of this.dialled.values()) channel.close(END_GRACE_MS)
     for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
     this.relay.close()
+    this.monitor.close()
+  }
+
+  private createMonitor(): LinkMonitor {
+    const { self, mode, measuring, resolve } = this.context
+    return new LinkMonitor({
+      self,
+      measuring: mode === 'post' ? null : measuring,
+      isRelayed: url => this.paths.relayOf(url) !== null,
+      channelTo: ({ gid, replica }) => {
+        const peer = { gid, replica }
+        const url = resolve(peer)
+        return url === null ? null : this.channelTo(peer, url)
+      },
+    })
   }
 
   private createPaths(): Paths {
@@ -280,12 +307,20 @@ export class PeerChannels<Request, Reply> {
       case 'callReply':
         return calls.settle(frame.id, link, frame.reply ?? WITHOUT_EFFECT)
       case 'ping':
-        return this.push(link, PONG)
+        return this.onPing(link, frame.isExamining)
       case 'pong':
-        return link.onPong()
+        return link.onPong(frame)
       default:
         onMessage(link.peer, frame)
     }
+  }
+
+  private onPing(link: PeerLink, isExamining: boolean | undefined): void {
+    if (isExamining === undefined) return this.push(link, PONG)
+    if (this.direct.has(link)) this.monitor.probeOf(link.peer)?.onInbound()
+    // Write at once: any later work of this turn would count as time in the network.
+    link.push(pingFrame({ type: 'pong', ...this.monitor.pong(isExamining) }))
+    link.flush()
   }
 
   private reply(link: PeerLink, id: number, reply: Reply | null): void {
@@ -327,5 +362,6 @@ export class PeerChannels<Request, Reply> {
       this.paths.forget(channel.to.url)
     }
     for (const link of [...this.accepted.values()].flat()) link.probe(true)
+    this.monitor.sweep()
   }
 }

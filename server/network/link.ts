@@ -20,6 +20,15 @@ import { FrameReader } from './frame.ts'
 import { PING } from './messages.ts'
 import type { Presence } from './starts.ts'
 
+/** The fields of a pong that answers a measuring ping (links/probe.ts). */
+export type Pong = {
+  readonly wallMs?: number
+  /** The longest that the ping may have waited in the peer's process. */
+  readonly waitedMicros?: number
+}
+
+type OnPong = (pong: Pong, roundTripMicros: number) => void
+
 /** A frame that waits to be written. */
 export type Outgoing = {
   readonly frame: Buffer
@@ -31,7 +40,7 @@ export type Outgoing = {
   /** The id of the call in this frame, if a local caller waits for its reply. */
   readonly call: number | null
   /** Set only on a ping, and called when the pong for that ping arrives. */
-  readonly onPong?: () => void
+  readonly onPong?: OnPong
 }
 
 export type LinkHandlers = {
@@ -46,6 +55,8 @@ export type LinkHandlers = {
   /** Called once when the link closes. `failure` is null if either side closed on purpose. */
   onClosed(link: PeerLink, failure: PeerFailure | null): void
 }
+
+type PendingPing = { readonly at: number; readonly isFirst: boolean; readonly ping: Outgoing }
 
 export const TCP_PROBE_MS = 10_000
 /** Up to this total size, joining frames in one buffer costs less than writing each separately. */
@@ -67,8 +78,10 @@ export class PeerLink {
   roundTripMicrosMin: number | null = null
   /** When the last frame arrived, in ms of `performance.now`; 0 if none has. */
   heardAt = 0
+  /** Bytes written and read. */
+  carriedBytes = 0
   /** Pings that were written and not answered yet, oldest first. */
-  private readonly pendingPings: { readonly at: number | null; readonly ping: Outgoing }[] = []
+  private readonly pendingPings: PendingPing[] = []
   /** The pings that `probe` has queued since the last incoming frame. */
   private unanswered = 0
   /** A ping is queued, to be written together with the next frame. */
@@ -109,6 +122,7 @@ export class PeerLink {
 
   /** Processes received bytes. Callers use it for bytes that arrived with the handshake. */
   read(chunk: Buffer): void {
+    this.carriedBytes += chunk.length
     try {
       this.reader.push(chunk, frame => {
         this.unanswered = 0
@@ -140,21 +154,28 @@ export class PeerLink {
       bytes += item.size
       this.onWritten(item)
     }
+    this.carriedBytes += bytes
     writeFrames(socket, frames, bytes)
   }
 
   /** Sends a ping on this connection at once, and calls `onPong` when it is answered. */
-  ping(onPong: () => void): void {
-    this.push({ ...PING, onPong })
+  ping(onPong: OnPong, ping = PING): void {
+    this.push({ ...ping, onPong })
     this.flush()
   }
 
+  /** Makes `probe` treat an idle connection like one in use, and so close it if it stays silent. */
+  expectResponse(): void {
+    this.isUsed = true
+  }
+
   /** Handles a pong, which answers the oldest pending ping, and records the round trip. */
-  onPong(): void {
+  onPong(pong: Pong): void {
     const answered = this.pendingPings.shift()
-    answered?.ping.onPong?.()
-    if (answered === undefined || answered.at === null) return
+    if (answered === undefined) return
     const micros = monotonicMicros() - answered.at
+    answered.ping.onPong?.(pong, micros)
+    if (!answered.isFirst) return
     this.roundTripMicros = micros
     this.roundTripMicrosMin = Math.min(this.roundTripMicrosMin ?? micros, micros)
     this.handlers.onRoundTrip(this.peer, micros)
@@ -214,9 +235,10 @@ export class PeerLink {
     this.unansweredBytes += item.size
     if (item.type === 'ping') {
       this.isPingWaiting = false
-      // Only the first pending ping is timed: a later one's pong may arrive with the first.
+      // Only the first pending ping is recorded: a later one's pong may arrive with the first.
       this.pendingPings.push({
-        at: this.pendingPings.length === 0 ? monotonicMicros() : null,
+        at: monotonicMicros(),
+        isFirst: this.pendingPings.length === 0,
         ping: item,
       })
     } else if (item.type !== 'pong') this.isUsed = true

@@ -4,12 +4,14 @@
 import type { Message } from '../base/contract.ts'
 import {
   type CallSchema,
+  flag,
   ifKnown,
   message,
   messagesOf,
   nullable,
   optional,
   type Schema,
+  text,
   uint,
 } from '../base/schema.ts'
 import { PAXOS_MESSAGES } from '../paxos/message.ts'
@@ -22,7 +24,7 @@ import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
 import type { CallFrame } from './call-frame.ts'
 import { encodeFrameOf } from './frame.ts'
-import type { Outgoing } from './link.ts'
+import type { Outgoing, Pong } from './link.ts'
 import { requesterSchema } from './requester.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
 
@@ -58,14 +60,23 @@ export function answersTo(type: Message['type']): readonly string[] {
   return MESSAGES[type].answers
 }
 
-export type PeerFrame<Request, Reply> =
-  | Message
-  | CallFrame<Request, Reply>
-  | { readonly type: 'ping' }
-  | { readonly type: 'pong' }
+export type PeerFrame<Request, Reply> = Message | CallFrame<Request, Reply> | PingFrame
 
-/** The messages that check whether a connection is alive. */
-const PING_MESSAGES = { ping: message({}), pong: message({}) }
+/** A ping with `isExamining`, true or false, asks for the fields of `Pong`. */
+type Ping = { readonly isExamining?: boolean; readonly padding?: string }
+type PingFrame = ({ readonly type: 'ping' } & Ping) | ({ readonly type: 'pong' } & Pong)
+
+/** The first wire version whose pings and pongs have fields. */
+export const MEASURING_WIRE = 6
+/** Fills an Ethernet packet, to expose a link that passes only small ones. */
+const PADDING = ' '.repeat(1_500)
+
+/** The messages that check whether a connection is alive, and measure it. */
+const PING_MESSAGES = {
+  ping: message<Ping>({ isExamining: optional(flag), padding: optional(text(PADDING.length)) }),
+  pong: message<Pong>({ wallMs: optional(uint), waitedMicros: optional(uint) }),
+}
+const pingSchema = messagesOf(PING_MESSAGES)
 
 export function peerFrameSchema<Request, Reply>(
   calls: CallSchema<Request, Reply>,
@@ -83,10 +94,13 @@ export function peerFrameSchema<Request, Reply>(
   return schema as Schema<PeerFrame<Request, Reply>>
 }
 
-export const PING = frameOf('ping')
-export const PONG = frameOf('pong')
+export const PING = pingFrame({ type: 'ping' }, wireOf('ping'))
+export const PONG = pingFrame({ type: 'pong' }, wireOf('pong'))
+export const CLOCK_PING = pingFrame({ type: 'ping', isExamining: false })
+export const PADDED_PING = pingFrame({ type: 'ping', isExamining: false, padding: PADDING })
+export const EXAMINING_PING = pingFrame({ type: 'ping', isExamining: true })
 
-function frameOf(type: keyof typeof PING_MESSAGES): Outgoing {
-  const frame = encodeFrameOf(messagesOf(PING_MESSAGES), { type })
-  return { frame, size: frame.length, type, wire: wireOf(type), call: null }
+export function pingFrame(ping: PingFrame, wire = MEASURING_WIRE): Outgoing {
+  const frame = encodeFrameOf(pingSchema, ping)
+  return { frame, size: frame.length, type: ping.type, wire, call: null }
 }

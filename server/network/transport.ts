@@ -25,6 +25,7 @@ import {
   type Range,
   speaksFrames,
 } from './identity.ts'
+import type { LinkMonitor, Measuring } from './links/monitor.ts'
 import { wireOf } from './messages.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
@@ -62,6 +63,8 @@ export type TransportOptions<Request, Reply> = {
   resolve(address: Address): string | null
   /** The base URLs of the cluster's nodes, by group. Without them nothing is relayed (paths.ts). */
   groups?(): readonly (readonly string[])[]
+  /** Without this, the transport measures no links. */
+  readonly measuring?: Measuring | null
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender, requester?: Requester): void
@@ -137,7 +140,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       onRoundTrip = ignored,
     } = options
     const { onRolledBack = ignored, isListed = false, groups = () => [] } = options
-    const { self, cluster, peerTokens } = options
+    const { self, cluster, peerTokens, measuring = null } = options
     const votes = () => startCounts.witness?.histories()
     const starts = new PeerStarts(peer => {
       counters.failures.twin += 1
@@ -146,7 +149,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
-      ...{ startCounts, onRolledBack, isListed, groups },
+      ...{ startCounts, onRolledBack, isListed, groups, measuring },
       identity: {
         self,
         start,
@@ -293,8 +296,9 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       }
       entered.from = request.socket.remoteAddress ?? null
       socket.write(switchingProtocols(ownHeaders(identity, checked.from)))
-      this.channels.accept(entered, socket, head)
-      if (headers[VIA] !== undefined) this.channels.suspect(checked.from)
+      const isRelayed = headers[VIA] !== undefined
+      this.channels.accept(entered, socket, head, isRelayed)
+      if (isRelayed) this.channels.suspect(checked.from)
       socket.off('error', onError)
     })
   }
@@ -302,6 +306,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Handles `POST /peer/{type}`. The promise never rejects. */
   handlePost(type: string, headers: PeerHeaders, body: Uint8Array): Promise<PostAnswer> {
     return this.receiver.handle(type, headers, body)
+  }
+
+  get links(): Pick<LinkMonitor, 'report' | 'groupStates'> {
+    return this.channels.monitor
   }
 
   /** The peers to which this process has dialled a channel. */

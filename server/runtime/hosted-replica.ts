@@ -10,6 +10,7 @@ import { DeadlineList } from '../client/deadline-list.ts'
 import type { HttpApp } from '../http/app.ts'
 import type { Route } from '../http/route.ts'
 import { leaderRoutes } from '../http/routes/leader-routes.ts'
+import { linksRoute } from '../http/routes/links-route.ts'
 import { Transport } from '../network/transport.ts'
 import { Host } from '../node/host.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
@@ -194,6 +195,11 @@ export class HostedReplica<Request, Reply> {
         this.disk === null ? startCounts : { ...startCounts, witness: this.disk.witness },
       resolve: address => this.resolve(address),
       groups: () => Object.values(this.parts.addresses.all().groups),
+      measuring: {
+        members: () => this.parts.addresses.all(),
+        wallMs: () => Date.now(),
+        onClock: offset => this.process.tracing?.correctClock(offset),
+      },
       onMessage: (from, message) => {
         if (strays.intercepts(from, message)) return
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
@@ -264,6 +270,7 @@ export class HostedReplica<Request, Reply> {
       admission: () => host.admissionStats(),
       counters: host.counters,
       transport,
+      links: () => transport.links.report(),
       store,
       wal,
       traces: () => tracing?.counters() ?? null,
@@ -286,6 +293,7 @@ export class HostedReplica<Request, Reply> {
         ...this.diskStatus(),
         name: options.name,
         peers: transport.peers(),
+        links: transport.links.groupStates(),
         ...(this.placement.isDraining && { isDraining: true }),
       }),
       version,
@@ -301,6 +309,7 @@ export class HostedReplica<Request, Reply> {
         }),
         ...(tracing?.routes ?? []),
         metricsRoute(registry),
+        linksRoute(() => transport.links.report()),
         defragRoute(this.disk?.defrag ?? null),
         this.parts.addresses.route(),
         this.recoveryRoute(),

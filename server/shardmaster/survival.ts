@@ -4,6 +4,7 @@
 
 import { parseBaseUrl } from './base-url.ts'
 import { type Config, placesOf } from './config.ts'
+import { type Cut, connectedSpare, cutsText } from './connectivity.ts'
 
 /** A group's observed and desired membership. */
 export type MembershipChange = {
@@ -15,6 +16,7 @@ export type MembershipChange = {
   readonly voters: readonly number[] | null
   /** Healthy voters that are pending removal, and so have no address any more. */
   readonly leavers?: readonly number[]
+  readonly cuts?: readonly Cut[]
   /** The role of the replica at a base URL; null if it does not respond. */
   readonly roleAt: (url: string) => string | null
 }
@@ -27,6 +29,8 @@ export type Survival = {
   readonly after: number
   /** Ids of the replicas that keep their address and do not respond. */
   readonly silent: readonly number[]
+  /** The broken links that the counts allow for; absent if there are none. */
+  readonly cuts?: readonly Cut[]
 }
 
 /** `isManaged`: agents start the group's replicas. */
@@ -58,6 +62,7 @@ export function survivalOf({
   after,
   voters,
   leavers = [],
+  cuts = [],
   roleAt,
 }: MembershipChange): Survival {
   const present = voters ?? idsIn(before)
@@ -65,24 +70,34 @@ export function survivalOf({
   const healthy = present.filter(id => leavers.includes(id) || isVoting(roleAt(before[id] ?? '')))
   const staying = healthy.filter(id => !after[id] || after[id] === before[id])
   const silent = wanted.filter(id => after[id] === before[id] && roleAt(after[id] ?? '') === null)
-  const last = spareOf(wanted.length - silent.length, wanted.length)
-  const during = Math.min(spareOf(staying.length, present.length), last)
-  return { now: spareOf(healthy.length, present.length), during, after: last, silent }
+  const lasting = cuts.filter(cut => cut.every(id => after[id] === before[id]))
+  const last = connectedSpare(
+    wanted.filter(id => !silent.includes(id)),
+    wanted.length,
+    lasting,
+  )
+  const during = Math.min(connectedSpare(staying, present.length, cuts), last)
+  const now = connectedSpare(healthy, present.length, cuts)
+  return { now, during, after: last, silent, ...(cuts.length > 0 && { cuts }) }
 }
 
-export function survivalText(gid: number, { now, during, after, silent }: Survival): string {
+export function survivalText(gid: number, { now, during, after, silent, cuts }: Survival): string {
   const counts = `now ${spareText(now)}, during the change ${spareText(during)}, afterwards ${spareText(after)}`
   const names = silent.map(id => `${gid}/${id}`).join(', ')
   const parts = [`further failures tolerated: ${counts}`]
   if (silent.length > 0) parts.push(`${names} ${silent.length === 1 ? 'does' : 'do'} not respond`)
-  if (now >= 0 && after < 0) parts.push('the group defers a change that would cost it its quorum')
+  if (cuts !== undefined) parts.push(cutsText(cuts, id => `${gid}/${id}`))
+  else if (now >= 0 && after < 0)
+    parts.push('the group defers a change that would cost it its quorum')
   return parts.join('; ')
 }
 
 /** A warning if the change would cost the group its majority; otherwise null. */
-export function quorumWarning(gid: number, { now, during }: Survival): string | null {
+export function quorumWarning(gid: number, { now, during, cuts }: Survival): string | null {
   if (now < 0 || during >= 0) return null
   const name = gid === 0 ? 'the shardmaster group' : `group ${gid}`
+  if (cuts !== undefined)
+    return `${name} would have no directly connected majority: ${cutsText(cuts, id => `${gid}/${id}`)}`
   return `${name} may stop serving: this change removes, or gives new addresses to, replicas that its majority needs`
 }
 

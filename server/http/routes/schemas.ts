@@ -181,6 +181,11 @@ const STATUS_MEMBERS = {
       },
     }),
   },
+  links: {
+    type: 'array',
+    description: 'the links to the other replicas of the group, as in /v1/links',
+    items: object({ replica: natural, state: { type: 'string' } }),
+  },
   isReady: { type: 'boolean' },
   isDraining: { type: 'boolean' },
   log: object({ entries: natural, bytes: natural, inFlight: natural }),
@@ -198,6 +203,7 @@ const STATUS_MEMBERS = {
 const STATUS = object(STATUS_MEMBERS, [
   'name',
   'peers',
+  'links',
   'snapshot',
   'isDraining',
   'disk',

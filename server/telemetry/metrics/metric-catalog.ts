@@ -6,6 +6,7 @@ import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { FLEET_FAMILIES } from './families-fleet.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'
 import { KEY_FAMILIES } from './families-keys.ts'
+import { LINK_FAMILIES } from './families-links.ts'
 import { PAXOS_FAMILIES } from './families-paxos.ts'
 import { PROCESS_FAMILIES } from './families-process.ts'
 import { REQUEST_FAMILIES } from './families-requests.ts'
@@ -19,6 +20,7 @@ export const FAMILIES = {
   ...PAXOS_FAMILIES,
   ...STORAGE_FAMILIES,
   ...HEALTH_FAMILIES,
+  ...LINK_FAMILIES,
   ...SHARD_FAMILIES,
   ...FLEET_FAMILIES,
   ...KEY_FAMILIES,

@@ -4,6 +4,7 @@
 import type { NodeStatus } from '../../base/backend.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import type { Traffic } from '../../http/traffic.ts'
+import type { NetworkReport } from '../../network/links/report.ts'
 import type { Transport } from '../../network/transport.ts'
 import type { AdmissionStats } from '../../node/admission/admission.ts'
 import type { HostCounters } from '../../node/host.ts'
@@ -13,6 +14,7 @@ import type { WalStats } from '../../storage/log/log-writer.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { EventMetrics } from './event-metrics.ts'
 import { healthSources } from './health-signals.ts'
+import { linkSources } from './link-sources.ts'
 import type { FamilyNameOn } from './metric-catalog.ts'
 import { createRegistry, type MetricRegistry } from './metric-registry.ts'
 import type { SourcesOf } from './metric-sources.ts'
@@ -48,6 +50,7 @@ export type NodeNumbers = {
   readonly traffic: Traffic
   readonly events: EventMetrics
   readonly transport: Pick<Transport<unknown, unknown>, 'counters' | 'peers'>
+  readonly links?: () => NetworkReport
   readonly roundTrips: Histogram
   readonly storage: StorageMetrics
   readonly store: DurableStore & Partial<Pick<LmdbStore, 'layerBytes' | 'unmergedChanges'>>
@@ -68,6 +71,7 @@ export function nodeRegistry(numbers: NodeNumbers, own: OwnSources): MetricRegis
     ...hostSources(numbers),
     ...spanSources(numbers),
     ...healthSources(numbers),
+    ...linkSources(numbers.links),
     ...numbers.process,
   }
   return own.kind === 'shardkv'

@@ -84,7 +84,9 @@ export class SpanContext {
 
   /** The time of an applied command in µs since 1970: now, or when it was logged if that is old. */
   timeOf(loggedMs: number): number {
-    return this.isOld(loggedMs) ? loggedMs * 1000 : this.time.of(this.now)
+    const now = this.time.of(this.now)
+    // A leader whose clock is ahead logs times in the future.
+    return this.isOld(loggedMs) ? Math.min(loggedMs * 1000, now) : now
   }
 
   /** Identifies this replica as the author of a span, in computed span ids. */

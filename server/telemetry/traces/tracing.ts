@@ -5,6 +5,7 @@ import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
+import type { ClockOffset } from '../../network/links/report.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { monotonicMicros } from '../../process/clock.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
@@ -12,6 +13,7 @@ import type { Log } from '../../process/log.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
 import type { ArchiveUrl } from './archive-sender.ts'
+import { markCorrected } from './clock-mark.ts'
 import { EventSpans } from './event-spans.ts'
 import { OWNERSHIP_TICK_MS } from './ownership-reports.ts'
 import { openExports } from './receivers.ts'
@@ -51,6 +53,8 @@ export type Tracing = {
   readonly onEvents: EventSink
   readonly requests: RequestTrace
   readonly routes: readonly Route[]
+  /** Shifts later spans to the cluster's time. */
+  correctClock(offset: ClockOffset): void
   counters(): TraceCounters
   /** Starts the periodic reports for the audit, if there is an archive. */
   reportOwnership(attest: () => Attestation | null): void
@@ -62,12 +66,15 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
   const { resource, ratio, slowMs, reads } = options
   const { cluster, gid, replica } = resource
   const exports = await openExports({ ...options, onStamp: stamp => ownership.onStamp(stamp) })
-  const context = new SpanContext({
+  const context: SpanContext = new SpanContext({
     cluster,
     gid,
     replica,
     spans: source => {
-      for (const one of exports) one.add(source)
+      const { correctionMs } = context.time
+      // An instance marks itself, so that it keeps its compact encoding.
+      const isAsIs = correctionMs === 0 || source.name === SPAN.instance
+      for (const one of exports) one.add(isAsIs ? source : markCorrected(source, correctionMs))
     },
   })
   const startedAt = monotonicMicros() - Math.round(process.uptime() * 1e6)
@@ -96,6 +103,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
       pause,
       hashKey: key => requests.hash(key),
     }),
+    correctClock: offset => context.time.correct(offset),
     counters: () => countersOf(exports, events.missed),
     reportOwnership: attest => {
       if (options.archive === null) return

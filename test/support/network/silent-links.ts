@@ -14,6 +14,10 @@ const SOME_NODE = 'some node'
 export type Cut = { readonly from: string; readonly to: string; readonly isOneWay?: boolean }
 
 export class SilentLinks {
+  /** How long a chunk of data takes; Infinity blocks its connection. Later chunks wait behind it. */
+  delayMs = (_from: string, _to: string, _bytes: number): number => 0
+  /** A firewall that drops new connections, and lets all others work in both directions. */
+  blocksDial = (_from: string, _to: string): boolean => false
   private readonly servers: Server[] = []
   private readonly sockets = new Set<Socket>()
   private cuts: readonly Cut[] = []
@@ -27,11 +31,11 @@ export class SilentLinks {
       socket.once('data', head => {
         const from = senderOf(String(head))
         // A TCP handshake needs both directions.
-        if (this.drops(from, name) || this.drops(name, from)) return
+        if (this.drops(from, name) || this.drops(name, from) || this.blocksDial(from, name)) return
         const node = connect({ host: '127.0.0.1', port, noDelay: true, allowHalfOpen: true })
         this.keep(node).write(head)
-        this.carry(socket.off('end', onEnd), node, () => this.drops(from, name))
-        this.carry(node, socket, () => this.drops(name, from))
+        this.carry(socket.off('end', onEnd), node, [from, name])
+        this.carry(node, socket, [name, from])
       })
     })
     this.servers.push(server)
@@ -63,9 +67,15 @@ export class SilentLinks {
     return socket.on('error', () => undefined).on('close', () => this.sockets.delete(socket))
   }
 
-  private carry(from: Socket, to: Socket, isCut: () => boolean): void {
-    const pass = (deliver: () => void) => (isCut() ? this.held.push(deliver) : deliver())
-    from.on('data', chunk => pass(() => to.write(chunk)))
+  private carry(from: Socket, to: Socket, ends: [string, string]): void {
+    let queue: Promise<unknown> | null = null
+    const pass = (deliver: () => void, ms = 0) => {
+      const arrive = () => (this.drops(...ends) ? this.held.push(deliver) : deliver())
+      if (ms === 0 && queue === null) return void arrive()
+      const due = ms > 0 && new Promise(done => Number.isFinite(ms) && setTimeout(done, ms))
+      queue = Promise.all([queue, due]).then(arrive)
+    }
+    from.on('data', chunk => pass(() => to.write(chunk), this.delayMs(...ends, chunk.length)))
     from.on('end', () => pass(() => to.end()))
     from.on('close', () => pass(() => to.destroySoon()))
   }

@@ -151,8 +151,14 @@ test('every family is exported where the catalog says, with its type, and has a 
   )
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name)),
-    [`${PREFIX}snapshot_duration_seconds`, `${PREFIX}tls_expiry_timestamp_seconds`],
-    'a snapshot needs a replica that is 10,000 slots behind, and TLS is off',
+    [
+      'snapshot_duration_seconds',
+      'link_is_failing',
+      'link_loss_ratio',
+      'link_round_trip_seconds',
+      'tls_expiry_timestamp_seconds',
+    ].map(name => PREFIX + name),
+    'a snapshot needs a replica that is 10,000 slots behind, all links work, and TLS is off',
   )
 })
 
