@@ -1,6 +1,7 @@
 // Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
 // from which nodes respond.
 
+import { cutsIn } from '../../ops/views/group-cuts.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/config-decode.ts'
@@ -171,16 +172,17 @@ function membershipFindings(
     return status !== null && !places.includes(url) && isVoting(roleAt(url)) ? [status.replica] : []
   })
   const change = { before: places, after: wish.servers, voters, leavers, roleAt }
-  const survival = survivalOf(change)
+  const survival = survivalOf({ ...change, cuts: cutsIn(gid, replicas.filter(isResponding)) })
+  const danger = quorumWarning(gid, survival)
   const steps = previewSteps(gid, { ...change, isManaged: isManaged(view.config ?? {}, gid) })
   const warnings = [...steps, survivalText(gid, survival)]
   // A voter pending removal may be given its own address again.
   const taken = (voters ?? []).filter(id => !group.leavers.includes(given.servers[id] ?? ''))
   const problem = problemOfMembers({ gid, servers: places, voters: taken }, given.servers)
   return {
-    obstacles: problem === null ? [] : [`${problem}.`],
+    obstacles: [problem, survival.cuts && danger].flatMap(text => (text ? `${text}.` : [])),
     warnings,
-    danger: quorumWarning(gid, survival),
+    danger,
   }
 }
 

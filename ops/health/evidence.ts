@@ -1,11 +1,13 @@
 // The data for a finding's text: the series that matched its rule, and the rest of that scrape.
 
+import { LINK_QUERIES } from '../observe/link-queries.ts'
 import { durationText } from '../views/format.ts'
 import type { Labels, Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 
 /** Queries that supply details for the text of findings. No condition depends on them. */
 export const DETAIL_QUERIES = {
+  ...LINK_QUERIES,
   leaders: 'shardglass_paxos_is_leader == 1',
   formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
   voters: 'group:shardglass_voters:sum',

@@ -3,7 +3,9 @@
 // least one sees the other.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { connectedSpare, cutsAmong, cutsText } from '../../server/shardmaster/connectivity.ts'
 import { spareOf } from '../../server/shardmaster/survival.ts'
+import { cutsIn } from '../views/group-cuts.ts'
 import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
 import { CODE, type Session, show } from './session.ts'
 
@@ -85,7 +87,7 @@ async function waitForNoBlockers(
   }
 }
 
-/** One sentence for each group that would lack a majority without the replicas named. */
+/** One sentence for each group that would lack a connected majority without these replicas. */
 export function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
     const group = all.filter(one => one.gid === gid)
@@ -100,8 +102,13 @@ export function quorumReasons(all: readonly Replica[], draining: readonly string
       return status.isReady && status.incarnation === incarnation ? null : `${name} is not ready`
     })
     const absent = voters.filter(reason => reason !== null)
-    if (spareOf(voters.length - absent.length, voters.length) >= 0) return []
-    return [`group ${gid} would lose its majority: ${absent.join(', ')}`]
+    if (spareOf(voters.length - absent.length, voters.length) < 0)
+      return [`group ${gid} would lose its majority: ${absent.join(', ')}`]
+    const staying = leader.members.filter((_, at) => voters[at] === null).map(one => one.replica)
+    const cuts = cutsAmong(staying, cutsIn(gid, group))
+    if (connectedSpare(staying, voters.length, cuts) >= 0) return []
+    const causes = [...absent, cutsText(cuts, id => `${gid}/${id}`)]
+    return [`group ${gid} would have no directly connected majority: ${causes.join(', ')}`]
   })
 }
 

@@ -10,6 +10,7 @@ import {
 } from '../../server/shardmaster/survival.ts'
 import { keepReplaced, type Removal, replacedBy } from '../../server/shardmaster/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
+import { cutsIn } from '../views/group-cuts.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
 import { voterStateOf } from './voters.ts'
@@ -31,7 +32,13 @@ export async function survivalIn(
   const views = await nodeViews(before.filter(Boolean), token)
   const roleAt = (url: string): string | null =>
     views.find(view => view.url === url && view.status?.gid === gid)?.status?.role ?? null
-  return survivalOf({ before, after, ...voterStateOf(String(gid), before, views), roleAt })
+  return survivalOf({
+    before,
+    after,
+    ...voterStateOf(String(gid), before, views),
+    roleAt,
+    cuts: cutsIn(gid, views),
+  })
 }
 
 /** Returns `after`, plus any running replica whose unfinished replacement is being removed. */

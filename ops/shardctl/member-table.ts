@@ -1,8 +1,10 @@
 // The output of `shardctl members`: each replica's state and each group's fault tolerance.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { isVoting, spareOf } from '../../server/shardmaster/survival.ts'
+import { connectedSpare, cutsText } from '../../server/shardmaster/connectivity.ts'
+import { isVoting } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
+import { cutsIn } from '../views/group-cuts.ts'
 import type { Snapshot } from '../views/node-status.ts'
 import { voterStateOf } from './voters.ts'
 
@@ -68,8 +70,13 @@ function survivalLine(gid: string, servers: readonly string[], views: readonly N
       return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
     })
   })
-  const spare = spareOf(healthy.length, voters.length)
+  const cuts = cutsIn(Number(gid), views)
+  const spare = connectedSpare(healthy, voters.length, cuts)
   const head = `${name}: ${healthy.length} of ${voters.length} vote`
+  if (cuts.length > 0) {
+    const margin = spare < 0 ? 'no directly connected majority' : `${spare} more may fail`
+    return `${head}, but ${cutsText(cuts, id => `${gid}/${id}`)}: ${margin}`
+  }
   if (spare < 0) return `${head}: no majority, unavailable`
   return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`
 }

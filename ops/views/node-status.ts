@@ -101,6 +101,8 @@ const status = z.object({
   rules: z.object({ current: count, newest: count }).nullable().catch(null),
   slots: z.object({ first: count, decided: count, applied: count, durable: count }),
   members: z.array(member).catch([]),
+  /** The links to the other replicas of the group. Absent before release 0.4.0. */
+  links: z.array(z.object({ replica: z.number(), state: z.string() })).optional(),
   isReady: z.boolean(),
   isDraining: z.boolean().optional(),
   log: z.object({ entries: count, bytes: count, inFlight: count }),

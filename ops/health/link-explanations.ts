@@ -1,0 +1,111 @@
+// The findings about links and clocks. All faulty links of one kind fold into one sentence.
+
+import { hostnameOf } from '../../server/network/links/report.ts'
+import { type Cut, connectedSpare } from '../../server/shardmaster/connectivity.ts'
+import type { LINK_QUERIES } from '../observe/link-queries.ts'
+import { durationText } from '../views/format.ts'
+import {
+  type LinkEnd,
+  linksText,
+  listText,
+  lossText,
+  namePairs,
+  offsetText,
+} from '../views/link-text.ts'
+import type { Evidence, Observation } from './evidence.ts'
+import type { Explanation } from './explanations.ts'
+import { groupBy } from './promql/series.ts'
+import { roleOf, type Scraped } from './scrape.ts'
+
+type End = Scraped & LinkEnd
+type Fault = {
+  readonly from: End
+  readonly to: End
+  readonly state: string
+  readonly value: number
+}
+
+export const linkBroken = explaining('brokenLinks', (faults, nodes) => {
+  const needed = neededNodes(faults, nodes)
+  const margin =
+    needed.length === 0
+      ? ''
+      : ` Do not stop ${listText(needed)}: a majority depends on ${needed.length > 1 ? 'each' : 'it'}.`
+  const pairs = namePairs(faults)
+  const [from = '', to = ''] = [0, 1].map(end => listText(pairs.flatMap(pair => pair[end] ?? [])))
+  const sources = new Set(pairs.map(([source]) => source))
+  if (faults.some(({ state }) => state === 'oneWay') && !pairs.some(([, end]) => sources.has(end)))
+    return `${linksText(faults, ['works', 'work'])} one way only: ${from} cannot connect to ${to}.${margin}`
+  const isBridged = faults.every(({ state }) => state !== 'unreachable')
+  return `${linksText(faults, ['is', 'are'])} cut${isBridged ? '; other nodes relay the traffic' : ''}.${margin}`
+})
+
+export const linkLossy = explaining('lossyLinks', faults => {
+  return `${linksText(faults, ['loses', 'lose'])} packets: ${lossText(meanOf(faults))} of round trips need a retransmission.`
+})
+
+export const linkSlow = explaining('slowLinks', faults => {
+  return `${linksText(faults, ['is', 'are'])} slow: a round trip takes ${durationText(meanOf(faults) * 1e6)}.`
+})
+
+export function clockOffset({ series: { labels, value }, observation }: Evidence): Explanation {
+  const own = nodesIn(observation).filter(({ url }) => hostnameOf(url) === labels.host)
+  const offset = `${offsetText(value * 1000)}${value > 0 ? ' of' : ''} the other machines`
+  return {
+    text: `The clock of ${own[0]?.machine ?? labels.host} is ${offset}, so tokens and TTLs expire ${value > 0 ? 'early' : 'late'} there.`,
+    nodes: own.map(({ url }) => url),
+  }
+}
+
+/** Builds the sentence once per scrape: a partition can match the rule thousands of times. */
+function explaining(
+  query: keyof typeof LINK_QUERIES,
+  textOf: (faults: readonly Fault[], nodes: readonly End[]) => string,
+): (evidence: Evidence) => Explanation {
+  const built = new WeakMap<Observation, Explanation>()
+  const build = (observation: Observation): Explanation => {
+    const nodes = nodesIn(observation)
+    const byAddress = new Map(nodes.map(node => [`${node.gid}/${node.replica}`, node]))
+    const faults = observation.details(query).flatMap(({ labels, value }): Fault[] => {
+      const own = `${labels.group}/${labels.replica}`
+      const peer = labels.link?.split(' ').find(end => end !== own) ?? ''
+      const [from, to] = [byAddress.get(own), byAddress.get(peer)]
+      return from && to ? [{ from, to, state: labels.state ?? '', value }] : []
+    })
+    if (faults.length === 0) return {}
+    const urls = new Set(faults.flatMap(({ from, to }) => [from.url, to.url]))
+    return { text: textOf(faults, nodes), nodes: [...urls] }
+  }
+  return ({ observation }) => {
+    const explanation = built.get(observation) ?? build(observation)
+    built.set(observation, explanation)
+    return explanation
+  }
+}
+
+function nodesIn({ targets }: Observation): readonly End[] {
+  return targets
+    .filter(({ role, gid }) => role === roleOf(gid))
+    .map(node => ({ ...node, machine: node.machine ?? hostnameOf(node.url) }))
+}
+
+/** The nodes without which a group with a broken link has no directly connected majority. */
+function neededNodes(faults: readonly Fault[], nodes: readonly End[]): readonly string[] {
+  const internal = faults.filter(({ from, to }) => from.gid === to.gid)
+  const needed = groupBy(internal, ({ from }) => String(from.gid)).flatMap(own => {
+    const group = nodes.filter(({ gid }) => gid === own[0].from.gid)
+    const up = group.filter(({ type }) => type === 'up').map(({ replica }) => replica)
+    const cuts = own.map(({ from, to }): Cut => [from.replica, to.replica])
+    const servesWith = (ids: readonly number[]) => connectedSpare(ids, group.length, cuts) >= 0
+    if (!servesWith(up)) return []
+    return group.filter(({ replica }) => !servesWith(up.filter(id => id !== replica)))
+  })
+  const isOneMachine = nodes.every(({ machine }) => machine === nodes[0]?.machine)
+  return [
+    ...new Set(needed.map(one => (isOneMachine || needed.length === 1 ? one.name : one.machine))),
+  ]
+}
+
+function meanOf(faults: readonly Fault[]): number {
+  return faults.reduce((sum, { value }) => sum + value, 0) / faults.length
+}
