@@ -39,6 +39,7 @@ import { redirectOf } from './redirects.ts'
 import type { Services } from './services.ts'
 import { jsonUrl, partOf, splitUrl, streamUrl } from './views/part.tsx'
 import { type Env, type Request, Responses } from './views/responses.tsx'
+import { STATUS_WORDS } from './views/status.tsx'
 
 export type DashboardOptions = {
   readonly auth: Auth
@@ -105,7 +106,9 @@ export class Dashboard {
     if (path === '/healthz') return json({ status: 'ok' })
     if (path.startsWith('/assets/')) return this.asset(request, path)
     if (path === '/login') return isReading ? this.showLogin(request) : this.login(request)
-    const session = this.options.sessions.find(sessionIdOf(headers, this.options.cookie.name))
+    const sessionId = sessionIdOf(headers, this.options.cookie.name)
+    if (path === '/status.json' && isReading) return this.status(request, sessionId)
+    const session = this.options.sessions.find(sessionId)
     if (session === null) return this.requireLogin(request, path)
     return isReading ? this.read(request, session) : this.act(request, session)
   }
@@ -116,6 +119,19 @@ export class Dashboard {
       remoteAddress: request.env?.incoming?.socket.remoteAddress ?? '',
       connection: null,
     })
+  }
+
+  /** The status that every open page polls for its header. */
+  private async status(request: Request, sessionId: string | undefined): Promise<Response> {
+    const session = this.options.sessions.peek(sessionId)
+    if (session === null) return this.requireLogin(request, request.req.path)
+    const problem = accessProblem(session, { role: 'monitor' })
+    if (problem !== null) return this.responses.error(request, session, 403, problem)
+    const { reader } = this.options.services
+    const { status } = reader.health.verdict()
+    // A dashboard without a token of its own stops polling while nobody is logged in.
+    if (status === 'unknown') reader.markWatched()
+    return json({ status, word: STATUS_WORDS[status] })
   }
 
   private async asset(request: Request, path: string): Promise<Response> {

@@ -22,6 +22,7 @@ export type AssetUrls = {
 type Asset = { readonly type: string; readonly plain: Buffer; readonly zipped: Buffer }
 
 const SCRIPT = 'text/javascript; charset=utf-8'
+const SCRIPTS = ['dashboard.js', 'status.js']
 const HTMX = ['dist/htmx.min.js', 'dist/ext/hx-sse.min.js']
 /** Styles that all pages share. They come first, so that the styles of a page can override them. */
 const SHARED_STYLES = ['base.css', 'frame.css', 'tables.css', 'forms.css', 'groups.css']
@@ -35,7 +36,11 @@ export class Assets {
     const folder = assetFolder()
     this.urls = {
       style: this.add('dashboard.css', styleFiles(folder), 'text/css; charset=utf-8'),
-      script: this.add('dashboard.js', join(folder, 'dashboard.js'), SCRIPT),
+      script: this.add(
+        'dashboard.js',
+        SCRIPTS.map(name => join(folder, name)),
+        SCRIPT,
+      ),
       // htmx and its extension are served as one file: htmx scans the page as soon as its script
       // has run, so an extension loaded later would miss the scan.
       htmx: this.add(

@@ -5,7 +5,7 @@ import type { Target } from './exchange.ts'
 
 /** Old path → new URL. The request's query is added to that of the new URL. */
 export const REDIRECTS: ReadonlyMap<string, string> = new Map([
-  ['/charts', '/timeline#metrics'],
+  ['/charts', '/timeline?view=groups'],
   ['/groups', '/nodes'],
 ])
 

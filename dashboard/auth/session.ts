@@ -60,6 +60,12 @@ export class Sessions {
     return session
   }
 
+  /** Like `find`, for requests that a page makes by itself: the idle timeout is not extended. */
+  peek(id: string | undefined): Session | null {
+    const session = this.byId.get(id ?? '')
+    return session !== undefined && this.isValid(session) ? session : null
+  }
+
   close(id: string): void {
     this.byId.delete(id)
   }

@@ -172,12 +172,10 @@ function groupOf(
   }
 }
 
-/** Describes whether the group is part of the configuration. */
-export function memberText({ gid, isPlaced, isMember, hasLeft, isSafeToStop }: GroupView): string {
-  if (gid === 0) return 'stores it'
+/** Describes a group that is not known to be in the configuration. */
+export function memberText({ isPlaced, hasLeft, isSafeToStop }: GroupView): string {
   if (!isPlaced) return 'not known yet'
-  if (isMember) return 'yes'
-  if (!hasLeft) return 'no: a spare'
+  if (!hasLeft) return 'a spare'
   return isSafeToStop ? 'left; safe to stop' : 'left; do not stop yet'
 }
 

@@ -4,16 +4,18 @@
 import type { Scraped } from '../../ops/health/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { isResponding, type NodeView } from './node-status.ts'
-import { type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
+import { type Counts, type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
 /** One group's activity between two scrapes. Values are null if the group did not respond. */
 export type Point = {
   /** The time of the second scrape, ms since 1970. */
   readonly at: number
-  /** Client requests per second. */
+  /** Client requests per second. Each operation of a batch counts. */
   readonly requests: number | null
   /** Failed requests per second. */
   readonly failed: number | null
+  /** Requests per second that were refused because of their token. */
+  readonly refused: number | null
   /** Decided Paxos instances per second. */
   readonly instances: number | null
   /** The median request latency in seconds; null without requests. */
@@ -29,7 +31,7 @@ export type Point = {
 
 const EMPTY_POINT: Omit<Point, 'at'> = {
   ...{ requests: null, failed: null, instances: null, p50: null, p99: null, sync: null },
-  ...{ keys: null, bytes: null, logBytes: null },
+  ...{ refused: null, keys: null, bytes: null, logBytes: null },
 }
 
 /** Key operations per second by shard, over all nodes, between two scrapes. */
@@ -185,14 +187,16 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
     const [before, after] = [last.scrapes.get(url), now.scrapes.get(url)]
     return before === undefined || after === undefined ? [] : [{ before, after }]
   })
-  const requests = pairs.map(({ before, after }) => Math.max(0, after.requests - before.requests))
-  const failed = pairs.map(({ before, after }) => Math.max(0, after.failed - before.failed))
+  const requests = pairs.map(pair => operationsBetween(pair, 'requests'))
+  const failed = pairs.map(pair => operationsBetween(pair, 'failed'))
+  const refused = pairs.map(({ before, after }) => Math.max(0, after.refused - before.refused))
   const leader = members.find(({ status }) => status?.role === 'leader') ?? members[0]
   const shards = leader?.status?.machine.shards ?? []
   return {
     at: now.at,
     requests: pairs.length === 0 ? null : sum(requests) / elapsed,
     failed: pairs.length === 0 ? null : sum(failed) / elapsed,
+    refused: pairs.length === 0 ? null : sum(refused) / elapsed,
     instances: Math.max(0, now.decided - last.decided) / elapsed,
     p50: quantile(
       0.5,
@@ -210,6 +214,21 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
     bytes: sum(shards.map(({ bytes }) => bytes)),
     logBytes: leader?.status?.log.bytes ?? 0,
   }
+}
+
+/**
+ * Counts batches by their operations, because the Clerk batches by itself. A batch that is rejected
+ * as a whole has no counted operations, so the number of batches is the lower bound.
+ */
+function operationsBetween(
+  { before, after }: { readonly before: Scrape; readonly after: Scrape },
+  name: keyof Counts,
+): number {
+  const batches = after.batches[name] - before.batches[name]
+  const batched = after.batched[name] - before.batched[name]
+  const requests = after[name] - before[name]
+  // A restart resets the counters.
+  return requests < 0 || batches < 0 ? 0 : requests + Math.max(0, batched - batches)
 }
 
 function sum(numbers: readonly number[]): number {

@@ -51,3 +51,11 @@ function stateRank({ node, group, problems }: RankedNode): number {
   if (problems.length > 0) return 1
   return node.status?.isReady ? 3 : 2
 }
+
+/** Turns an alert's name into a label: `ShardglassDiskSlow` → `disk slow`. */
+export function conditionLabel({ condition }: NodeProblem): string {
+  return condition
+    .replace('Shardglass', '')
+    .replace(/\B[A-Z]/g, ' $&')
+    .toLowerCase()
+}

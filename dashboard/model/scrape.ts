@@ -7,14 +7,22 @@ import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.
 /** A histogram: a bucket's upper bound in seconds → the number of observations at or below it. */
 export type Buckets = ReadonlyMap<number, number>
 
+export type Counts = { requests: number; failed: number }
+
 export type Scrape = {
-  /** Client operations completed. */
+  /** Client requests completed. A batch counts once. */
   readonly requests: number
   readonly latency: Buckets
   /** The durations of the log's fsyncs. */
   readonly sync: Buckets
   /** The requests that failed through a fault of the cluster. */
   readonly failed: number
+  /** The requests that were refused because of their token. */
+  readonly refused: number
+  /** The part of `requests` and `failed` that were batches. */
+  readonly batches: Counts
+  /** The operations inside those batches. */
+  readonly batched: Counts
   /** Shard → key operations; empty if the node does not count them by shard. */
   readonly shards: ReadonlyMap<number, number>
   /** The node's disk usage; null if it stores its data in memory. */
@@ -30,6 +38,12 @@ export type Disk = {
 }
 
 const FAILED: ReadonlySet<string | undefined> = new Set(FAILURE_CODES)
+const REFUSED: ReadonlySet<string | undefined> = new Set([
+  'unauthorized',
+  'forbidden',
+  'too-many-requests',
+])
+const BATCHED = 'shardglass_batch_operations_total'
 const REQUESTS = 'shardglass_requests_total'
 const LATENCY = 'shardglass_request_duration_seconds_bucket'
 const BY_SHARD = 'shardglass_shard_operations_total'
@@ -40,11 +54,19 @@ const DISK = {
   free: 'shardglass_disk_free_bytes',
   size: 'shardglass_disk_size_bytes',
 } as const
-const parseSamples = sampleParser([REQUESTS, LATENCY, SYNC, BY_SHARD, ...Object.values(DISK)])
+const parseSamples = sampleParser([
+  REQUESTS,
+  BATCHED,
+  LATENCY,
+  SYNC,
+  BY_SHARD,
+  ...Object.values(DISK),
+])
 
 export function scrapeOf(text: string): Scrape {
-  let requests = 0
-  let failed = 0
+  const all = { requests: 0, failed: 0 }
+  const [batches, batched] = [{ ...all }, { ...all }]
+  let refused = 0
   const latency = new Map<number, number>()
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
@@ -54,14 +76,21 @@ export function scrapeOf(text: string): Scrape {
     if (name === REQUESTS) {
       // Health checks, status requests and scrapes are not client traffic.
       if (op === 'other') continue
-      requests += value
-      if (FAILED.has(code)) failed += value
-    } else if (name === LATENCY) addTo(latency, le, value)
+      count(all, code, value)
+      if (op === 'batch') count(batches, code, value)
+      if (REFUSED.has(code)) refused += value
+    } else if (name === BATCHED) count(batched, code, value)
+    else if (name === LATENCY) addTo(latency, le, value)
     else if (name === SYNC) addTo(sync, le, value)
     else if (name === BY_SHARD) addTo(shards, shard, value)
     else onDisk.set(name, value)
   }
-  return { requests, latency, sync, failed, shards, disk: diskOf(onDisk) }
+  return { ...all, refused, batches, batched, latency, sync, shards, disk: diskOf(onDisk) }
+}
+
+function count(counts: Counts, code: string | undefined, value: number): void {
+  counts.requests += value
+  if (FAILED.has(code)) counts.failed += value
 }
 
 function diskOf(values: ReadonlyMap<string, number>): Disk | null {

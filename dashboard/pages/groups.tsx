@@ -1,4 +1,4 @@
-// The groups: all of them with their replicas, and one with everything that it says of itself.
+// The page of one group: its replicas, shards, recent instances and events.
 
 import type { Finding } from '../../ops/health/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
@@ -6,81 +6,29 @@ import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/a
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { addressesText } from '../model/change-form.ts'
-import { type GroupView, groupName, groupsOf, memberText, shardsOf } from '../model/groups.ts'
+import { type GroupView, groupName, groupsOf, shardsOf } from '../model/groups.ts'
 import { recentInstances } from '../model/live-instances.ts'
 import { groupNotes } from '../model/notes.ts'
 import { latestChanges, type Observation } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
-import { type Action, Missing, type PageContext, page } from '../page.ts'
+import { type Action, jsonPage, Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
+import { ChangeList } from '../views/change-list.tsx'
 import { Findings } from '../views/findings.tsx'
-import { bytes, hostOf, micros, plural, ranges, time, whole } from '../views/format.ts'
+import { bytes, micros, plural, ranges, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
-import { Csrf, Empty, GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
-import { Events, Replicas } from './overview.tsx'
 
-type GroupsModel = { readonly at: number; readonly groups: readonly GroupView[] }
-
-export const groupsPage = page<GroupsModel>({
+/** `/groups.json`. The Nodes page shows the groups. */
+export const groupsPage = jsonPage({
   path: '/groups',
   role: 'monitor',
   section: 'nodes',
-  title: () => 'Groups',
-  isReloading: true,
   async load({ services }) {
     const view = await services.reader.current()
-    return { at: view.at, groups: groupsOf(view) }
-  },
-  json: ({ at, groups }) => ({ at, groups: groups.map(({ held: _, ...group }) => group) }),
-  view: (_model, _context, part) => (
-    <>
-      <h1>Groups</h1>
-      {part('groups')}
-    </>
-  ),
-  parts: {
-    groups: ({ groups, at }) => (
-      <Panel title="All groups" note={<a href="/upgrade">releases and upgrade</a>}>
-        <Table
-          label="All groups"
-          head={[
-            'Group',
-            'In the configuration',
-            'Leader',
-            'Replicas',
-            ['Shards', 'num'],
-            ['Keys', 'num'],
-            ['Size', 'num'],
-            ['Config', 'num'],
-            ['Decided', 'num'],
-            ['Lag', 'num'],
-            'Servers',
-          ]}
-        >
-          {groups.map(group => (
-            <tr class={group.isMember || !group.isPlaced ? '' : 'aside'}>
-              <th scope="row">
-                {group.gid === 0 ? <a href="/groups/0">masters</a> : <GroupTag gid={group.gid} />}
-              </th>
-              <td>{memberText(group)}</td>
-              <td>{group.leader?.name ?? <span class="bad">none</span>}</td>
-              <td>
-                <Replicas group={group} at={at} />
-              </td>
-              <td class="num">{group.gid === 0 ? '' : whole(shardsOf(group))}</td>
-              <td class="num">{group.gid === 0 ? '' : whole(group.keys)}</td>
-              <td class="num">{group.gid === 0 ? '' : bytes(group.bytes)}</td>
-              <td class="num">{whole(group.configNum)}</td>
-              <td class="num">{whole(group.decided)}</td>
-              <td class="num">{whole(group.lag)}</td>
-              <td class="mono">{group.replicas.map(({ url }) => hostOf(url)).join(' ')}</td>
-            </tr>
-          ))}
-        </Table>
-      </Panel>
-    ),
+    return { at: view.at, groups: groupsOf(view).map(({ held: _, ...group }) => group) }
   },
 })
 
@@ -106,9 +54,9 @@ export const groupPage = page<GroupModel>({
     if (group === undefined)
       return new Missing(404, 'No group with that number is in the configuration or known to run.')
     const { archive } = services.clients.of(session.token)
-    const asker = { connections: services.connections, token: session.token }
+    const caller = { connections: services.connections, token: session.token }
     const [instances, timeline] = await Promise.all([
-      recentInstances(asker, group, 15),
+      recentInstances(caller, group, 15),
       queryArchive(archive, client => client.timeline({ gid: group.gid, limit: 12 })),
     ])
     const events = latestChanges(services.recorder.events(0), 10, group.gid)
@@ -122,6 +70,11 @@ export const groupPage = page<GroupModel>({
       <h1>{titleOf(model.group)}</h1>
       {part('findings')}
       {part('replicas')}
+      <p>
+        <a href={`/nodes?gid=${model.group.gid}`}>Fsync, CPU and round trips</a>
+        {' · '}
+        <a href={`/timeline?view=groups&gid=${model.group.gid}`}>Metrics</a>
+      </p>
       {hasRole(context.session, 'admin') && model.group.replicas.length > 1 ? (
         <StepDown model={model} context={context} />
       ) : null}
@@ -162,12 +115,12 @@ export const groupPage = page<GroupModel>({
           {events.length === 0 ? (
             <Empty>No changes observed yet.</Empty>
           ) : (
-            <Events events={events} />
+            <ChangeList events={events} />
           )}
         </Panel>
         <Panel title="From the archive" note="elections, recoveries, snapshots, configurations">
           <ArchiveNote result={timeline} />
-          <Timeline said={timeline} />
+          <Timeline result={timeline} />
         </Panel>
       </div>
     ),
@@ -207,7 +160,7 @@ function StepDown({
   )
 }
 
-/** The whole list, as the configuration has it: what is changed in it is planned, and shown before it happens. */
+/** Edits the group's list of addresses. Submitting it opens a preview. */
 function Members(props: { readonly group: GroupView; readonly isManaged: boolean }) {
   const { gid, places } = props.group
   return (
@@ -275,7 +228,7 @@ function ShardTable({ group }: { readonly group: GroupView }) {
   )
 }
 
-/** Those on their way come first. */
+/** Sorts shards in transit first. */
 function rank({ phase, peer }: HeldShard): number {
   const seen = phase === 'serving' && peer !== 0 ? 'leaving' : phase
   return ['awaited', 'leaving', 'releasing', 'kept', 'serving'].indexOf(seen)
@@ -289,7 +242,7 @@ function phaseText(phase: string, peer: number): string {
   return peer === 0 ? 'frozen until a group joins' : `frozen, moving to ${groupName(peer)}`
 }
 
-function Timeline({ said: { value } }: { readonly said: ArchiveResult<TimelineAnswer> }) {
+function Timeline({ result: { value } }: { readonly result: ArchiveResult<TimelineAnswer> }) {
   if (value === null) return null
   if (value.entries.length === 0) return <Empty>Nothing yet.</Empty>
   return (
@@ -328,8 +281,8 @@ export const stepDownAction: Action = {
     const request = { method: 'POST', path: '/v1/leader/step-down', headers } as const
     const what = `let ${leader.name} step down from leading ${group.name}`
     const work = () => services.connections.exchange(leader.url, request, { timeoutMs: 3_000 })
-    const answer = await services.audit.around(session.grant.name, what, work, resultOf)
-    if (answer.type === 'answer' && answer.status === 200) {
+    const response = await services.audit.around(session.grant.name, what, work, resultOf)
+    if (response.type === 'answer' && response.status === 200) {
       await services.reader.refresh()
       return { type: 'go', to: `/groups/${gid}` }
     }
@@ -340,7 +293,7 @@ export const stepDownAction: Action = {
       title: 'Request failed',
       body: (
         <Notice level="warn">
-          {`${leader.name} did not step down: ${resultOf(answer)}.`}{' '}
+          {`${leader.name} did not step down: ${resultOf(response)}.`}{' '}
           <a href={`/groups/${gid}`}>Back</a>
         </Notice>
       ),
@@ -349,9 +302,9 @@ export const stepDownAction: Action = {
 }
 
 function resultOf(
-  answer: Awaited<ReturnType<PageContext['services']['connections']['exchange']>>,
+  response: Awaited<ReturnType<PageContext['services']['connections']['exchange']>>,
 ): string {
-  if (answer.type === 'failed')
-    return answer.isDefinite ? 'it could not be reached' : 'no answer: it may have stepped down'
-  return answer.status === 200 ? 'done' : `it refused with status ${answer.status}`
+  if (response.type === 'failed')
+    return response.isDefinite ? 'it could not be reached' : 'no answer: it may have stepped down'
+  return response.status === 200 ? 'done' : `it refused with status ${response.status}`
 }

@@ -5,6 +5,7 @@ import type { FleetView, HistoryEntry, MachineView } from '../../server/client/f
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { groupsOf } from '../model/groups.ts'
+import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
 import { clusterOf } from '../model/node-status.ts'
 import { Missing, page } from '../page.ts'
@@ -13,6 +14,7 @@ import { AddGroup, FleetForm } from '../views/fleet-forms.tsx'
 import { ago, bytes, plural, time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { healthyText, MachineCards, MachineGrid } from '../views/machine-cards.tsx'
 import { MachineTable } from '../views/machine-table.tsx'
 
 type MachinesModel = {
@@ -22,9 +24,10 @@ type MachinesModel = {
   /** Null in a cluster without agents, and while no shardmaster has responded. */
   readonly fleet: FleetView | null
   readonly cluster: string | null
+  readonly summaries: readonly MachineSummary[]
 }
 
-/** With more machines, those in trouble are also listed above the others. */
+/** With more machines, those in trouble come first and the full table is collapsed. */
 const MACHINES_AT_A_GLANCE = 12
 const NO_AGENTS =
   'No machine of this cluster runs an agent: its nodes are started by hand, by a Procfile or in containers, and an operator replaces a lost replica. A cluster from shardglass init knows its machines and repairs itself; docs/operate/deploy.md shows how to set one up, or to convert a deployment.'
@@ -33,7 +36,13 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
   const view = await reader.current()
   const { at, error, isManaged } = reader.fleet
   const fleet = isManaged ? reader.fleet.view : null
-  const model = { at, fleet, cluster: clusterOf(view.nodes) }
+  const groups = groupsOf(view)
+  const model = {
+    at,
+    fleet,
+    cluster: clusterOf(view.nodes),
+    summaries: machineSummaries(reader, groups),
+  }
   if (error !== null || !Number.isFinite(at)) {
     const shown =
       fleet === null
@@ -43,7 +52,7 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
     return { ...model, headline: { level: 'warn', text } }
   }
   if (fleet === null) return { ...model, headline: { level: 'note', text: NO_AGENTS } }
-  return { ...model, headline: headlineOf(fleet, groupsOf(view), at) }
+  return { ...model, headline: headlineOf(fleet, groups, at) }
 }
 
 export const machinesPage = page<MachinesModel>({
@@ -56,8 +65,8 @@ export const machinesPage = page<MachinesModel>({
     <>
       <h1>Machines</h1>
       {part('state')}
-      {fleet !== null && hasRole(session, 'admin') && <Controls fleet={fleet} />}
       {part('machines')}
+      {fleet !== null && hasRole(session, 'admin') && <Controls fleet={fleet} />}
       {part('history')}
     </>
   ),
@@ -68,7 +77,14 @@ export const machinesPage = page<MachinesModel>({
         {fleet !== null && <Pending fleet={fleet} />}
       </>
     ),
-    machines: ({ fleet, at }) => fleet && <Machines fleet={fleet} at={at} />,
+    machines: ({ fleet, at, summaries }) =>
+      fleet === null ? (
+        <Panel title="Hosts" note={healthyText(summaries)}>
+          <MachineCards machines={summaries} />
+        </Panel>
+      ) : (
+        <Machines fleet={fleet} at={at} summaries={summaries} />
+      ),
     history: ({ fleet, cluster }) => fleet && <History entries={fleet.history} cluster={cluster} />,
   },
 })
@@ -132,7 +148,11 @@ function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView })
   )
 }
 
-function Machines({ fleet, at }: { readonly fleet: FleetView; readonly at: number }) {
+function Machines({
+  fleet,
+  at,
+  summaries,
+}: Pick<MachinesModel, 'at' | 'summaries'> & { readonly fleet: FleetView }) {
   const present = fleet.machines.filter(({ state }) => state !== 'retired')
   const retired = fleet.machines.filter(({ state }) => state === 'retired')
   const troubled = present.filter(
@@ -147,7 +167,17 @@ function Machines({ fleet, at }: { readonly fleet: FleetView; readonly at: numbe
         <Panel title="Need attention">{table('Machines that need attention', troubled)}</Panel>
       )}
       <Panel title={plural(present.length, 'machine')} note="open one to drain or remove it">
-        {table('Machines', present)}
+        {present.length > MACHINES_AT_A_GLANCE ? (
+          <>
+            <MachineGrid machines={summaries} />
+            <details>
+              <summary>Show all as a table</summary>
+              {table('Machines', present)}
+            </details>
+          </>
+        ) : (
+          table('Machines', present)
+        )}
       </Panel>
       {retired.length > 0 && (
         <details class="panel">
@@ -196,7 +226,7 @@ type MachineModel = {
   readonly at: number
   readonly name: string
   readonly fleet: FleetView
-  /** A machine that has lost its disk has several. */
+  /** The machine's registry entries: several if it has lost its disk. */
   readonly records: readonly MachineView[]
 }
 
@@ -216,6 +246,11 @@ export const machinePage = page<MachineModel>({
     <>
       <h1>{visible(`Machine ${model.name}`)}</h1>
       {part('machine')}
+      {model.records.some(({ replicas }) => replicas.some(({ order }) => order === 'run')) && (
+        <p>
+          <a href={`/nodes?machine=${encodeURIComponent(model.name)}`}>Nodes on this machine</a>
+        </p>
+      )}
       {hasRole(session, 'admin') && <MachineControls {...model} />}
     </>
   ),

@@ -1,24 +1,30 @@
-// The overview: health in words, where every shard is, the groups, what runs and what happened.
+// The overview answers "are clients well?": the verdict, the clients' traffic, and then the machines
+// and groups that serve it.
 
 import type { Verdict } from '../../ops/health/verdict.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
+import { hasRole } from '../auth/gate.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
-import { type GroupView, groupsOf, shardsOf } from '../model/groups.ts'
+import { type GroupView, groupsOf } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
-import type { Point } from '../model/metrics-reader.ts'
+import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
+import type { MetricsReader } from '../model/metrics-reader.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
+import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
 import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
+import { ChangeList } from '../views/change-list.tsx'
 import { VerdictView } from '../views/findings.tsx'
-import { bytes, micros, plural, short, time, whole } from '../views/format.ts'
+import { plural, whole } from '../views/format.ts'
+import { GroupTable } from '../views/group-table.tsx'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
-import { Empty, GroupTag, Panel, Table, Time } from '../views/layout.tsx'
-import { stateText, toneOf } from '../views/node-state.ts'
+import { Empty, Panel } from '../views/layout.tsx'
+import { healthyText, MachineCards } from '../views/machine-cards.tsx'
 import { cellsOf, shardMap } from '../views/shard-map.ts'
-import { sparkline } from '../views/svg.ts'
+import { TREND_MS, TrafficTiles } from '../views/traffic-tiles.tsx'
 
 export type OverviewModel = {
   readonly at: number
@@ -29,11 +35,11 @@ export type OverviewModel = {
   readonly groups: readonly GroupView[]
   readonly moving: readonly TrackedHandoff[]
   readonly events: readonly Observation[]
-  readonly series: Readonly<Record<string, readonly Point[]>>
+  readonly traffic: readonly TrafficPoint[]
+  readonly machines: readonly MachineSummary[]
 }
 
-/** Rows beyond this are for the page of the groups. */
-const GROUPS_SHOWN = 400
+const GROUPS_SHOWN = 8
 const EVENTS_SHOWN = 12
 
 export const overview = page<OverviewModel>({
@@ -43,7 +49,7 @@ export const overview = page<OverviewModel>({
   title: () => 'Overview',
   isReloading: true,
   async load({ services }) {
-    const { reader } = services
+    const { reader, recorder, nowMs } = services
     const view = await reader.current()
     const groups = groupsOf(view)
     const moving = reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
@@ -53,169 +59,135 @@ export const overview = page<OverviewModel>({
       ...upgradeNotes(view.nodes),
       ...groups.flatMap(group => groupNotes(group, reader.fleet.isManaged)),
     ]
+    const verdict = await reader.health.current()
+    const { samples } = await recorder.samples(nowMs() - TREND_MS, nowMs())
     return {
       at: view.at,
-      verdict: await reader.health.current(),
+      verdict,
       notes,
       config: view.config,
       lastBackup,
       groups,
       moving,
-      events: latestChanges(services.recorder.events(0), EVENTS_SHOWN),
-      series: Object.fromEntries(groups.map(({ gid }) => [gid, reader.metrics.of(gid)])),
+      events: latestChanges(recorder.events(0), EVENTS_SHOWN),
+      traffic: samples.map(sample => trafficOf(sample, null)),
+      machines: machineSummaries(reader, groups),
     }
   },
   json: model => {
     const groups = model.groups.map(({ held, ...group }) => ({ ...group, held: held.length }))
-    const { series: _series, ...rest } = model
     const { status, headline, findings, notes } = model.verdict
     const good = status === 'good' ? [{ level: 'ok', text: headline, href: null }] : []
     const remarks = model.notes.map(note => ({ level: 'note', ...note }))
-    return { ...rest, groups, findings: [...good, ...findings, ...notes, ...remarks] }
+    return { ...model, groups, findings: [...good, ...findings, ...notes, ...remarks] }
   },
-  view: (_model, _context, part) => (
-    <>
+  view: (_model, { session }, part) => (
+    <div class="overview">
       <h1 class="unseen">Overview</h1>
       {part('health')}
+      {part('traffic')}
       <div class="columns">
         <div>
-          {part('map')}
+          {part('machines')}
           {part('groups')}
           {part('moving')}
-        </div>
-        <div>
-          {part('config')}
-          {part('backup')}
           {part('events')}
         </div>
+        <div>
+          <section class="panel small-map">
+            {part('map')}
+            {part('config')}
+            {hasRole(session, 'admin') && (
+              <a class="button" href="/reconfigure">
+                Reconfigure
+              </a>
+            )}
+          </section>
+          {part('backup')}
+        </div>
       </div>
-    </>
+    </div>
   ),
   parts: {
     health: ({ verdict, notes }) => <VerdictView verdict={verdict} notes={notes} />,
-    map: ({ config, groups }) => (
+    traffic: ({ traffic }, { services }) => (
+      <TrafficTiles traffic={traffic} at={services.nowMs()} />
+    ),
+    machines: ({ machines }) => (
       <Panel
-        title="Shards"
-        note={config === null ? undefined : `${whole(config.shards.length)}, one cell each`}
+        title="Machines"
+        note={
+          <>
+            <a href="/machines">{healthyText(machines)}</a> <span class="hint">★ leader</span>
+          </>
+        }
       >
-        {config === null ? (
-          <Empty>No configuration loaded yet.</Empty>
-        ) : (
-          shardMap({
-            cells: cellsOf(config.shards, groups),
-            href: shard => `/shards/${shard}`,
-          })
-        )}
+        <MachineCards machines={machines} />
       </Panel>
     ),
-    groups: model => <Groups {...model} />,
+    groups: (
+      { groups, at },
+      {
+        services: {
+          reader: { metrics },
+        },
+      },
+    ) => (
+      <Panel
+        title="Groups"
+        note={
+          <a href="/nodes">
+            {groups.length > GROUPS_SHOWN
+              ? `${GROUPS_SHOWN} of ${whole(groups.length)}: degraded, then busiest`
+              : 'all nodes'}
+          </a>
+        }
+      >
+        <GroupTable groups={groupsToShow(groups, metrics)} metrics={metrics} at={at} />
+      </Panel>
+    ),
+    map: ({ config, groups }) => (
+      <>
+        <h2>Shards {config && <small>{`${whole(config.shards.length)}, one cell each`}</small>}</h2>
+        {config && shardMap({ cells: cellsOf(config.shards, groups), href: null })}
+      </>
+    ),
     moving: ({ moving }) =>
       moving.length === 0 ? null : (
         <Panel title="In transit" note={plural(moving.length, 'shard')}>
           <HandoffList moving={moving.slice(0, 12)} />
         </Panel>
       ),
-    config: ({ config }) => (
-      <Panel title="Configuration">
-        {config === null ? (
-          <Empty>Not loaded yet.</Empty>
-        ) : (
-          <p>
-            <a class="big" href={`/configs/${config.num}`}>
-              {config.num}
-            </a>{' '}
-            {visible(causeText(config))}
-          </p>
-        )}
-      </Panel>
-    ),
+    config: ({ config }) =>
+      config === null ? (
+        <Empty>No configuration loaded yet.</Empty>
+      ) : (
+        <p>
+          <a href={`/configs/${config.num}`}>{`Configuration ${config.num}`}</a>
+          {`: ${visible(causeText(config))}`}
+        </p>
+      ),
     backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,
     events: ({ events }) => (
       <Panel title="Recent events" note={<a href="/timeline?from=24h">all of the last day</a>}>
-        {events.length === 0 ? <Empty>None in the last 7 days.</Empty> : <Events events={events} />}
+        {events.length === 0 ? (
+          <Empty>None in the last 7 days.</Empty>
+        ) : (
+          <ChangeList events={events} />
+        )}
       </Panel>
     ),
   },
 })
 
-export function Events({ events }: { readonly events: readonly Observation[] }) {
-  return (
-    <ul class="events">
-      {events.map(({ at, text, href, kind }) => (
-        <li class={kind}>
-          <Time ms={at} text={time(at).slice(5)} /> <a href={href}>{visible(text)}</a>
-        </li>
-      ))}
-    </ul>
-  )
-}
-
-function Groups({ groups, series, at }: OverviewModel) {
-  const head = [
-    'Group',
-    'Leader',
-    'Replicas',
-    ['Shards', 'num'],
-    ['Keys', 'num'],
-    ['Size', 'num'],
-    ['Lag', 'num'],
-    'Slots/s',
-    'p99',
-  ] as const
-  return (
-    <Panel title="Groups">
-      <Table label="Groups" head={head}>
-        {groups.slice(0, GROUPS_SHOWN).map(group => (
-          <GroupRow group={group} points={series[String(group.gid)] ?? []} at={at} />
-        ))}
-      </Table>
-    </Panel>
-  )
-}
-
-function GroupRow(props: {
-  readonly group: GroupView
-  readonly points: readonly Point[]
-  readonly at: number
-}) {
-  const { group, points, at } = props
-  const last = points.at(-1)
-  const isMaster = group.gid === 0
-  return (
-    <tr class={group.isMember || !group.isPlaced ? '' : 'aside'}>
-      <th scope="row">
-        {isMaster ? <a href="/groups/0">masters</a> : <GroupTag gid={group.gid} />}
-      </th>
-      <td>{group.leader === null ? <span class="bad">none</span> : group.leader.name}</td>
-      <td>
-        <Replicas group={group} at={at} />
-      </td>
-      <td class="num">{isMaster ? '' : whole(shardsOf(group))}</td>
-      <td class="num">{isMaster ? '' : whole(group.keys)}</td>
-      <td class="num">{isMaster ? '' : bytes(group.bytes)}</td>
-      <td class="num">{whole(group.lag)}</td>
-      <td class="trend">
-        {sparkline(
-          points.map(({ at: moment, instances }) => ({ at: moment, value: instances })),
-          `slots per second of ${group.name}`,
-        )}{' '}
-        {last === undefined || last.instances === null ? '' : short(last.instances)}
-      </td>
-      <td class="num">{last === undefined || last.p99 === null ? '–' : micros(last.p99 * 1e6)}</td>
-    </tr>
-  )
-}
-
-/** One dot per replica; its state is in words as well. */
-export function Replicas({ group, at }: { readonly group: GroupView; readonly at: number }) {
-  return (
-    <span class="replicas">
-      {group.replicas.map(node => (
-        <span class={`dot ${toneOf(node)}`} title={`${node.name}: ${stateText(node, at)}`}>
-          <span class="unseen">{`${node.name} ${stateText(node, at)}; `}</span>
-        </span>
-      ))}{' '}
-      {group.answering}/{group.replicas.length}
-    </span>
-  )
+/** In a large cluster, the groups with the least margin and then the busiest. */
+function groupsToShow(groups: readonly GroupView[], metrics: MetricsReader): readonly GroupView[] {
+  if (groups.length <= GROUPS_SHOWN) return groups
+  const ranked = groups.map(group => ({
+    group,
+    missing: group.replicas.length - (group.leader === null ? 0 : group.voting),
+    load: metrics.of(group.gid).at(-1)?.requests ?? 0,
+  }))
+  ranked.sort((one, other) => other.missing - one.missing || other.load - one.load)
+  return ranked.slice(0, GROUPS_SHOWN).map(({ group }) => group)
 }

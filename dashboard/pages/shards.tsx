@@ -15,13 +15,18 @@ import { wholeParam } from '../model/params.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { bytes, plural } from '../views/format.ts'
 import { Empty, GroupTag, Panel, Table } from '../views/layout.tsx'
+import { type Cell, cellsOf, shardMap } from '../views/shard-map.ts'
 import { FIGURE_TITLES, NO_REPORT, TopKeys } from '../views/top-keys.tsx'
 
-type ShardsModel = { readonly top: Top; readonly owners: readonly number[] }
+type ShardsModel = {
+  readonly top: Top
+  readonly owners: readonly number[]
+  readonly cells: readonly Cell[]
+}
 
 type ShardModel = {
   readonly shard: number
-  /** Its owner by the latest configuration; 0: none. */
+  /** The shard's owner in the latest configuration; 0 if it has none. */
   readonly gid: number
   readonly isPinned: boolean
   readonly isServed: boolean
@@ -41,7 +46,8 @@ export const shardsPage = page<ShardsModel>({
   async load(context) {
     const view = await context.services.reader.current()
     const groups = groupsOf(view).filter(({ assigned, held }) => assigned.length + held.length > 0)
-    return { top: await topOf(context, groups), owners: view.config?.shards ?? [] }
+    const owners = view.config?.shards ?? []
+    return { top: await topOf(context, groups), owners, cells: cellsOf(owners, groups) }
   },
   json: ({ top }) => top,
   view: ({ owners }, _context, part) => (
@@ -56,10 +62,16 @@ export const shardsPage = page<ShardsModel>({
         </label>
         <button type="submit">Open</button>
       </form>
+      {part('map')}
     </>
   ),
   parts: {
     keys: ({ top }) => <TopKeys top={top} hasShardColumn={true} />,
+    map: ({ cells }) => (
+      <Panel title="Placement" note={plural(cells.length, 'shard')}>
+        {shardMap({ cells, href: shard => `/shards/${shard}` })}
+      </Panel>
+    ),
     shards: model => <Busiest {...model} />,
   },
 })
@@ -100,7 +112,7 @@ export const shardPage = page<ShardModel>({
   },
 })
 
-/** Nodes that are known to be down are not waited for. */
+/** Reads the busiest keys and shards, skipping the nodes that are known to be down. */
 async function topOf(
   { services, session }: PageContext,
   groups: readonly GroupView[],

@@ -1,18 +1,22 @@
-// The timeline: what happened, over latency and errors. It needs neither the cluster nor the archive.
+// The timeline: recorded events and metrics on one time axis. It needs neither the cluster nor the
+// archive.
 
+import { hasRole } from '../auth/gate.ts'
+import { type GroupSeries, groupSeriesOf } from '../model/group-series.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { wholeParam } from '../model/params.ts'
-import { linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import { type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
-import { gidsIn, type Measurement, type Sample, valuesOf } from '../recorder/sample.ts'
+import { gidsIn } from '../recorder/sample.ts'
 import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
 import { time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
 import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
 import { Ignored } from '../views/search-fields.tsx'
-import { TimelineFigure, type TimelinePoint } from '../views/timeline-figure.tsx'
+import { TimelineFigure } from '../views/timeline-figure.tsx'
 
 type TimelineModel = {
   readonly now: number
@@ -23,9 +27,13 @@ type TimelineModel = {
   readonly recording: { readonly since: number | null; readonly problem: string | null }
   /** Newest first. */
   readonly events: readonly TimelineEvent[]
-  /** Events on earlier pages. */
+  /** The number of events on earlier pages. */
   readonly skip: number
-  readonly points: readonly TimelinePoint[]
+  readonly points: readonly TrafficPoint[]
+  readonly stepMs: number
+  /** Null unless the query asks for the metrics by group. */
+  readonly byGroup: GroupSeries | null
+  readonly shards: number
 }
 
 const EVENTS_PER_PAGE = 200
@@ -41,7 +49,7 @@ export const timeline = page<TimelineModel>({
     const range = rangeOf(query, now, '1h')
     const gid = wholeParam(query.get('gid'), 0, 2 ** 31)
     const kind = EVENT_KINDS.find(one => one === query.get('kind')) ?? null
-    const { samples } = await recorder.samples(range.from, range.to)
+    const { samples, stepMs } = await recorder.samples(range.from, range.to)
     const gids = new Set([...groupsOf(view).map(group => group.gid), ...gidsIn(samples), gid ?? 0])
     return {
       now,
@@ -58,61 +66,77 @@ export const timeline = page<TimelineModel>({
         .events(range.from, range.to)
         .filter(event => concerns(event, gid) && (kind === null || event.kind === kind)),
       skip: wholeParam(query.get('skip'), 0, Number.MAX_SAFE_INTEGER) ?? 0,
-      points: samples.map(sample => pointOf(sample, gid)),
+      points: samples.map(sample => trafficOf(sample, gid)),
+      stepMs,
+      byGroup: query.get('view') === 'groups' ? groupSeriesOf(samples, gid) : null,
+      shards: view.config?.shards.length ?? 0,
     }
   },
-  view: model => {
-    const { range, filter, recording } = model
-    const reach = recording.since === null ? '' : `; recorded since ${time(recording.since)}`
-    return (
-      <>
-        <h1>Timeline</h1>
-        {recording.problem === null ? null : (
-          <Notice level="warn">{visible(recording.problem)}</Notice>
-        )}
-        <div class="filters">
-          <Filters {...model} />
-          <RequestSearch {...model} />
-        </div>
-        <Ignored fields={model.ignored} />
-        <RangeLinks path="/timeline" range={range} kept={filter} />
+  json: ({ byGroup, ...model }) => ({ ...model, series: byGroup?.series }),
+  view: (model, { services: { grafana }, session }, part) => (
+    <>
+      <h1>Timeline</h1>
+      {model.recording.problem === null ? null : (
+        <Notice level="warn">{visible(model.recording.problem)}</Notice>
+      )}
+      <div class="filters">
+        <Filters {...model} />
+        {hasRole(session, 'reader') && <RequestSearch {...model} />}
+      </div>
+      <Ignored fields={model.ignored} />
+      <div class="filters">
+        <RangeLinks path="/timeline" range={model.range} kept={keptOf(model)} />
+        <ViewLinks {...model} grafana={grafana} />
+      </div>
+      {part('history')}
+      {part('events')}
+    </>
+  ),
+  parts: {
+    history: model => {
+      const { since } = model.recording
+      const reach = since === null ? '' : `; recorded since ${time(since)}`
+      return (
         <Panel title="History" note={`click to zoom in${reach}`}>
-          <TimelineFigure {...model} kept={filter} />
+          <TimelineFigure {...model} kept={keptOf(model)} />
         </Panel>
-        <Events {...model} />
-      </>
-    )
+      )
+    },
+    events: model => <Events {...model} />,
   },
 })
 
-function pointOf(sample: Sample, gid: number | null): TimelinePoint {
-  // Most requests to the shardmasters are the dashboard's own.
-  const { 0: _shardmasters, ...groups } = sample.groups
-  const clients = gid === null ? { ...sample, groups } : sample
-  const of = (
-    from: Sample,
-    figure: Measurement,
-    combine: (values: number[]) => number,
-  ): number | null => {
-    const values = valuesOf(from, figure, gid)
-    return values.length === 0 ? null : combine(values)
-  }
-  const sum = (values: number[]): number => values.reduce((total, value) => total + value)
-  const max = (values: number[]): number => Math.max(...values)
-  return {
-    since: sample.since,
-    at: sample.at,
-    p99: of(clients, 'p99', max),
-    failed: of(clients, 'failed', sum),
-    requests: of(clients, 'requests', sum),
-    probe: of(sample, 'probe', max),
-    probeFailed: of(sample, 'probeFailed', values => sum(values) / values.length),
-  }
+/** The query fields that a change of the time range preserves. */
+function keptOf({ filter, byGroup }: TimelineModel): LinkFields {
+  return { ...filter, view: byGroup && 'groups' }
 }
 
-function Filters({ range, filter, gids }: TimelineModel) {
+function ViewLinks({
+  range,
+  filter,
+  byGroup,
+  grafana,
+}: TimelineModel & { readonly grafana: string | null }) {
+  const href = (view: string | null): string =>
+    linkTo('/timeline', { ...filter, ...range.fields, view })
+  return (
+    <nav class="ranges" aria-label="Metrics">
+      <a href={href(null)} aria-current={byGroup === null ? 'true' : undefined}>
+        Client traffic
+      </a>
+      <a href={href('groups')} aria-current={byGroup === null ? undefined : 'true'}>
+        Metrics by group
+      </a>
+      {grafana === null ? null : <a href={grafana}>Grafana</a>}
+      <a href="/runbook">Runbook</a>
+    </nav>
+  )
+}
+
+function Filters({ range, filter, gids, byGroup }: TimelineModel) {
   return (
     <form class="row" method="get" action="/timeline">
+      {byGroup && <input type="hidden" name="view" value="groups" />}
       <RangeFields range={range} />
       <label>
         Group
@@ -157,7 +181,8 @@ function RequestSearch({ range }: TimelineModel) {
   )
 }
 
-function Events({ events, skip, range, filter, now }: TimelineModel) {
+function Events(model: TimelineModel) {
+  const { events, skip, range, now } = model
   const end = skip + EVENTS_PER_PAGE
   const shown = events.slice(skip, end)
   return (
@@ -169,7 +194,9 @@ function Events({ events, skip, range, filter, now }: TimelineModel) {
       )}
       {end >= events.length ? null : (
         <p>
-          <a href={linkTo('/timeline', { ...filter, ...range.fields, skip: end })}>Older events</a>
+          <a href={linkTo('/timeline', { ...keptOf(model), ...range.fields, skip: end })}>
+            Older events
+          </a>
         </p>
       )}
     </Panel>

@@ -21,6 +21,7 @@ const MERGES = {
   probe: 'max',
   /** The fraction of probes that failed. */
   probeFailed: 'mean',
+  refused: 'mean',
 } as const
 
 export type Measurement = keyof typeof MERGES

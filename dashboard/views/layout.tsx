@@ -8,6 +8,7 @@ import type { Section } from '../page.ts'
 import type { Html } from './html.ts'
 import { visible } from './html.ts'
 import { Areas, Tabs } from './navigation.tsx'
+import { STATUS_WORDS, type Status, StatusLink } from './status.tsx'
 
 export type FrameOptions = {
   readonly title: string
@@ -15,6 +16,8 @@ export type FrameOptions = {
   /** The user's session; null if nobody is logged in. */
   readonly session: Session | null
   readonly cluster: string | null
+  /** The cluster's status; null for a visitor who may not see it. */
+  readonly status: Status | null
   readonly assets: AssetUrls
   /** The URL of the event stream that updates the page's live fragments; null for a static page. */
   readonly live: string | null
@@ -34,7 +37,7 @@ const HTMX_CONFIG = JSON.stringify({
 })
 
 export function Frame(options: FrameOptions) {
-  const { title, session, assets, live, isReloading } = options
+  const { title, session, status, assets, live, isReloading } = options
   return (
     <html lang="en">
       <head>
@@ -42,7 +45,7 @@ export function Frame(options: FrameOptions) {
         <meta name="viewport" content="width=device-width, initial-scale=1" />
         <meta name="color-scheme" content="light dark" />
         <meta name="htmx-config" content={HTMX_CONFIG} />
-        <title>{`${title} · Shardglass`}</title>
+        <title>{`${status === null ? '' : `${STATUS_WORDS[status]} · `}${title} · Shardglass`}</title>
         <link rel="icon" type="image/svg+xml" href={assets.icon} />
         <link rel="stylesheet" href={assets.style} />
         {isReloading ? (
@@ -58,6 +61,7 @@ export function Frame(options: FrameOptions) {
           Skip to content
         </a>
         {session === null ? null : <Head {...options} session={session} />}
+        {status === null ? null : <aside id="stale" class="stale-banner" hidden />}
         {session === null ? null : <Tabs session={session} section={options.section} />}
         <main id="main" tabindex={-1}>
           {options.children}
@@ -68,12 +72,15 @@ export function Frame(options: FrameOptions) {
   )
 }
 
-function Head({ session, section, cluster, live, jsonHref }: FrameOptions & { session: Session }) {
+function Head(options: FrameOptions & { session: Session }) {
+  const { session, section, cluster, status, assets, live, jsonHref } = options
   return (
     <header class="head">
       <a class="brand" href="/">
+        <img src={assets.icon} alt="" width={20} height={20} />
         Shardglass
       </a>
+      {status === null ? null : <StatusLink status={status} />}
       <Areas session={session} section={section} />
       <div class="who">
         {cluster === null ? null : (
@@ -166,7 +173,7 @@ export function GroupTag({ gid }: { readonly gid: number }) {
   )
 }
 
-/** One of eight colours that are safe for colour-blind users; 0 for no group. */
+/** One of eight colours, none of which is used for a status; 0 for no group. */
 export function colourOf(gid: number): number {
   return gid <= 0 ? 0 : ((gid - 1) % 8) + 1
 }

@@ -2,6 +2,7 @@
 
 import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
 import type { FleetView, MachineView } from '../../server/client/fleet.ts'
+import { naturally } from '../model/machine-summary.ts'
 import { CLOCK_OFFSET_MS_MIN, troublesOf } from '../model/machines.ts'
 import { bytes, plural, seconds } from './format.ts'
 import { visible } from './html.ts'
@@ -34,7 +35,7 @@ export function MachineTable({ label, machines, fleet, at }: Props) {
           return (
             <>
               {zones.some(Boolean) && (
-                <tr class="zone">
+                <tr class="heading">
                   <th colspan={HEAD.length} scope="colgroup">
                     {visible(zone === '' ? 'No zone' : `Zone ${zone}`)}{' '}
                     <span class="dim">{plural(own.length, 'machine')}</span>
@@ -53,8 +54,6 @@ export function MachineTable({ label, machines, fleet, at }: Props) {
     </div>
   )
 }
-
-const naturally = new Intl.Collator('en', { numeric: true }).compare
 
 export function machineHref(name: string): string {
   return `/machines/${encodeURIComponent(name)}`
@@ -78,13 +77,15 @@ function Row({
           <small>{text}</small>
         ))}
       </td>
-      <td>{contactText(machine)}</td>
+      <td data-label="Last contact">{contactText(machine)}</td>
       <td class="holds">
         <Holdings machine={machine} />
       </td>
-      <td class="num">{bytes(last?.freeBytes)}</td>
-      <td>{last === null ? '–' : clockText(last.clockOffsetMs)}</td>
-      <td>{certificateText(machine, at)}</td>
+      <td data-label="Free space" class="num">
+        {bytes(last?.freeBytes)}
+      </td>
+      <td data-label="Clock">{last === null ? '–' : clockText(last.clockOffsetMs)}</td>
+      <td data-label="Certificate">{certificateText(machine, at)}</td>
     </tr>
   )
 }
@@ -106,7 +107,15 @@ function Holdings({ machine: { replicas, services, last } }: { readonly machine:
       {gids
         .sort((one, other) => one - other)
         .map(gid => (
-          <>{gid === 0 ? <a href="/groups/0">shardmaster</a> : <GroupTag gid={gid} />} </>
+          <>
+            {gid === 0 ? (
+              <a class="tag g0" href="/groups/0">
+                shardmaster
+              </a>
+            ) : (
+              <GroupTag gid={gid} />
+            )}{' '}
+          </>
         ))}
       {gids.length + services.length === 0 ? '–' : services.join(' ')}
       {former > 0 && <small>{`${plural(former, 'former replica')} to delete`}</small>}

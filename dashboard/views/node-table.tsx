@@ -2,11 +2,13 @@
 // each finding is highlighted.
 
 import type { NodeFigures } from '../../ops/health/monitor.ts'
-import type { NodeProblem } from '../model/node-ranking.ts'
+import type { GroupView } from '../model/groups.ts'
+import { conditionLabel } from '../model/node-ranking.ts'
 import type { NodeRow } from '../model/node-rows.ts'
 import { ago, bytes, hostOf, micros, plural, seconds, whole } from './format.ts'
+import { GroupLabel, ReplicaDots } from './group-table.tsx'
 import { visible } from './html.ts'
-import { GroupTag, Table } from './layout.tsx'
+import { Table } from './layout.tsx'
 
 type Figure = NodeFigures['fsyncP99']
 
@@ -86,38 +88,64 @@ export const NODE_COLUMNS: readonly Column[] = [
   },
 ]
 
-const HEAD = ['Node', 'State', 'Group', ...NODE_COLUMNS.map(({ title }) => [title, 'num'] as const)]
+const HEAD = ['Node', 'State', ...NODE_COLUMNS.map(({ title }) => [title, 'num'] as const)]
 
-export function NodeTable({
-  rows,
-  at,
-}: {
+/** Nodes under the heading of their group. Groups are in the order of their first row. */
+export function NodeTable(props: {
   readonly rows: readonly NodeRow[]
+  readonly groups: readonly GroupView[]
   readonly at: number
 }) {
+  const { rows, groups, at } = props
   return (
     <Table label="Nodes" head={HEAD}>
-      {rows.map(row => (
-        // A replaced node and its successor share a replica id; only the first gets the anchor.
-        <tr
-          id={row === rows.find(one => anchorOf(one) === anchorOf(row)) ? anchorOf(row) : undefined}
-        >
-          <th scope="row">
-            {visible(row.name)}
-            {row.name !== hostOf(row.url) && <small>{hostOf(row.url)}</small>}
-          </th>
-          <State row={row} at={at} />
-          <td>
-            {row.gid === 0 && <a href="/groups/0">masters</a>}
-            {row.gid ? <GroupTag gid={row.gid} /> : null}
-            {row.replica !== null && <small>{`replica ${row.replica}`}</small>}
-          </td>
-          {NODE_COLUMNS.map(column => (
-            <FigureCell column={column} row={row} />
-          ))}
-        </tr>
-      ))}
+      {[...new Set(rows.map(({ gid }) => gid))].map(gid => {
+        const group = groups.find(one => one.gid === gid)
+        const own = rows.filter(row => row.gid === gid)
+        return (
+          <>
+            <tr class="heading">
+              <th colspan={HEAD.length} scope="colgroup">
+                {group === undefined ? 'In no known group' : <GroupHeading group={group} at={at} />}
+              </th>
+            </tr>
+            {own.map(row => (
+              // A replaced node and its successor share a replica id; only the first gets the anchor.
+              <tr
+                id={
+                  row === own.find(one => one.replica === row.replica) ? anchorOf(row) : undefined
+                }
+              >
+                <th scope="row" title={hostOf(row.url)}>
+                  {visible(row.name)}
+                </th>
+                <State row={row} at={at} />
+                {NODE_COLUMNS.map(column => (
+                  <FigureCell column={column} row={row} />
+                ))}
+              </tr>
+            ))}
+          </>
+        )
+      })}
     </Table>
+  )
+}
+
+function GroupHeading({ group, at }: { readonly group: GroupView; readonly at: number }) {
+  const { gid, isPlaced, assigned, keys, configNum, decided, leader } = group
+  const facts = [
+    gid > 0 && isPlaced && plural(assigned.length, 'shard'),
+    gid > 0 && keys !== null && `${plural(keys, 'key')}, ${bytes(group.bytes)}`,
+    configNum !== null && `configuration ${configNum}`,
+    decided !== null && `slot ${whole(decided)}`,
+  ]
+  return (
+    <>
+      <GroupLabel group={group} /> <ReplicaDots group={group} at={at} />{' '}
+      {leader === null && <span class="bad">no leader </span>}
+      <span class="dim">{facts.filter(Boolean).join(' · ')}</span>
+    </>
   )
 }
 
@@ -154,7 +182,7 @@ function State({ row, at }: { readonly row: NodeRow; readonly at: number }) {
       <div>
         {problems.map(problem => (
           <a class={`badge ${problem.level}`} href={problem.runbook ?? '/'}>
-            {labelOf(problem)}
+            {conditionLabel(problem)}
           </a>
         ))}
       </div>
@@ -168,7 +196,10 @@ function FigureCell({ column, row }: { readonly column: Column; readonly row: No
     column.conditions.includes(condition.slice(PREFIX.length)),
   )
   return (
-    <td class={problem === undefined ? 'num' : `num flagged ${problem.level}`}>
+    <td
+      data-label={column.title}
+      class={problem === undefined ? 'num' : `num flagged ${problem.level}`}
+    >
       {figure ?? '–'} {detail ? <small>{detail}</small> : null}
     </td>
   )
@@ -176,14 +207,6 @@ function FigureCell({ column, row }: { readonly column: Column; readonly row: No
 
 function anchorOf({ gid, replica }: NodeRow): string | undefined {
   return gid === null || replica === null ? undefined : `node-${gid}-${replica}`
-}
-
-/** Turns an alert's name into a label: `ShardglassDiskSlow` → `disk slow`. */
-function labelOf({ condition }: NodeProblem): string {
-  return condition
-    .replace(PREFIX, '')
-    .replace(/\B[A-Z]/g, ' $&')
-    .toLowerCase()
 }
 
 /** Formats a latency. A percentile beyond the histogram's last bucket is shown as a lower bound. */

@@ -87,6 +87,7 @@ export class Responses {
         isReloading={isReloading}
         jsonHref={jsonHref}
         cluster={cluster}
+        status={frame.session?.grant.keyPrefix === '' ? reader.health.verdict().status : null}
         assets={assets.urls}
       >
         {body}

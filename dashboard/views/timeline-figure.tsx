@@ -1,31 +1,36 @@
-// Draws the timeline: lanes of events above plots of latency, errors and load, on one time axis.
-// Only the shapes are SVG and stretch with the page, so that the labels stay legible on a phone.
+// Draws the timeline: lanes of events above plots of the metrics, on one time axis.
 
-import type { Child } from 'hono/jsx'
-import { around, fieldsOf, type Interval, type LinkFields, linkTo } from '../model/time-range.ts'
+import type { GroupSeries } from '../model/group-series.ts'
+import {
+  around,
+  fieldsOf,
+  type Interval,
+  type LinkFields,
+  linkTo,
+  type TimeRange,
+} from '../model/time-range.ts'
+import type { TrafficPoint } from '../model/traffic.ts'
 import { type EventKind, endOf, type TimelineEvent } from '../recorder/event-log.ts'
-import { micros, short, time } from './format.ts'
+import type { Measurement } from '../recorder/sample.ts'
+import { bytes, micros, plural, short, time } from './format.ts'
+import { HeatMap } from './heat-map.tsx'
 import { visible } from './html.ts'
-import { round } from './svg.ts'
-
-/** Measurements over all selected groups. Latencies are the worst group's, in seconds. */
-export type TimelinePoint = Readonly<Record<Plotted, number | null>> & {
-  readonly since: number
-  readonly at: number
-}
-
-type Plotted = 'p99' | 'probe' | 'failed' | 'probeFailed' | 'requests'
+import { colourOf } from './layout.tsx'
+import { Curve, HEIGHT, peakOf, Strip, WIDTH, xOf } from './plot.tsx'
+import { round, type Sample } from './svg.ts'
 
 type FigureProps = {
-  readonly range: Interval
+  readonly range: TimeRange
+  readonly stepMs: number
   readonly events: readonly TimelineEvent[]
-  readonly points: readonly TimelinePoint[]
+  readonly points: readonly TrafficPoint[]
+  /** If set, the plots have a line per group instead of the clients' totals. */
+  readonly byGroup: GroupSeries | null
+  readonly shards: number
   /** The page's other filters, which the links preserve. */
   readonly kept: LinkFields
 }
 
-const WIDTH = 1000
-const HEIGHT = 100
 const MARK_WIDTH_MIN = 4
 const ZOOM_COLUMNS = 20
 
@@ -42,54 +47,103 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
 const latency = (value: number): string => micros(value * 1e6)
 const rate = (value: number): string => `${short(value)}/s`
 
-type Plot = readonly [name: string, figure: Plotted, unit: (value: number) => string, tone: string]
+type Unit = (value: number) => string
 
-const PLOTS: readonly Plot[] = [
-  ['Latency, p99', 'p99', latency, 'note'],
-  ['Errors', 'failed', rate, 'bad'],
-  ['Requests', 'requests', rate, 'dim'],
-  ['Probe latency', 'probe', latency, 'note'],
+const CLIENT_PLOTS: readonly (readonly [string, keyof TrafficPoint, Unit, tone: string])[] = [
+  ['Requests', 'requests', rate, 'accent'],
+  ['Errors', 'errors', rate, 'bad'],
+  ['Latency, p99', 'p99', latency, 'accent'],
+  ['Probe latency', 'probe', latency, 'dim'],
   ['Failed probes', 'probeFailed', value => `${short(100 * value)} %`, 'bad'],
 ]
 
+const GROUP_PLOTS: readonly (readonly [string, Measurement, Unit, hasShardmasters?: true])[] = [
+  ['Requests', 'requests', rate],
+  ['Failed requests', 'failed', rate],
+  ['Latency, p99', 'p99', latency],
+  ['Latency, p50', 'p50', latency],
+  ['Paxos instances', 'instances', rate, true],
+  ['Fsync, p99', 'sync', latency, true],
+  ['Keys', 'keys', short],
+  ['Data', 'bytes', bytes],
+  ['Log in memory', 'logBytes', bytes, true],
+]
+
 export function TimelineFigure(props: FigureProps) {
-  const { range, events } = props
-  const length = range.to - range.from
-  const label = (ms: number): string =>
-    length > 43_200_000 ? time(ms).slice(5, 16) : time(ms).slice(11)
+  const { range, events, byGroup } = props
   return (
     <div class="timeline">
-      {LANES.map(([name, kinds]) => (
-        <Lane {...props} name={name} events={events.filter(({ kind }) => kinds.includes(kind))} />
-      ))}
-      {PLOTS.map(plot => (
-        <Bars {...props} plot={plot} />
-      ))}
-      <span class="dim">UTC</span>
-      <div class="axis">
-        {[0, 0.25, 0.5, 0.75, 1].map(share => (
-          <span>{label(range.from + share * length)}</span>
-        ))}
-      </div>
+      <Axis {...range} />
+      {LANES.map(([name, kinds], index) => {
+        const own = events.filter(({ kind }) => kinds.includes(kind))
+        return index === 0 || own.length > 0 ? <Lane {...props} name={name} events={own} /> : null
+      })}
+      {byGroup === null ? <ClientPlots {...props} /> : <GroupPlots {...props} {...byGroup} />}
     </div>
   )
 }
 
-/**
- * The SVG area of one lane or plot. It is hidden from screen readers, because its links are only
- * mouse shortcuts for what the form and the table also offer.
- */
-function Strip(props: { readonly class: string; readonly children?: Child }) {
+function Axis({ from, to }: Interval) {
+  const label = (ms: number): string =>
+    to - from > 43_200_000 ? time(ms).slice(5, 16) : time(ms).slice(11)
   return (
-    <svg
-      class={props.class}
-      viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
-      preserveAspectRatio="none"
-      aria-hidden="true"
-    >
-      <path class="grid" d={[1, 2, 3].map(step => `M${(step * WIDTH) / 4} 0V${HEIGHT}`).join('')} />
-      {props.children}
-    </svg>
+    <>
+      <span class="dim">UTC</span>
+      <div class="axis">
+        {[0, 0.25, 0.5, 0.75, 1].map(share => (
+          <span>{label(from + share * (to - from))}</span>
+        ))}
+      </div>
+    </>
+  )
+}
+
+function ClientPlots(props: FigureProps) {
+  return (
+    <>
+      {CLIENT_PLOTS.map(([name, figure, unit, tone]) => {
+        const samples = props.points.map(point => ({ at: point.at, value: point[figure] }))
+        return (
+          <Plot
+            {...props}
+            name={name}
+            unit={unit}
+            lines={[{ tone: peakOf(samples) ? tone : 'dim', samples }]}
+          />
+        )
+      })}
+    </>
+  )
+}
+
+function GroupPlots(props: FigureProps & GroupSeries) {
+  const { series, more, range, kept } = props
+  return (
+    <>
+      <span>Groups</span>
+      <div class="legend">
+        {series.map(({ gid }) => (
+          <a
+            class={`tag g${colourOf(gid)}`}
+            href={linkTo('/timeline', { ...kept, ...range.fields, gid })}
+          >
+            {gid === 0 ? 'shardmasters' : `g${gid}`}
+          </a>
+        ))}
+        {more > 0 && `without ${plural(more, 'less busy group')}`}
+      </div>
+      {GROUP_PLOTS.map(([name, figure, unit, hasShardmasters]) => {
+        const lines = series
+          .filter(({ gid }) => hasShardmasters || gid > 0)
+          .map(({ gid, points }) => ({
+            tone: `g${colourOf(gid)}`,
+            samples: points.map(point => ({ at: point.at, value: point[figure] })),
+          }))
+        return <Plot {...props} name={name} unit={unit} lines={lines} />
+      })}
+      <HeatMap {...props} />
+      <Axis {...range} />
+    </>
   )
 }
 
@@ -135,38 +189,41 @@ function marksOf(events: readonly TimelineEvent[], range: Interval): readonly Ma
   })
 }
 
-function Bars({ plot, range, points, kept }: FigureProps & { readonly plot: Plot }) {
-  const [name, figure, unit, tone] = plot
-  const values = points.flatMap(point => point[figure] ?? [])
-  const peak = Math.max(0, ...values)
-  const bars = points.map(({ since, at, [figure]: value }) => {
-    if (!value) return ''
-    const right = xOf(at, range)
-    const top = round(HEIGHT * (1 - Math.max(0.02, (0.95 * value) / peak)))
-    return `M${Math.min(xOf(since, range), round(right - 1))} ${HEIGHT}V${top}H${right}V${HEIGHT}z`
-  })
+type PlotProps = FigureProps & {
+  readonly name: string
+  readonly unit: Unit
+  readonly lines: readonly { readonly tone: string; readonly samples: readonly Sample[] }[]
+}
+
+function Plot({ name, unit, lines, range, stepMs, byGroup, kept }: PlotProps) {
+  const all = lines.flatMap(({ samples }) => samples)
+  const peak = peakOf(all)
   const step = (range.to - range.from) / ZOOM_COLUMNS
-  const summary = peak === 0 ? 'none' : `peak ${unit(peak)}`
   return (
     <>
       <span>
-        {name} <small>{values.length === 0 ? 'no data' : summary}</small>
+        {name} <small>{peakText(peak, unit)}</small>
       </span>
-      <Strip class="plot">
-        <path class={tone} d={bars.join('')} />
+      <Strip class={peak ? 'plot' : 'plot flat'}>
+        {lines.map(line => (
+          <Curve
+            {...line}
+            range={range}
+            peak={peak ?? 0}
+            stepMs={stepMs}
+            isFilled={byGroup === null}
+          />
+        ))}
         {Array.from({ length: ZOOM_COLUMNS }, (_, column) => {
-          const from = range.from + (column - 1) * step
+          const from = range.from + column * step
+          const zoomed = fieldsOf({ from: from - step, to: from + 2 * step })
+          const local = peakOf(all.filter(({ at }) => at > from && at <= from + step))
+          // These links are mouse shortcuts for what the form also offers.
           return (
-            <a
-              href={linkTo('/timeline', { ...kept, ...fieldsOf({ from, to: from + 3 * step }) })}
-              tabindex={-1}
-            >
-              <rect
-                class="zoom"
-                x={(column * WIDTH) / ZOOM_COLUMNS}
-                width={WIDTH / ZOOM_COLUMNS}
-                height={HEIGHT}
-              />
+            <a href={linkTo('/timeline', { ...kept, ...zoomed })} tabindex={-1}>
+              <rect class="zoom" x={xOf(from, range)} width={WIDTH / ZOOM_COLUMNS} height={HEIGHT}>
+                <title>{peakText(local, unit)}</title>
+              </rect>
             </a>
           )
         })}
@@ -175,6 +232,7 @@ function Bars({ plot, range, points, kept }: FigureProps & { readonly plot: Plot
   )
 }
 
-function xOf(at: number, { from, to }: Interval): number {
-  return round(WIDTH * Math.min(1, Math.max(0, (at - from) / (to - from))))
+function peakText(peak: number | null, unit: Unit): string {
+  if (peak === null) return 'no data'
+  return peak === 0 ? 'none' : `peak ${unit(peak)}`
 }

@@ -46,7 +46,7 @@ test('nothing is said about membership before a configuration was seen', async (
     [1, 2].flatMap(gid => urlsOf(gid)).map(url => ({ name: url, url })),
   )
   cookie = (await rig.login(TOKEN.admin)).cookie
-  const pages = ['/', '/groups', '/groups/1', '/reconfigure', '/groups/0']
+  const pages = ['/', '/nodes', '/groups/1', '/reconfigure', '/groups/0']
   for (const path of pages) {
     const page = await textOf(path)
     assert.not.match(page, /has left|a spare|as a spare|No shards assigned|safe to stop|Good/, path)
@@ -55,7 +55,7 @@ test('nothing is said about membership before a configuration was seen', async (
     await told(),
     /^ Critical The shardmasters are down.* Note Cannot read the configuration from any shardmaster/,
   )
-  assert.match(await textOf('/groups'), /g1 not known yet .* 3\/3 – /)
+  assert.match(await textOf('/nodes'), /g1 not known yet 3\/3 856 keys/)
   rig.cluster.isMasterAway = false
   await later()
   assert.match(await told(), /Good The shardmasters and 2 groups are serving/)

@@ -101,9 +101,9 @@ test("a HEAD gets a stream's headers, and opens no stream", async () => {
 })
 
 test('streams are limited, and beyond the limit the page polls', async () => {
-  const listeners = await Promise.all(Array.from({ length: 300 }, () => listen('/groups/-/live')))
-  assert.is((await rig.get('/groups/-/live', { cookie })).status, 503)
-  assert.is((await rig.get('/groups/-/groups', { cookie })).status, 200)
+  const listeners = await Promise.all(Array.from({ length: 300 }, () => listen('/nodes/-/live')))
+  assert.is((await rig.get('/nodes/-/live', { cookie })).status, 503)
+  assert.is((await rig.get('/nodes/-/nodes', { cookie })).status, 200)
   rig.dashboard.app.endStreams()
   await until('all ended', () => listeners.every(({ isOver }) => isOver))
 })

@@ -79,7 +79,7 @@ for (const [label, gauges, flagged] of [
     rig.cluster.metrics.set(urlsOf(2)[1], gauges)
     await poll()
     const [first, second] = await rows()
-    assert.equal([first.id, first.flagged, second.id], ['node-2-1', flagged, 'node-0-0'])
+    assert.equal([first.id, first.flagged, second.id], ['node-2-1', flagged, 'node-2-0'])
     assert.match(first.text, label)
     assert.match(await html('/'), 'href="/nodes#node-2-1"')
   })
@@ -135,12 +135,14 @@ test('restarts are counted', async () => {
   assert.match((await rows())[0].text, '12 s 1 restart ')
 })
 
-test('of 903 nodes the worst 200 are shown, and the others by group', async () => {
+test('of 903 nodes those of a group in trouble are shown, and the other groups take a line each', async () => {
   const cluster = simulated(10_000, 300)
   cluster.statuses.delete(urlsOf(300)[2])
   await begin(cluster)
   const found = await rows()
-  assert.equal([found.length, found[0].id], [200, 'node-300-2'])
+  assert.equal([found.length, found[0].id], [3, 'node-300-2'])
+  assert.match(await html('/nodes'), '300 other groups')
+  assert.is(JSON.parse(await html('/nodes.json')).nodes.length, 200)
   assert.is((await rows('/nodes?gid=299')).length, 3)
   for (const gid of ['301', 'x'])
     assert.is((await rig.get(`/nodes?gid=${gid}`, { cookie })).status, 404)

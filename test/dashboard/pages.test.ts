@@ -271,7 +271,7 @@ test('untrusted input is rendered as text on every page that shows it', async ()
   await later()
   const paths = [
     '/',
-    '/groups',
+    '/nodes',
     '/groups/1',
     '/groups/0',
     '/reconfigure',
@@ -312,7 +312,7 @@ test('ten thousand shards and three hundred groups stay a page, below a megabyte
   rig = new DashboardRig(simulated(10_000, 300))
   cookie = (await rig.login(TOKEN.admin)).cookie
   await html('/')
-  for (const path of ['/', '/groups', '/reconfigure', '/groups/5', '/overview/-/map']) {
+  for (const path of ['/', '/nodes', '/reconfigure', '/groups/5', '/overview/-/map']) {
     const startedAt = Date.now()
     const page = await html(path)
     assert.ok(page.length < 1_000_000, `${path}: ${page.length} bytes`)

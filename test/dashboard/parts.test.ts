@@ -10,8 +10,8 @@ import { matchPath } from '../../dashboard/page.ts'
 import { bytes, micros, ranges, seconds } from '../../dashboard/views/format.ts'
 import { levelOf } from '../../dashboard/views/heat-map.tsx'
 import { cut, visible } from '../../dashboard/views/html.ts'
+import { Curve } from '../../dashboard/views/plot.tsx'
 import { inTreeOrder } from '../../dashboard/views/span-figure.tsx'
-import { chart } from '../../dashboard/views/svg.ts'
 import { fromHex, hexLines } from '../../dashboard/views/value-view.tsx'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { simulated, statusOf } from '../support/dashboard/simulated-nodes.ts'
@@ -216,17 +216,15 @@ test('heat goes by orders of magnitude', () => {
 test('charts have time to the right, and no line over what nobody saw', () => {
   const at = (minutes: number, value: number) => ({ at: minutes * 60_000, value })
   const samples = [at(0, 1), at(0.5, 1), at(9.5, 1), at(10, 1)]
-  const options = { label: 'l', unit: String, time: (ms: number) => `t${ms}` }
-  const html = String(chart({ ...options, series: [{ name: 'n', tone: 'g1', samples }] }))
+  const html = String(Curve({ samples, range: { from: 0, to: 600_000 }, peak: 1, tone: 'g1' }))
   const path = /<path class="line g1" d="([^"]*)"/.exec(html)?.[1] ?? ''
   const places = [...path.matchAll(/([ML])([\d.]+) /g)].map(([, how, x]) => [how, Number(x)])
   assert.equal(places, [
-    ['M', 76],
-    ['L', 99.8],
-    ['M', 528.2],
-    ['L', 552],
+    ['M', 0],
+    ['L', 50],
+    ['M', 950],
+    ['L', 1000],
   ])
-  assert.match(html, />t0<.*>t600000</)
 })
 
 test('after an hour without anybody the charts begin anew', async () => {

@@ -162,7 +162,7 @@ test('a sentence is the same whatever it measures, but not whichever node it nam
 test('without a token of its own the dashboard says what to do', async () => {
   assert.not.match(await get('/timeline'), 'logged in')
   rig.ownToken = null
-  for (const path of ['/timeline', '/charts'])
+  for (const path of ['/timeline', '/timeline?view=groups'])
     assert.match(await get(path), /records only while a user is logged in.*--peer-token-file/)
 })
 
@@ -214,8 +214,8 @@ test('with 10,000 shards and a week of events the pages stay below a megabyte', 
   await log.journal.flush(rig.nowMs)
   await restart(1)
   await poll(2)
-  for (const path of ['/timeline', '/charts', '/requests']) {
-    const page = await get(`${path}?from=7d`)
+  for (const path of ['/timeline?', '/timeline?view=groups&', '/requests?']) {
+    const page = await get(`${path}from=7d`)
     assert.ok(page.includes('7 days') && page.length < 1e6, `${path}: ${page.length} bytes`)
     assert.not.match(page, '<b>new')
   }

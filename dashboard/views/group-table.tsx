@@ -1,0 +1,91 @@
+// Groups as a table, one line each.
+
+import { type GroupView, memberText, shardsOf } from '../model/groups.ts'
+import type { MetricsReader, Point } from '../model/metrics-reader.ts'
+import { bytes, micros, short, whole } from './format.ts'
+import { visible } from './html.ts'
+import { GroupTag, Table } from './layout.tsx'
+import { stateText, toneOf } from './node-state.ts'
+
+type GroupProps = { readonly group: GroupView; readonly at: number }
+
+const HEAD = [
+  'Group',
+  'Replicas',
+  'Leader',
+  ['Requests/s', 'num'],
+  ['p99', 'num'],
+  ['Shards', 'num'],
+  ['Keys', 'num'],
+  ['Size', 'num'],
+] as const
+
+export function GroupTable(props: {
+  readonly groups: readonly GroupView[]
+  readonly metrics: MetricsReader
+  readonly at: number
+}) {
+  return (
+    <div class="group-table">
+      <Table label="Groups" head={HEAD}>
+        {props.groups.map(group => (
+          <Row group={group} at={props.at} point={props.metrics.of(group.gid).at(-1)} />
+        ))}
+      </Table>
+    </div>
+  )
+}
+
+function Row({ group, at, point }: GroupProps & { readonly point: Point | undefined }) {
+  const { requests = null, p99 = null } = point ?? {}
+  const figures = [
+    requests === null ? '–' : short(requests),
+    micros(p99 === null ? null : p99 * 1e6),
+    whole(shardsOf(group)),
+    whole(group.keys),
+    bytes(group.bytes),
+  ]
+  return (
+    <tr>
+      <th scope="row">
+        <GroupLabel group={group} />
+      </th>
+      <td>
+        <ReplicaDots group={group} at={at} />
+      </td>
+      <td>{group.leader === null ? <span class="bad">none</span> : visible(group.leader.name)}</td>
+      {figures.map(text => (
+        <td class="num">{group.gid === 0 ? '' : text}</td>
+      ))}
+    </tr>
+  )
+}
+
+/** A link to the group, with a remark if the group is not in the configuration. */
+export function GroupLabel({ group }: { readonly group: GroupView }) {
+  if (group.gid === 0)
+    return (
+      <a class="tag g0" href="/groups/0">
+        shardmasters
+      </a>
+    )
+  return (
+    <>
+      <GroupTag gid={group.gid} />
+      {group.isMember ? null : <span class="dim">{` ${memberText(group)}`}</span>}
+    </>
+  )
+}
+
+/** One dot per replica, with its state in words for screen readers. */
+export function ReplicaDots({ group, at }: GroupProps) {
+  return (
+    <span class="replicas">
+      {group.replicas.map(node => {
+        const label = visible(`${node.name}: ${stateText(node, at)}`)
+        return <span class={`dot ${toneOf(node)}`} role="img" title={label} aria-label={label} />
+      })}{' '}
+      {group.answering}/{group.replicas.length}
+    </span>
+  )
+}

@@ -1,0 +1,94 @@
+// Machines at a glance: a card for each, or in a large cluster for those that need attention.
+
+import type { HostedReplica, MachineSummary } from '../model/machine-summary.ts'
+import { whole } from './format.ts'
+import { visible } from './html.ts'
+import { colourOf } from './layout.tsx'
+import { machineHref } from './machine-table.tsx'
+
+type MachinesProps = { readonly machines: readonly MachineSummary[] }
+
+const CARDS_MAX = 10
+const REPLICAS_SHOWN = 16
+
+export function MachineCards({ machines }: MachinesProps) {
+  const isLarge = machines.length > CARDS_MAX
+  const troubled = ['bad', 'warn', 'note'].flatMap(level =>
+    machines.filter(one => one.level === level),
+  )
+  return (
+    <>
+      <ul class={isLarge ? 'machine-cards some' : 'machine-cards'}>
+        {(isLarge ? troubled.slice(0, CARDS_MAX) : machines).map(machine => (
+          <Card {...machine} />
+        ))}
+      </ul>
+      {isLarge && <MachineGrid machines={machines} />}
+    </>
+  )
+}
+
+/** One small square per machine, zone by zone. */
+export function MachineGrid({ machines }: MachinesProps) {
+  const zones = [...new Set(machines.map(({ zone }) => zone ?? ''))].sort()
+  return (
+    <div class="machine-grid">
+      {zones.map(zone => (
+        <div>
+          {zones.length > 1 && <span class="dim">{visible(zone || 'no zone')}</span>}
+          {machines
+            .filter(one => (one.zone ?? '') === zone)
+            .map(one => (
+              // The tables offer the same links, so the keyboard skips these.
+              <a
+                class={one.level}
+                href={hrefOf(one)}
+                tabindex={-1}
+                title={visible(`${one.name}: ${one.state}`)}
+              >
+                {{ ok: '', note: '·', warn: '!', bad: '✕' }[one.level]}
+              </a>
+            ))}
+        </div>
+      ))}
+    </div>
+  )
+}
+
+export function healthyText(machines: readonly MachineSummary[]): string {
+  const healthy = machines.filter(({ level }) => level === 'ok')
+  return `${whole(healthy.length)} of ${whole(machines.length)} healthy`
+}
+
+function Card(machine: MachineSummary) {
+  const { name, zone, level, state, replicas } = machine
+  return (
+    <li class={`is-${level}`}>
+      <div>
+        <a href={hrefOf(machine)}>{visible(name)}</a> <span class="dim">{visible(zone ?? '')}</span>
+      </div>
+      <p>{visible(state)}</p>
+      <div class="hosted">
+        {replicas.slice(0, REPLICAS_SHOWN).map(replica => (
+          <Replica {...replica} />
+        ))}
+        {replicas.length > REPLICAS_SHOWN && `+${replicas.length - REPLICAS_SHOWN}`}
+      </div>
+    </li>
+  )
+}
+
+function Replica({ name, gid, state }: HostedReplica) {
+  return (
+    <span
+      class={state === 'down' ? 'tag down' : `tag g${colourOf(gid)}`}
+      title={visible(`${name}: ${state}`)}
+    >
+      {`${gid === 0 ? 'sm' : `g${gid}`}${state === 'leader' ? '★' : ''}`}
+    </span>
+  )
+}
+
+function hrefOf({ name, zone }: MachineSummary): string {
+  return zone === null ? `/nodes?machine=${encodeURIComponent(name)}` : machineHref(name)
+}

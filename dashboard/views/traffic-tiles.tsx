@@ -1,0 +1,95 @@
+// The overview's answer to "are clients well?": requests, errors and latency, each with its trend.
+
+import type { TrafficPoint } from '../model/traffic.ts'
+import { micros, short } from './format.ts'
+import { Curve, peakOf, Strip } from './plot.tsx'
+import { GAP_MS } from './svg.ts'
+
+/** The longest trend. A dashboard that has recorded less shows what it has. */
+export const TREND_MS = 900_000
+
+type TrafficProps = { readonly traffic: readonly TrafficPoint[]; readonly at: number }
+
+const rate = (value: number): string => `${short(value)}/s`
+const latency = (value: number): string => micros(value * 1e6)
+
+export function TrafficTiles({ traffic, at }: TrafficProps) {
+  const now = traffic.findLast(point => at - point.at <= GAP_MS)
+  const common = { traffic, at, now }
+  const idle = now?.requests === 0 ? 'no requests' : 'unknown'
+  return (
+    <div class="vitals">
+      <Tile
+        {...common}
+        title="Requests"
+        figure="requests"
+        unit={rate}
+        href="/timeline?from=15m"
+        detail={typeof now?.requests === 'number' ? '' : 'unknown'}
+      />
+      <Tile
+        {...common}
+        title="Errors"
+        figure="errors"
+        unit={rate}
+        href={now?.refused ? '/clients' : '/timeline?from=15m'}
+        detail={errorDetail(now)}
+        isBad={Boolean(now?.errors || now?.probeFailed)}
+      />
+      <Tile
+        {...common}
+        title="Latency, p99"
+        figure="p99"
+        unit={latency}
+        href="/timeline?from=15m&view=groups"
+        detail={now?.p50 ? `median ${latency(now.p50)}` : idle}
+      />
+    </div>
+  )
+}
+
+function errorDetail(now: TrafficPoint | undefined): string {
+  const causes = [
+    now?.failed && `${rate(now.failed)} failed`,
+    now?.refused && `${rate(now.refused)} refused`,
+    // A dead group counts no errors, so only the probes show that its clients fail.
+    now?.probeFailed && `${Math.ceil(100 * now.probeFailed)} % of probes fail`,
+  ]
+  return (
+    causes.filter(Boolean).join(', ') || (now?.errors === 0 ? 'none failed or refused' : 'unknown')
+  )
+}
+
+type TileProps = TrafficProps & {
+  readonly now: TrafficPoint | undefined
+  readonly title: string
+  readonly figure: 'requests' | 'errors' | 'p99'
+  readonly unit: (value: number) => string
+  readonly detail: string
+  readonly href: string
+  readonly isBad?: boolean
+}
+
+function Tile({ traffic, at, now, title, figure, unit, detail, href, isBad }: TileProps) {
+  const samples = traffic.map(point => ({ at: point.at, value: point[figure] }))
+  const peak = peakOf(samples)
+  const value = now?.[figure] ?? null
+  const to = now?.at ?? at
+  const from = Math.min(to - 60_000, traffic[0]?.at ?? to)
+  const tone = figure === 'errors' ? (peak ? 'bad' : 'dim') : 'accent'
+  return (
+    <a class="panel vital" id={`vital-${figure}`} href={href}>
+      <h2>{title}</h2>
+      <p class={isBad ? 'reading bad' : 'reading'}>
+        <b>{value === null ? '–' : unit(value)}</b> <span>{detail}</span>
+      </p>
+      <Strip class="plot">
+        <Curve samples={samples} range={{ from, to }} peak={peak ?? 0} tone={tone} isFilled />
+      </Strip>
+      <p class="axis">
+        <span>{`last ${Math.round((to - from) / 60_000)} min`}</span>{' '}
+        <span>{peak ? `peak ${unit(peak)}` : ''}</span>
+      </p>
+    </a>
+  )
+}
