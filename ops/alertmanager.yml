@@ -32,15 +32,23 @@ inhibit_rules:
     equal: [cluster, role, group, replica]
   # A process that keeps crashing is down, and never gets ready.
   - source_matchers: ['alertname =~ "ShardglassProcessCrashing"']
-    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassArchiveDown"']
+    target_matchers: ['alertname =~ "ShardglassRestarting|ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassArchiveDown"']
     equal: [cluster, role, group, replica]
   # Its agent counts the same restarts.
-  - source_matchers: ['alertname =~ "ShardglassRestarting|ShardglassReplicaCorrupt|ShardglassDiskFull"']
+  - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt|ShardglassDiskFull"']
     target_matchers: ['alertname =~ "ShardglassProcessCrashing"']
     equal: [cluster, role, group, replica]
-  # The processes of a silent machine are down, and their replacements begin as learners.
+  # The processes of an unreachable machine are down.
   - source_matchers: ['alertname =~ "ShardglassMachineSilent"']
-    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassReplicaSilent|ShardglassReplicaHasNoVote|ShardglassOneFailureFromLoss|ShardglassNoArchive|ShardglassArchiveDown"']
+    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassArchiveDown"']
+    equal: [cluster, machine]
+  # Its groups are a voter short, and replacements begin as learners.
+  - source_matchers: ['alertname =~ "ShardglassMachineSilent"']
+    target_matchers: ['alertname =~ "ShardglassReplicaSilent|ShardglassReplicaLagging|ShardglassReplicaHasNoVote|ShardglassOneFailureFromLoss|ShardglassNoArchive"']
+    equal: [cluster]
+  # Nobody can open a connection to a process whose certificate has expired.
+  - source_matchers: ['alertname =~ "ShardglassCertificateExpired"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurnsFast|ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassProbeFailing|ShardglassMasterUnreachable|ShardglassSpansLost|ShardglassArchiveSilent"']
     equal: [cluster]
   # A machine that has started without its data is silent under its old id.
   - source_matchers: ['alertname =~ "ShardglassMachineWaiting"']
@@ -74,9 +82,13 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassProcessorStarved|ShardglassEventLoopSaturated"']
     target_matchers: ['alertname =~ "ShardglassSlowRequests|ShardglassPeerSlow|ShardglassFsyncSlow|ShardglassApplyBehind|ShardglassLeaderFlapping|ShardglassDuellingProposers"']
     equal: [cluster]
-  # A slow disk makes its replica slow to accept, and requests wait for a quorum of disks.
+  # A slow disk makes its replica slow to accept.
   - source_matchers: ['alertname =~ "ShardglassFsyncSlow"']
-    target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassSlowRequests"']
+    target_matchers: ['alertname =~ "ShardglassPeerSlow"']
+    equal: [cluster, role, group]
+  # Requests wait for a quorum of disks.
+  - source_matchers: ['alertname =~ "ShardglassFsyncSlow"']
+    target_matchers: ['alertname =~ "ShardglassSlowRequests"']
     equal: [cluster]
   # Spans cannot be stored while the archive is down or full.
   - source_matchers: ['alertname =~ "ShardglassArchiveDown|ShardglassArchiveFull"']

@@ -23,6 +23,12 @@ groups:
       - record: replica:shardglass_event_loop_lag_seconds:p90_rate5m
         expr: |
           histogram_quantile(0.9, sum by (cluster, role, group, replica, le) (rate(shardglass_event_loop_lag_seconds_bucket[5m])))
+      # Age of a new cluster that no group has joined yet, for at most 10 minutes.
+      - record: cluster:shardglass_starting:max
+        expr: |
+          max by (cluster) (time() - (process_start_time_seconds{role="shardmaster"} unless on (cluster, role, group, replica, instance) up == 0)) < 600
+          and max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) <= 0
+          unless on (cluster) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0) > 0 or (shardglass_data_missing unless on (cluster, role, group, replica, instance) up == 0) > 0)
       # Groups in the newest configuration known to a reachable shardmaster, with their shard counts.
       - record: group:shardglass_configured:max
         expr: |

@@ -5,6 +5,7 @@ import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
+import { trackCrashes } from '../server/process/crash-streak.ts'
 import {
   describe,
   type Lifecycle,
@@ -99,6 +100,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   }).catch(cause => {
     throw new Refusal(`cannot listen on ${listen.host}:${listen.port}`, { cause })
   })
+  trackCrashes(data, lifecycle.log)
   lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })
   return {
     stop: async () => {

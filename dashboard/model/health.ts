@@ -39,6 +39,8 @@ const INTERVAL_MS = { urgent: 2_000, attentive: 5_000, quiet: 10_000 }
 const STALE_MS = 45_000
 /** How long a page waits for a running scrape. */
 const PAGE_WAIT_MS = 300
+/** How long a new dashboard waits for the first shardmaster before it reports an outage. */
+const FIRST_CONTACT_MS = 120_000
 
 export class ClusterHealth {
   /** Returns the text of the dashboard's own `/metrics`, which is checked along with the nodes'. */
@@ -46,11 +48,17 @@ export class ClusterHealth {
   private readonly options: ClusterHealthOptions
   private monitor = new HealthMonitor()
   private latest: Verdict | null = null
+  private awaitsClusterUntil = Number.NEGATIVE_INFINITY
   private scraping: Promise<void> | null = null
   private last = { at: Number.NEGATIVE_INFINITY, outline: '' }
 
   constructor(options: ClusterHealthOptions) {
     this.options = options
+  }
+
+  /** Says that this dashboard has no history, so it may have started before a new cluster. */
+  awaitCluster(): void {
+    this.awaitsClusterUntil = this.options.nowMs() + FIRST_CONTACT_MS
   }
 
   verdict(): Verdict {
@@ -116,9 +124,26 @@ export class ClusterHealth {
     )
     const text = await this.ownMetrics?.()
     if (text !== undefined) scraped.push({ ...serviceTarget('dashboard', '/'), type: 'up', text })
-    this.latest = this.monitor.observe(nowMs(), scraped)
+    if (hasFoundCluster(view, scraped)) this.awaitsClusterUntil = Number.NEGATIVE_INFINITY
+    const now = nowMs()
+    this.latest =
+      now < this.awaitsClusterUntil ? awaitingVerdict(now) : this.monitor.observe(now, scraped)
     onScraped(view, scraped)
   }
+}
+
+function hasFoundCluster({ config, nodes }: ClusterView, scraped: readonly Scraped[]): boolean {
+  return (
+    config !== null ||
+    nodes.some(({ status }) => (status?.machine.config ?? 0) > 0) ||
+    scraped.some(({ role, type }) => role === 'shardmaster' && (type === 'up' || type === 'denied'))
+  )
+}
+
+function awaitingVerdict(since: number): Verdict {
+  const text = 'The dashboard is starting: no shardmaster has responded yet.'
+  const action = 'Start them, or check their addresses.'
+  return verdictOf(since, [unknown({ condition: 'Checking', text, action, since })])
 }
 
 /** A fingerprint of the view; a change triggers an early scrape. */

@@ -16,8 +16,8 @@ import { clusterOf, isResponding, type NodeView } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { plural } from '../views/format.ts'
 import { type EventKind, type EventLog, endOf, type TimelineEvent } from './event-log.ts'
+import { electionText, GROUP_STATE, groupStateOf, votersText } from './group-changes.ts'
 import { RETENTION_MS } from './journal.ts'
-import { theGroup } from './states.ts'
 
 /** The state at the last poll, against which the next poll is compared. */
 const BASELINE = z.object({
@@ -27,10 +27,7 @@ const BASELINE = z.object({
     z.object({ startedAt: z.number(), incarnation: z.string(), version: z.string() }),
   ),
   /** Each group's leader and voters, by gid. */
-  groups: z.record(
-    z.string(),
-    z.object({ ballot: z.string(), leader: z.string(), voters: z.string() }),
-  ),
+  groups: z.record(z.string(), GROUP_STATE),
 })
 
 /**
@@ -139,7 +136,9 @@ export class Changes {
 
   private noteStart({ url, name, status, seenAt }: NodeView): void {
     if (status === null || seenAt === null) return
-    const { gid, incarnation, version, uptimeSeconds } = status
+    const { gid, incarnation, version, uptimeSeconds, formation } = status
+    // A node that copies a store starts its replica afterwards, which resets the uptime.
+    if (status.role === 'stranger' && formation === null) return
     const startedAt = Math.round(seenAt - 1000 * uptimeSeconds)
     const known = this.baseline.nodes[url]
     const lastUptime = this.uptimes.get(url) ?? 0
@@ -150,7 +149,12 @@ export class Changes {
     this.baseline.nodes[url] = { startedAt, incarnation, version }
     // A start time before the node was last seen running indicates clock drift, not a restart.
     if (known === undefined || (!isYounger && shiftMs < 1000 * lastUptime)) return
-    const data = incarnation === known.incarnation ? '' : ' without its data'
+    // A forced recovery also gives a new incarnation, and keeps the data.
+    const hasNewLog = formation && formation !== this.baseline.groups[gid]?.formation
+    const loss = hasNewLog
+      ? ' with a new log, after a recovery or on an empty disk'
+      : ' without its data'
+    const data = incarnation === known.incarnation ? '' : loss
     const release = version === known.version ? '' : `, from version ${known.version} to ${version}`
     this.log.put({
       id: `restart/${url}@${startedAt}`,
@@ -164,30 +168,21 @@ export class Changes {
     })
   }
 
-  private noteGroup({ gid, leader }: GroupView, at: number, isAfterGap: boolean): void {
-    if (!leader?.status) return
-    const { ballot, members } = leader.status
-    const voters = members
-      .map(({ replica }) => replica)
-      .sort()
-      .join(', ')
+  private noteGroup(group: GroupView, at: number, isAfterGap: boolean): void {
+    const { gid } = group
     const known = this.baseline.groups[gid]
-    this.baseline.groups[gid] = { ballot, leader: leader.name, voters }
+    const state = groupStateOf(group, known)
+    if (state === null) return
+    this.baseline.groups[gid] = state
     if (known === undefined) return
-    const put = (kind: EventKind, change: string): void => {
+    const put = (kind: EventKind, change: string | null): void => {
+      if (change === null) return
       const text = `${change}${isAfterGap ? ', while nothing was recorded' : ''}.`
       const href = `/groups/${gid}`
       this.log.put({ id: `${kind}/${gid}@${at}`, at, kind, level: 'note', text, href, gids: [gid] })
     }
-    if (ballot !== known.ballot) {
-      const former = known.leader === leader.name ? ' again' : `, replacing ${known.leader}`
-      put('election', `${leader.name} became leader of ${theGroup(gid)}${former}`)
-    }
-    if (voters !== known.voters)
-      put(
-        'membership',
-        `The voters of ${theGroup(gid)} changed from replicas ${known.voters} to ${voters}`,
-      )
+    put('election', electionText(gid, known, state))
+    put('membership', votersText(gid, known, state))
   }
 
   private noteConfig(config: ConfigView, before: ConfigView | undefined): void {

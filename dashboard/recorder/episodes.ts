@@ -52,9 +52,12 @@ export class Episodes {
     const { key, at = now } = state
     const known = this.latest.get(key)
     const symptoms = distinct([...(known?.symptoms ?? []), ...(state.symptoms ?? [])])
-    if (known?.endedAt === null && symptoms.length === (known.symptoms?.length ?? 0)) return
+    const isWorse = state.level === 'bad' && known?.level !== 'bad'
+    const isUnchanged = !isWorse && symptoms.length === (known?.symptoms?.length ?? 0)
+    if (known?.endedAt === null && isUnchanged) return
     const event = known ?? { ...state, id: `${key}@${now}`, at }
-    this.save(key, { ...event, endedAt: null, isCutOff: undefined, symptoms })
+    const { level, text } = isWorse ? state : event
+    this.save(key, { ...event, level, text, endedAt: null, isCutOff: undefined, symptoms })
   }
 
   private save(key: string, event: TimelineEvent): void {
@@ -72,5 +75,8 @@ function distinct(texts: readonly string[]): string[] {
 
 /** Masks the numbers in a sentence, so that it compares equal when only measurements change. */
 export function withoutNumbers(text: string): string {
-  return text.replace(/(?:(?<![\w:.])\d[\d.,]* ?(?:(?:[µm]?s|min|[mhdk]|[KMGT]i?B|B)\b ?)?)+/g, '#')
+  return text.replace(
+    /(?:(?<![\w:.-]|[Gg]roup |[Mm]achine )\d[\d.,]* ?(?:(?:[µm]?s|min|[mhdk]|[KMGT]i?B|B)\b ?)?)+/g,
+    '#',
+  )
 }

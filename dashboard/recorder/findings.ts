@@ -20,11 +20,15 @@ export function stateOf(finding: Finding): State {
   return {
     key: `${key} ${level} ${withoutNumbers(text)}`,
     kind: 'finding',
-    level: level === 'bad' ? 'bad' : 'warn',
+    level: level === 'bad' ? 'bad' : isExpected(finding) ? 'note' : 'warn',
     gids: gid === null ? [] : [gid],
     symptoms: symptoms.map(symptom => symptom.text),
     ...{ text, href, condition, action },
   }
+}
+
+function isExpected({ condition, level }: Finding): boolean {
+  return condition === 'ShardglassStarting' && level === 'unknown'
 }
 
 /** Writes a log line when a finding begins, changes or is resolved. */
@@ -50,7 +54,10 @@ export class FindingLines {
       const { key, text, action, condition } = cause
       if (withoutNumbers(this.logged.get(key)?.text ?? '') === withoutNumbers(text)) continue
       this.logged.set(key, cause)
-      this.log('warn', `finding: ${text} ${action}`, { event: 'findingBegan', condition })
+      this.log(isExpected(cause) ? 'info' : 'warn', `finding: ${text} ${action}`, {
+        event: 'findingBegan',
+        condition,
+      })
     }
   }
 }

@@ -5,6 +5,7 @@ import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
+import { TlsError } from '../../server/client/tls-error.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
 import { isResponding } from '../model/node-status.ts'
@@ -123,7 +124,10 @@ export class Prober {
       const response = await this.connections.exchange(url, request, {
         timeoutMs: DEADLINE_MS + RESPONSE_MS,
       })
-      if (response.type === 'failed') continue
+      if (response.type === 'failed') {
+        if (response.cause instanceof TlsError) error = response.cause.message
+        continue
+      }
       const problem = response.status === 200 ? null : readProblem(response.status, response.body)
       if (problem === null || problem.code === 'no-such-key') return { ms: elapsed(), error: null }
       isRejected ||= TOKEN_REJECTED.has(response.status)
@@ -146,9 +150,10 @@ export class Prober {
   }
 }
 
-function shardmasterResult({ configError, nodes }: ClusterView): Result {
+function shardmasterResult({ config, configError, nodes }: ClusterView): Result {
   if (configError === null) return { ms: null, error: null }
-  return nodes.some(rejectsToken)
+  // Until a group is known to have joined, the cluster may be starting. The findings tell.
+  return !config?.num || nodes.some(rejectsToken)
     ? null
     : { ms: null, error: 'no shardmaster returned the configuration' }
 }

@@ -126,7 +126,7 @@ export class Recorder {
     const states = [
       ...this.causes.map(stateOf),
       ...outages(prober.results),
-      ...unresponsiveNodes(reader.view.nodes),
+      ...unresponsiveNodes(groupsOf(reader.view).flatMap(({ replicas }) => replicas)),
       ...moves(reader.handoffs.list()),
       ...recorderTrouble(this.problem),
     ]

@@ -1,11 +1,11 @@
 // Connects the recorder and the prober to the polls of the cluster.
 
-import { Connections } from '../../server/client/connections.ts'
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import { groupsOf } from '../model/groups.ts'
 import { ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
+import { RenewedConnections } from './renewed-connections.ts'
 
 export type Recording = {
   readonly recorder: Recorder
@@ -21,7 +21,7 @@ type RecordingOptions = Omit<RecorderOptions, 'prober'> & {
 
 export function createRecording(options: RecordingOptions): Recording {
   const { reader, token, nowMs, onFault } = options
-  const connections = new Connections({ perNode: 1 })
+  const connections = new RenewedConnections(nowMs)
   const prober = new Prober(connections, nowMs)
   const recorder = new Recorder({ ...options, prober })
   const onPoll = (): void => {
@@ -35,6 +35,7 @@ export function createRecording(options: RecordingOptions): Recording {
   const onVerdict = (): void => recorder.onVerdict()
   const metrics = ownMetrics(prober, recorder, nowMs)
   reader.health.ownMetrics = () => metrics.scrape('text')
+  if (recorder.events(0).length === 0 && recorder.oldestAt === null) reader.health.awaitCluster()
   reader.changes.on('poll', onPoll).on('verdict', onVerdict)
   return {
     recorder,

@@ -8,6 +8,12 @@ import type { State } from './episodes.ts'
 import type { Probe } from './prober.ts'
 import { rejectsToken } from './reader-token.ts'
 
+const ROLES: Readonly<Record<string, string>> = {
+  leader: 'leader',
+  follower: 'follower',
+  stranger: 'learner',
+}
+
 export function theGroup(gid: number): string {
   return gid === 0 ? 'the shardmasters' : `group ${gid}`
 }
@@ -22,18 +28,20 @@ export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] 
     if (status === null || error === null || rejectsToken(node) || status.machine.isSafeToStop)
       return []
     const { gid, role } = status
-    const text = `${name} (${role} of ${theGroup(gid)}) did not respond: ${error}.`
+    const text = `${name} (${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
     const href = `/groups/${gid}`
     return [{ key: `node/${url}`, kind: 'node', level: 'warn', text, href, gids: [gid], node: url }]
   })
 }
 
+/** One failed probe may have met an election, so only a second in a row is an outage. */
 export function outages(probes: ReadonlyMap<number, Probe>): readonly State[] {
-  return [...probes].flatMap(([gid, { error, failingSince: at }]): State[] => {
+  return [...probes].flatMap(([gid, { error, at: lastAt, failingSince: at }]): State[] => {
     if (at === null) return []
-    const text = `Reads through ${theGroup(gid)} failed: ${error}.`
+    const [level, reads] = lastAt > at ? (['bad', 'Reads'] as const) : (['warn', 'A read'] as const)
+    const text = `${reads} through ${theGroup(gid)} failed: ${error}.`
     const href = `/groups/${gid}`
-    return [{ key: `outage/${gid}`, at, kind: 'outage', level: 'bad', text, href, gids: [gid] }]
+    return [{ key: `outage/${gid}`, at, kind: 'outage', level, text, href, gids: [gid] }]
   })
 }
 

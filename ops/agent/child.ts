@@ -2,6 +2,7 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { crashCount, NO_CRASHES, withCrash } from '../../server/process/crash-streak.ts'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 
@@ -33,7 +34,7 @@ export function restartDelayMs(code: number | null, quickExits: number): number 
 }
 
 export class Child {
-  uncleanExits = 0
+  private crashes = NO_CRASHES
   private readonly options: ChildOptions
   private process: ChildProcess | null = null
   private ended: Promise<void> = Promise.resolve()
@@ -46,6 +47,11 @@ export class Child {
   constructor(options: ChildOptions) {
     this.options = options
     this.start()
+  }
+
+  /** Falls to 0 after 15 minutes without one. */
+  get uncleanExits(): number {
+    return crashCount(this.crashes, Date.now())
   }
 
   get isRunning(): boolean {
@@ -109,7 +115,9 @@ export class Child {
 
   private restartLater(code: number | null, signal: string | null, lastLine: string): void {
     const { name, log, onExit } = this.options
-    if (code !== EXIT.stopped) this.uncleanExits += 1
+    // SIGTERM itself ends a process that has not installed its handler yet.
+    if (code !== EXIT.stopped && signal !== 'SIGTERM')
+      this.crashes = withCrash(this.crashes, Date.now())
     const restartMs = restartDelayMs(code, this.quickExits++)
     const fields = { process: name, restartMs }
     if (code === EXIT.refused) log('error', 'a process refuses to start', { ...fields, lastLine })

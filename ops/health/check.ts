@@ -1,9 +1,13 @@
 // Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { decodeOrNull } from '../../server/client/config-decode.ts'
+import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
+import { type NamedMachine, Names } from '../views/names.ts'
 import { HealthMonitor } from './monitor.ts'
-import { roleOf, scrape, serviceTarget, type Target } from './scrape.ts'
+import { hasExpired, roleOf, scrape, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type HealthCheckOptions = {
@@ -17,6 +21,7 @@ export type HealthCheckOptions = {
 }
 
 const SETTLE_INTERVAL_MS = 2_000
+const REGISTRY_MS = 3_000
 const NODES_QUERIED_MAX = 12
 
 /**
@@ -49,7 +54,13 @@ async function verdictOn(
       unknown({ condition: 'NoGroups', text: 'No node listed the cluster.', action, since }),
     ])
   }
-  const targets = replicas.concat(archive === null ? [] : serviceTarget('archive', archive))
+  const listed = replicas.concat(archive === null ? [] : serviceTarget('archive', archive))
+  const names = new Names(listed, await registeredMachines(replicas, token))
+  const targets = listed.map(one => ({
+    ...one,
+    name: names.node(one.url),
+    machine: names.machine(one.url),
+  }))
   const monitor = new HealthMonitor()
   for (;;) {
     const scraped = await Promise.all(
@@ -59,6 +70,24 @@ async function verdictOn(
     if (monitor.isSettled) return verdict
     await sleep(SETTLE_INTERVAL_MS)
   }
+}
+
+/** Reads the registry from the shardmaster that responds first, which needs no quorum. */
+async function registeredMachines(
+  replicas: readonly Target[],
+  token: string,
+): Promise<readonly NamedMachine[]> {
+  const call = { path: '/v1/machines?history=0&stale=true', token, timeoutMs: REGISTRY_MS }
+  return new Promise(resolve => {
+    const reads = replicas
+      .filter(({ gid }) => gid === 0)
+      .map(async ({ url }) => {
+        const response = await callNode(url, call)
+        const fleet = response.type === 'answer' && decodeOrNull(fleetView, jsonOf(response.body))
+        if (fleet && fleet.machines.length > 0) resolve(fleet.machines)
+      })
+    void Promise.allSettled(reads).then(() => resolve([]))
+  })
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */
@@ -76,6 +105,12 @@ async function discover({ shardmasters, nodes, archive, token }: HealthCheckOpti
   // Shardmasters that lost their data respond, but know no group.
   if (!listed?.some(({ labels }) => labels.role === 'shardkv')) {
     listed = (await discoverFrom(nodes.map(({ url }) => url))) ?? listed
+  }
+  if (listed === null && shardmasters.length === 0) {
+    // The nodes' groups are unknown, but a handshake can still tell why none lists the cluster.
+    const given = nodes.slice(0, NODES_QUERIED_MAX).map(({ url }, id) => targetOf(url, 0, id))
+    const results = await Promise.all(given.map(one => scrape(one, { token })))
+    return { replicas: results.some(hasExpired) ? given : [], archive }
   }
   if (listed === null)
     return { replicas: shardmasters.map((url, id) => targetOf(url, 0, id)), archive }

@@ -13,9 +13,9 @@ import { type Series, signatureOf } from './promql/series.ts'
 
 const PROBATION_MS = 10_000
 const RECENT_MS = 60_000
-const ON_PROBATION = ALERTS.filter(({ skipsProbation }) => !skipsProbation)
+const FINDINGS = ALERTS.filter(({ isAlertOnly }) => !isAlertOnly)
 /** Alerts whose range window keeps them matching for a while after the problem has ended. */
-const LINGERING = ALERTS.filter(({ lingers }) => lingers)
+const LINGERING = FINDINGS.filter(({ lingers }) => lingers)
 
 type Match = { readonly key: string; readonly alert: Alert; readonly series: Series }
 
@@ -38,7 +38,7 @@ export class Conditions {
   readonly engine = new Engine(RECORDED)
   private readonly rules = rulesOf(this.engine)
   /** The same rules over the last two scrapes only; null once every probation is over. */
-  private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0), ON_PROBATION)
+  private momentary: Rules | null = rulesOf(new Engine(RECORDED, 0))
   /** The LINGERING rules evaluated over the last minute only; null while none of them matches. */
   private recent: { readonly rules: Rules; readonly since: number } | null = null
   private holding = new Map<string, Condition>()
@@ -90,7 +90,7 @@ export class Conditions {
   }
 }
 
-function rulesOf(engine: Engine, alerts = ALERTS): Rules {
+function rulesOf(engine: Engine, alerts = FINDINGS): Rules {
   return alerts.map(alert => [alert, engine.compile(alert.expr)])
 }
 

@@ -2,10 +2,10 @@
 // causes, each with its symptoms.
 
 import { anchorOf } from '../observe/alert.ts'
-import { CAUSES, ERRORS } from '../observe/inhibitions.ts'
+import { CAUSES, ERRORS, type Inhibition } from '../observe/inhibitions.ts'
 import type { Condition } from './conditions.ts'
 import { Evidence, type Observation } from './evidence.ts'
-import { groupBy, signatureOf } from './promql/series.ts'
+import { groupBy } from './promql/series.ts'
 import { byRank, rankOf, worstImpact } from './ranking.ts'
 import { type Finding, type Impact, type Level, worstOf } from './verdict.ts'
 
@@ -18,10 +18,12 @@ export type Diagnosis = {
 const ENDED = 'This was not seen in the last minute; its alert clears later.'
 /** Above this count, the symptoms of one alert are summarized in one line. */
 const SYMPTOMS_LISTED = 3
+/** Above this count, the causes of one alert are one finding, as when a zone is lost. */
+const CAUSES_LISTED = 5
 
 export function diagnose(conditions: readonly Condition[], observation: Observation): Diagnosis {
   const ranked = conditions.toSorted((one, other) => byRank(rankOf(one.alert), rankOf(other.alert)))
-  const causes = causesOf(ranked)
+  const causes = causesOf(ranked, observation)
   const rootOf = (one: Condition): Condition => {
     const cause = causes.get(one)
     return cause === undefined ? one : rootOf(cause)
@@ -29,6 +31,12 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
   const roots = ranked.filter(one => !causes.has(one) && one.state !== 'pending')
   const symptoms = ranked.filter(one => causes.has(one))
   const confirmed = roots.filter(({ state }) => state === 'confirmed')
+  const numerous = groupBy(confirmed, nameOf).filter(({ length }) => length > CAUSES_LISTED)
+  const keyOf = (one: Condition): string =>
+    mergeKeyOf(
+      one,
+      numerous.some(([{ alert }]) => alert === one.alert),
+    )
   const findings = groupBy(confirmed, keyOf).map(group => {
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
@@ -54,28 +62,41 @@ function impactOf({ alert, hasEnded }: Condition): Impact {
 }
 
 /** Symptom → its most urgent confirmed cause. */
-function causesOf(ranked: readonly Condition[]): ReadonlyMap<Condition, Condition> {
+function causesOf(
+  ranked: readonly Condition[],
+  observation: Observation,
+): ReadonlyMap<Condition, Condition> {
   const found = new Map<Condition, Condition>()
+  const byName = new Map(groupBy(ranked, nameOf).map(group => [nameOf(group[0]), group]))
+  const evidence = new Map(ranked.map(one => [one, new Evidence(one.series, observation)]))
+  const explains = ({ equal, matches }: Inhibition, cause: Condition, effect: Condition) => {
+    if (cause.hasEnded && !effect.hasEnded) return false
+    const [ofCause, ofEffect] = [evidence.get(cause), evidence.get(effect)]
+    if (matches && ofCause && ofEffect) return matches(ofCause, ofEffect)
+    return equal.every(label => cause.series.labels[label] === effect.series.labels[label])
+  }
   for (const cause of ranked.filter(({ state }) => state === 'confirmed')) {
-    for (const { causes, effects, equal } of CAUSES) {
-      if (!causes.includes(cause.alert.name)) continue
-      const scope = signatureOf(cause.series.labels, equal)
-      for (const one of ranked) {
-        if (found.has(one) || !effects.includes(one.alert.name)) continue
-        if (cause.hasEnded && !one.hasEnded) continue
-        if (signatureOf(one.series.labels, equal) === scope) found.set(one, cause)
+    for (const rule of CAUSES.filter(({ causes }) => causes.includes(cause.alert.name))) {
+      for (const effect of rule.effects.flatMap(name => byName.get(name) ?? [])) {
+        if (!found.has(effect) && explains(rule, cause, effect)) found.set(effect, cause)
       }
     }
   }
   return found
 }
 
+function nameOf({ alert }: Condition): string {
+  return alert.name
+}
+
 /**
  * Returns the key by which conditions merge into one finding. Some alerts merge across processes,
  * as when a busy machine slows all of its processes.
  */
-function keyOf({ alert, key, hasEnded }: Condition): string {
+function mergeKeyOf({ alert, key, hasEnded }: Condition, isNumerous: boolean): string {
   if (hasEnded) return `${alert.name} ended`
+  // A group that may need a recovery keeps its own command and link.
+  if (isNumerous && !alert.mayNeedRecovery) return alert.name
   return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key
 }
 
@@ -108,7 +129,9 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
   const isSame = all.every(({ text }) => text === first.text)
   return {
     ...first,
-    text: isSame ? first.text : `${first.text.slice(0, -1)} (and ${all.length - 1} more like it).`,
+    text: isSame
+      ? first.text
+      : first.text.replace(/;|\.(?= |$)/, ` (and ${all.length - 1} more like it)$&`),
     impact: worstImpact(all.map(({ impact }) => impact)),
     gid: all.every(({ gid }) => gid === first.gid) ? first.gid : null,
     nodes: [...new Set(all.flatMap(({ nodes }) => nodes))],

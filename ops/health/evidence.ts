@@ -5,6 +5,8 @@ import { durationText } from '../views/format.ts'
 import type { Labels, Series, Vector } from './promql/series.ts'
 import { roleOf, type Scraped } from './scrape.ts'
 
+const SERVED = 'max by (group) (shardglass_shards{phase="serving"})'
+
 /** Queries that supply details for the text of findings. No condition depends on them. */
 export const DETAIL_QUERIES = {
   ...LINK_QUERIES,
@@ -15,9 +17,14 @@ export const DETAIL_QUERIES = {
   followers: 'shardglass_paxos_peer_silence_seconds',
   failuresTolerated: 'group:shardglass_failures_survived:min',
   assignedShards: 'group:shardglass_configured:max',
-  unservedShards: `sum(group:shardglass_configured:max) - sum(max by (group) (shardglass_shards{phase="serving"}))`,
+  readyGroups: 'max by (group) (shardglass_paxos_is_ready) == 1',
+  /** Groups that serve more or fewer shards than they are assigned. */
+  unsettledGroups: `${SERVED} != on (group) group:shardglass_configured:max or (${SERVED} > 0 unless on (group) group:shardglass_configured:max)`,
+  expiredCertificates: 'shardglass_tls_expiry_timestamp_seconds <= time()',
+  unservedShards: `sum(group:shardglass_configured:max) - sum(${SERVED})`,
   movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
+  starting: 'cluster:shardglass_starting:max',
   machines: 'shardglass_machines > 0',
   runningRepairs: 'shardglass_controller_work{purpose="repair", state="running"} > 0',
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',

@@ -1,16 +1,16 @@
 // Builds the text of findings that need more data than their alert's own series.
 
-import { periodText } from '../../server/base/duration.ts'
-import { durationText, plural } from '../views/format.ts'
-import { type Detail, Evidence, type Observation } from './evidence.ts'
+import { plural } from '../views/format.ts'
+import type { Evidence } from './evidence.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
 /** Overrides the fields rendered from the alert's templates. */
 export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes' | 'impact'>>
 
-/** A leader change longer ago than this is unrelated to the present failure. */
-const FAILOVER_SECONDS_MAX = 600
+/** A former leader that responded for longer after the change did not fail as the leader. */
+const FAILOVER_SECONDS_MAX = 3
+const NAMES_LISTED = 5
 const GROUPS_LISTED = 5
 
 export function replicaDown(evidence: Evidence): Explanation {
@@ -32,7 +32,7 @@ export function replicaDown(evidence: Evidence): Explanation {
 }
 
 /** The configuration lists more replicas than vote, and the leader does not count this one. */
-function hasNoVote(evidence: Evidence): boolean {
+export function hasNoVote(evidence: Evidence): boolean {
   const peer = String(evidence.target?.replica)
   const isLed = evidence.ofGroup('leaders').length > 0
   return isLed && hasNonVoters(evidence) && evidence.ofGroup('followers', { peer }).length === 0
@@ -47,8 +47,9 @@ function failoverText(evidence: Evidence): string {
   const replica = evidence.ofGroup('leaders')[0]?.labels.replica ?? ''
   const peer = String(evidence.target?.replica)
   const [age] = evidence.ofGroup('formerLeaders', { replica, peer })
-  if (age === undefined || age.value > FAILOVER_SECONDS_MAX) return ''
-  return ` It was the leader; ${evidence.nameOf(replica)} took over ${durationText(age.value * 1e6)} ago.`
+  const [silence] = evidence.ofGroup('followers', { replica, peer })
+  if (!age || !silence || age.value - silence.value > FAILOVER_SECONDS_MAX) return ''
+  return ` It was the leader; ${evidence.nameOf(replica)} took over.`
 }
 
 export function quorumLost(evidence: Evidence): Explanation {
@@ -69,7 +70,9 @@ export function quorumLost(evidence: Evidence): Explanation {
   const count = `${up} of ${replicas.length} replicas are up${voters < up ? `, ${voters} with a vote` : ''}`
   const [is, has] = gid === 0 ? ['are', 'have'] : ['is', 'has']
   const state = isDead ? `${is} down: no replica responds` : `${has} lost quorum: ${count}`
-  const loss = gid === 0 ? 'the configuration cannot be changed' : `its ${shards} cannot be served`
+  // During a move, the configuration does not say how many shards the group holds.
+  const held = observation.details('unsettledGroups').length > 0 ? 'keys' : shards
+  const loss = gid === 0 ? 'the configuration cannot be changed' : `its ${held} cannot be served`
   const except = isDead || hasNonVoters(evidence) ? ', except any that a recovery has given up' : ''
   const start =
     down.length > 0
@@ -79,34 +82,40 @@ export function quorumLost(evidence: Evidence): Explanation {
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
 }
 
-export function machineSilent({ series, observation }: Evidence): Explanation {
-  const holds = (detail: Detail): boolean => observation.details(detail).length > 0
-  // The learner of a running repair also has no vote, and is down until it has started.
-  if (!holds('runningRepairs') && mayHaveRecovered(observation)) {
-    const resume = holds('paused') ? ', run shardctl repair resume,' : ''
-    return {
-      action: `If a recovery has given it up, keep it switched off: add a machine${resume} and decommission this one.`,
-    }
+export function starting({ observation, isManaged }: Evidence): Explanation {
+  const missing = observation.targets.filter(one => one.role === 'shardmaster' && one.type !== 'up')
+  if (missing.length === 0) return { action: firstGroupAdvice(isManaged) }
+  return {
+    action: `It waits for ${namesOf(missing)}. If the cluster is not new, check that its data is mounted.`,
   }
-  if (holds('paused'))
-    return { action: 'The controller is paused: start the machine, or run shardctl repair resume.' }
-  if (holds('standstill'))
-    return { action: 'The controller stands still, and repairs nothing: start the machine.' }
-  if (series.value > 0) {
-    const delay = periodText(Math.ceil(series.value) * 1000)
-    return { action: `Repair begins in ${delay}, unless you start the machine before.` }
-  }
-  if (holds('blockedRepairs'))
-    return { action: 'Repair is blocked: start it, or add a machine; shardctl machines says why.' }
-  return { action: 'The controller is repairing it; follow that with shardctl machines.' }
 }
 
-/** Whether some replica is down and has no vote, as a forced recovery leaves all but one. */
-function mayHaveRecovered(observation: Observation): boolean {
-  return observation.targets.some(({ type, role, gid, replica }) => {
-    const labels = { role, group: String(gid), replica: String(replica) }
-    return type !== 'up' && hasNoVote(new Evidence({ labels, value: 0 }, observation))
-  })
+export function firstGroupAdvice(isManaged: boolean): string {
+  return isManaged
+    ? 'Run shardctl machines to see what the first groups wait for.'
+    : 'Add one with shardctl join.'
+}
+
+export function certificateExpired({ observation: { details, targets } }: Evidence): Explanation {
+  const expired = details('expiredCertificates').map(({ labels }) => labels)
+  const ids = new Set(expired.map(({ role, group, replica }) => `${role} ${group} ${replica}`))
+  const affected = targets.filter(({ role, gid, replica }) => ids.has(`${role} ${gid} ${replica}`))
+  if (affected.length === 0) return {}
+  if (expired.some(({ certificate }) => certificate === 'ca')) {
+    return {
+      text: 'The CA has expired, so no client or peer can connect.',
+      action:
+        "Run shardglass renew --out DIR --files-only with --ca add, then with --ca switch. Copy DIR/MACHINE/tls into each machine's folder, and give DIR/admin/ca.crt to all clients.",
+    }
+  }
+  const running = targets.filter(
+    ({ role, type }) => role !== 'dashboard' && (type === 'up' || type === 'denied'),
+  )
+  if (affected.length >= running.length)
+    return { text: 'The certificates have expired, so no client or peer can connect.' }
+  return {
+    text: `The certificate has expired on ${namesOf(affected)}, so nobody can connect there.`,
+  }
 }
 
 export function controllerBlocked({ series: { labels, value } }: Evidence): Explanation {
@@ -151,5 +160,11 @@ export function handoffStuck({ observation }: Evidence): Explanation {
 }
 
 function namesOf(targets: readonly Target[]): string {
-  return targets.map(({ name }) => name).join(', ')
+  const names = targets
+    .slice(0, NAMES_LISTED)
+    .map(({ name }) => name)
+    .join(', ')
+  return targets.length > NAMES_LISTED
+    ? `${names} and ${targets.length - NAMES_LISTED} more`
+    : names
 }

@@ -3,11 +3,13 @@
 
 import { NODE_FIGURES } from '../observe/node-figures.ts'
 import { plural } from '../views/format.ts'
+import { Names } from '../views/names.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { DETAIL_QUERIES, type Observation } from './evidence.ts'
+import { firstGroupAdvice } from './explanations.ts'
 import type { Series, Vector } from './promql/series.ts'
-import { roleOf, type Scraped } from './scrape.ts'
+import { hasExpired, machineOf, roleOf, type Scraped } from './scrape.ts'
 import { SnapshotReader } from './snapshot-reader.ts'
 import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
@@ -73,33 +75,39 @@ export class HealthMonitor {
    * that name while the target is down.
    */
   private named(targets: readonly Scraped[]): readonly Scraped[] {
+    const names = new Names(
+      targets.map(one => {
+        const isNamed = !URL.canParse(one.url) || new URL(one.url).host !== one.name
+        return { ...one, name: isNamed ? one.name : (ownNameOf(one) ?? this.names.get(one.url)) }
+      }),
+    )
     const named = targets.map(one => ({
       ...one,
-      name: ownNameOf(one) ?? this.names.get(one.url) ?? one.name,
+      name: names.node(one.url),
+      machine: machineOf(one),
     }))
     this.names = new Map(named.map(({ url, name }) => [url, name]))
     return named
   }
 }
 
-function ownNameOf(target: Scraped): string | null {
-  const { url, name: host, gid, replica } = target
-  if (target.type !== 'up' || !URL.canParse(url) || new URL(url).host !== host) return null
-  const name = /^shardglass_node_info\{.*\bname="([^"]+)"/m.exec(target.text)?.[1]
-  return name === undefined ? null : `${name} (${gid}/${replica}, ${host})`
+function ownNameOf(target: Scraped): string | undefined {
+  if (target.type !== 'up') return undefined
+  return /^shardglass_node_info\{.*\bname="([^"]+)"/m.exec(target.text)?.[1]
 }
 
 /**
  * Whether a finding concerns a process that denied the scrape. The rules mistake such a process for
  * a dead one, so these findings are dropped.
  */
-function isAboutDeniedTarget({ nodes }: Finding, targets: readonly Scraped[]): boolean {
+function isAboutDeniedTarget({ condition, nodes }: Finding, targets: readonly Scraped[]): boolean {
+  if (condition === 'ShardglassCertificateExpired') return false
   return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))
 }
 
 /** Findings for what could not be checked. */
 function gapsOf({ at: since, targets, details }: Observation): readonly Finding[] {
-  const denied = targets.filter(one => one.type === 'denied')
+  const denied = targets.filter(one => one.type === 'denied').filter(one => !one.isExpired)
   const [first] = denied
   if (first !== undefined) {
     const others = denied.length > 1 ? ` and ${denied.length - 1} more` : ''
@@ -109,10 +117,8 @@ function gapsOf({ at: since, targets, details }: Observation): readonly Finding[
     return [unknown({ condition: 'MetricsDenied', text, action, nodes, since })]
   }
   if (details('voters').some(({ labels }) => labels.role === 'shardkv')) return []
-  const howToAdd =
-    details('machines').length > 0
-      ? 'Run shardctl machines to see what the first groups wait for.'
-      : 'Add one with shardctl join.'
+  if (targets.some(hasExpired) || details('starting').length > 0) return []
+  const howToAdd = firstGroupAdvice(details('machines').length > 0)
   const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
     ? ['No group is known to have joined, so no keys are served.', howToAdd]
     : [

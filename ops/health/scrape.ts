@@ -2,6 +2,8 @@
 
 import { callNode, type NodeCall } from '../../server/client/call-node.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
+import { isCode } from '../../server/credentials/secrets.ts'
+import { hostnameOf } from '../views/names.ts'
 
 export type Target = {
   readonly url: string
@@ -16,8 +18,11 @@ export type Target = {
 export type ScrapeResult =
   | { readonly type: 'up'; readonly text: string }
   | { readonly type: 'down' | 'timeout' }
-  /** The process runs but denies access, which says nothing about its health. */
-  | { readonly type: 'denied'; readonly reason: string }
+  /**
+   * The process runs but denies access, which says nothing about its health, unless its
+   * certificate has expired.
+   */
+  | { readonly type: 'denied'; readonly reason: string; readonly isExpired?: boolean }
 
 export type Scraped = Target & ScrapeResult
 
@@ -35,6 +40,14 @@ export function roleOf(gid: number): Target['role'] {
   return gid === 0 ? 'shardmaster' : 'shardkv'
 }
 
+export function machineOf({ machine, url }: Target): string {
+  return machine ?? hostnameOf(url)
+}
+
+export function hasExpired(result: ScrapeResult): boolean {
+  return result.type === 'denied' && result.isExpired === true
+}
+
 /** Fetches a target's metrics. Never rejects: failures are results. */
 export async function scrape(
   target: Target,
@@ -43,7 +56,10 @@ export async function scrape(
   const request = { ...call, path: '/metrics', timeoutMs: SCRAPE_TIMEOUT_MS }
   const answer = await callNode(target.url, request)
   if (answer.type === 'failed') {
-    if (answer.cause instanceof TlsError) return { type: 'denied', reason: answer.cause.message }
+    if (answer.cause instanceof TlsError) {
+      const isExpired = isCode(answer.cause.cause, 'CERT_HAS_EXPIRED')
+      return { type: 'denied', reason: answer.cause.message, isExpired }
+    }
     return { type: answer.reason === 'timeout' ? 'timeout' : 'down' }
   }
   const { status, body } = answer

@@ -4,10 +4,12 @@
 import { parseLabels, type Sample, sampleParser } from './exposition.ts'
 import type { Snapshot } from './promql/engine.ts'
 import type { Labels, Series } from './promql/series.ts'
-import type { Scraped } from './scrape.ts'
+import { hasExpired, machineOf, type Scraped } from './scrape.ts'
 
 /** Parsed labels, keyed by the text between the braces. */
 type LabelSets = Map<string, Labels>
+
+const CERTIFICATE_EXPIRY = 'shardglass_tls_expiry_timestamp_seconds'
 
 export class SnapshotReader {
   private readonly wanted: readonly string[]
@@ -25,8 +27,17 @@ export class SnapshotReader {
     const before = this.byTarget
     this.byTarget = new Map()
     for (const target of targets) {
-      const own = { role: target.role, group: String(target.gid), replica: String(target.replica) }
+      // Rules read only the host of `instance`, as the name of the machine.
+      const instance = `${machineOf(target)}:0`
+      const own = {
+        role: target.role,
+        group: String(target.gid),
+        replica: String(target.replica),
+        instance,
+      }
       metrics.get('up')?.push({ labels: own, value: Number(target.type === 'up') })
+      // The failed handshake proves what the metric would have said, except for the date.
+      if (hasExpired(target)) metrics.get(CERTIFICATE_EXPIRY)?.push({ labels: own, value: 0 })
       if (target.type !== 'up') continue
       const key = Object.values(own).join()
       const known: LabelSets = before.get(key) ?? new Map()

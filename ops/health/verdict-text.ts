@@ -3,9 +3,14 @@
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from './verdict.ts'
 
+/** More findings would push the first one off the screen. */
+const LISTED_MAX = 10
+
 export function verdictText({ status, headline, findings, notes }: Verdict): string {
   const good = status === 'good' ? [`Good: ${headline}`] : []
-  return [...good, ...[...findings, ...notes].flatMap(linesOf)].map(escaped).join('\n')
+  const all = [...findings, ...notes]
+  const rest = all.length > LISTED_MAX ? [`And ${all.length - LISTED_MAX} more: see --json.`] : []
+  return [...good, ...all.slice(0, LISTED_MAX).flatMap(linesOf), ...rest].map(escaped).join('\n')
 }
 
 function linesOf({ level, text, action, symptoms, runbook }: Finding): readonly string[] {

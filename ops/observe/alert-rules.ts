@@ -2,6 +2,7 @@
 
 import type { Alert, AlertGroup } from './alert.ts'
 import { BACKUP_ALERTS } from './alerts-backups.ts'
+import { CERTIFICATE_ALERTS } from './alerts-certificates.ts'
 import { CHECK_ALERTS } from './alerts-checks.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { KEY_ALERTS } from './alerts-keys.ts'
@@ -10,6 +11,7 @@ import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
 import { SHARD_ALERTS, TRACE_ALERTS } from './alerts-shards.ts'
 
 export const ALERT_GROUPS: readonly AlertGroup[] = [
+  { name: 'shardglass-certificates', alerts: CERTIFICATE_ALERTS },
   { name: 'shardglass-quorum', alerts: QUORUM_ALERTS },
   { name: 'shardglass-replicas', alerts: REPLICA_ALERTS },
   { name: 'shardglass-machines', alerts: MACHINE_ALERTS },

@@ -50,12 +50,9 @@ export type Alert = {
    */
   readonly findingSeconds?: number
   /** The finding's level until `forSeconds` have passed; default: the level of its severity. */
-  readonly pendingLevel?: 'note' | 'bad'
-  /**
-   * Normally a rule that already matches when monitoring starts becomes a finding within seconds.
-   * Set this to wait the full delay instead, where a few seconds give too few samples.
-   */
-  readonly skipsProbation?: true
+  readonly pendingLevel?: 'note' | 'unknown' | 'bad'
+  /** Never a finding. A p99 of the few samples that an observer has seen would come and go. */
+  readonly isAlertOnly?: true
   /**
    * Set if the rule's range window keeps it matching after the problem ends. A minute after the
    * end, the finding is then downgraded to a note.

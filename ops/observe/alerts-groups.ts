@@ -1,9 +1,16 @@
 // Alerts on groups: quorum, leadership, replication, and mixed releases.
 
-import { quorumLost, replicaDown } from '../health/explanations.ts'
+import { quorumLost, replicaDown, starting } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
-import { GROUP_LABELS, REPLICA_LABELS, REPLICAS_DOWN, UNLESS_LEFT } from './recording-rules.ts'
+import {
+  GROUP_LABELS,
+  REPLICA_LABELS,
+  REPLICAS_DOWN,
+  UNLESS_LEFT,
+  UNLESS_STARTING,
+  withMachine,
+} from './recording-rules.ts'
 
 /**
  * Excludes groups with a ready replica. Such a replica proves that there is a leader and a quorum,
@@ -14,7 +21,7 @@ const UNLESS_READY = `unless on (${GROUP_LABELS}) shardglass_paxos_is_ready == 1
 export const QUORUM_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReplicaDown',
-    expr: REPLICAS_DOWN,
+    expr: `${withMachine(REPLICAS_DOWN)} ${UNLESS_STARTING}`,
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'fault',
@@ -28,6 +35,21 @@ export const QUORUM_ALERTS: readonly Alert[] = [
       'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines.',
     explain: replicaDown,
     panel: ['overview', 'Replicas that are down'],
+  },
+  {
+    name: 'ShardglassStarting',
+    expr: 'cluster:shardglass_starting:max',
+    forSeconds: 300,
+    findingSeconds: 0,
+    pendingLevel: 'unknown',
+    kind: 'fault',
+    severity: 'warning',
+    summary: 'Cluster {{ $labels.cluster }} is starting: no group has joined yet',
+    description: 'No node knows of any data, so the alerts on availability wait for 10 minutes.',
+    action: 'Start all machines, and let a group join.',
+    explain: starting,
+    page: '/nodes',
+    panel: ['runtime-and-tracing', 'Uptime'],
   },
   {
     name: 'ShardglassNoTargets',
@@ -44,7 +66,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassOneFailureFromLoss',
-    expr: 'group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min',
+    expr: `group:shardglass_failures_survived:min == 0 and group:shardglass_voters:sum < group:shardglass_members:min ${UNLESS_STARTING}`,
     forSeconds: 300,
     findingSeconds: 15,
     kind: 'degraded',
@@ -58,7 +80,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassQuorumLost',
-    expr: `group:shardglass_failures_survived:min < 0 ${UNLESS_READY}`,
+    expr: `group:shardglass_failures_survived:min < 0 ${UNLESS_READY} ${UNLESS_STARTING}`,
     forSeconds: 15,
     findingSeconds: 0,
     impact: 'failing',
@@ -74,7 +96,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassNoLeader',
-    expr: `max by (${GROUP_LABELS}) (shardglass_paxos_is_leader) == 0 ${UNLESS_READY} ${UNLESS_LEFT}`,
+    expr: `max by (${GROUP_LABELS}) (shardglass_paxos_is_leader) == 0 ${UNLESS_READY} ${UNLESS_LEFT} ${UNLESS_STARTING}`,
     forSeconds: 10,
     findingSeconds: 4,
     impact: 'failing',
@@ -114,7 +136,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaNotReady',
-    expr: `shardglass_paxos_is_ready == 0 ${UNLESS_LEFT}`,
+    expr: `shardglass_paxos_is_ready == 0 ${UNLESS_LEFT} ${UNLESS_STARTING}`,
     forSeconds: 60,
     findingSeconds: 15,
     kind: 'degraded',
@@ -128,7 +150,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     name: 'ShardglassReplicaHasNoVote',
     // The `up` term covers replicas without Paxos metrics: those copying a store or refusing to
     // start.
-    expr: `(shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 ${UNLESS_LEFT}`,
+    expr: `(shardglass_paxos_is_voter or 0 * (up{role=~"shardmaster|shardkv"} == 1)) == 0 ${UNLESS_LEFT} ${UNLESS_STARTING}`,
     forSeconds: 300,
     findingSeconds: 10,
     kind: 'degraded',
@@ -223,14 +245,13 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     name: 'ShardglassPeerSlow',
     expr: `${NODE_FIGURES.acceptP99} > 0.15 ${UNLESS_LEFT}`,
     forSeconds: 300,
-    lingers: true,
     kind: 'symptom',
     severity: 'warning',
     summary:
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} has a p99 accept latency of {{ $value | humanizeDuration }}',
     description:
       'Writes are slow whenever the quorum depends on it. The histogram ends at 409.6 ms, so that value is a lower bound.',
-    skipsProbation: true,
+    isAlertOnly: true,
     action: 'Check its disk and its network.',
     panel: ['paxos', 'Accept latency by acceptor'],
   },

@@ -1,15 +1,25 @@
 // Alerts on machines and the controller. Their metrics come from the shardmasters' leader, and do
-// not exist in a cluster without agents.
+// not exist in a cluster without agents. Only MachineSilent also works without them.
 
-import { controllerBlocked, machineSilent } from '../health/explanations.ts'
+import { controllerBlocked } from '../health/explanations.ts'
+import { machineSilent } from '../health/machines.ts'
 import type { Alert } from './alert.ts'
-import { REPLICA_LABELS } from './recording-rules.ts'
+import { REPLICA_LABELS, REPLICAS_DOWN, UNLESS_STARTING, withMachine } from './recording-rules.ts'
 
 const MACHINE = 'cluster, machine'
 const SILENCE = `max by (${MACHINE}) (shardglass_machine_silence_seconds)`
 const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_seconds)`
 const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
 const EXITS = 'shardglass_machine_unclean_exits_total'
+/**
+ * Hosts with processes of several groups or services, of which none responds while other hosts do.
+ * An agent that reports a process as down proves that its machine is reachable.
+ */
+const DEAD_HOSTS = [
+  `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or up{role="archive"} == 0`)})) > 1`,
+  `unless on (${MACHINE}) (${withMachine('up == 1')} or shardglass_machine_process_is_up == 0)`,
+  'and on (cluster) up{role=~"shardmaster|shardkv"} == 1',
+].join('\n')
 const page = '/machines'
 
 function applicants(state: string): string {
@@ -29,15 +39,16 @@ function asProcess(expr: string): string {
 export const MACHINE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassMachineSilent',
-    expr: `${REPAIR_DELAY} and ${SILENCE} > 5`,
+    // The value is the time until repair, or -1 if no controller has planned one.
+    expr: `((${REPAIR_DELAY} and ${SILENCE} > 5)\nor 0 * (${DEAD_HOSTS}) - 1) ${UNLESS_STARTING}`,
     // It fires before ReplicaDown, its symptom.
     forSeconds: 45,
     findingSeconds: 0,
     kind: 'fault',
     severity: 'warning',
-    summary: 'Machine {{ $labels.machine }} is silent',
+    summary: 'Machine {{ $labels.machine }} is unreachable',
     description:
-      'Its agent does not report. Repair is due in {{ $value | humanizeDuration }}: the controller then moves its replicas and services to other machines.',
+      'Its agent does not report, or none of its processes responds. With agents, the controller moves its replicas and services to other machines once repair is due.',
     action:
       'Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does.',
     explain: machineSilent,
@@ -100,19 +111,14 @@ export const MACHINE_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassProcessCrashing',
-    // The second term shows a crash loop to an observer that did not see the counter rise.
-    expr: asProcess(
-      `increase(${EXITS}[5m]) >= 3 or (${EXITS} >= 3 and shardglass_machine_process_is_up == 0)`,
-    ),
-    forSeconds: 30,
-    findingSeconds: 4,
-    lingers: true,
+    expr: asProcess(`${EXITS} >= 3`),
+    forSeconds: 0,
     kind: 'fault',
-    severity: 'warning',
+    severity: 'critical',
     summary:
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing on machine {{ $labels.machine }}',
     description:
-      'Its agent has restarted it after at least three unclean exits. It may exit too early to be scraped.',
+      'Its agent has restarted it after at least three unclean exits, less than 15 minutes apart. It may exit too early to be scraped.',
     action: "Read the log of that machine's agent for the reason.",
     page,
     panel: ['overview', 'Unclean exits'],
@@ -120,7 +126,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassNoArchive',
     // While a deployment is converted, its archive may still run without an agent.
-    expr: 'max by (cluster) (shardglass_service_is_running{service="archive"}) == 0 unless on (cluster) up{role="archive"} == 1',
+    expr: `max by (cluster) (shardglass_service_is_running{service="archive"}) == 0 unless on (cluster) up{role="archive"} == 1 ${UNLESS_STARTING}`,
     forSeconds: 55,
     findingSeconds: 10,
     kind: 'telemetry',

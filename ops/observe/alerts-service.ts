@@ -158,11 +158,11 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassRestarting',
-    expr: `changes(process_start_time_seconds{${OWN_PROCESSES}}[15m]) >= 3`,
+    expr: 'shardglass_recent_crashes >= 3',
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',
-    summary: `${WHO} restarted {{ $value }} times in 15 minutes`,
+    summary: `${WHO} keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart`,
     description:
       'The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason.',
     action: 'Read the end of its log for the reason.',
@@ -179,21 +179,6 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     description: 'At the limit it cannot accept connections or open WAL segments.',
     action: 'Make clients reuse connections, then raise ulimit -n.',
     panel: ['runtime-and-tracing', 'Open files and connections'],
-  },
-  {
-    name: 'ShardglassCertificateExpiring',
-    expr: 'shardglass_tls_expiry_timestamp_seconds - time() < 14 * 86400',
-    forSeconds: 300,
-    findingSeconds: 0,
-    kind: 'maintenance',
-    severity: 'warning',
-    summary: `${WHO} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}`,
-    description:
-      'Once it has expired, no client or peer can connect, and the process cannot restart.',
-    action: 'Renew it; no restart is needed.',
-    isMerged: true,
-    isLowerWorse: true,
-    panel: ['runtime-and-tracing', 'Certificate expiry'],
   },
 ]
 
@@ -219,10 +204,9 @@ export const DISK_ALERTS: readonly Alert[] = [
     // CPU-starved processes are excluded, because they notice late that an fsync has finished.
     expr: `${NODE_FIGURES.fsyncP99} > 0.1\nunless on (${REPLICA_LABELS}) ${STARVED}\n${UNLESS_LEFT}`,
     forSeconds: 60,
-    lingers: true,
     kind: 'capacity',
     severity: 'warning',
-    skipsProbation: true,
+    isAlertOnly: true,
     summary: `${WHO} has a p99 fsync latency of {{ $value | humanizeDuration }}`,
     description:
       'The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down.',

@@ -2,6 +2,7 @@
 
 import { handoffStuck } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
+import { UNLESS_STARTING, withMachine } from './recording-rules.ts'
 
 const STUCK_SECONDS = 20
 const ARRIVAL_AGE = 'shardglass_handoff_arrival_age_seconds'
@@ -41,7 +42,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassShardNoOwner',
-    expr: 'max by (cluster, shard) (shardglass_shard_serving) == 0',
+    expr: `max by (cluster, shard) (shardglass_shard_serving) == 0 ${UNLESS_STARTING}`,
     forSeconds: 60,
     findingSeconds: 15,
     impact: 'failing',
@@ -147,7 +148,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassMasterUnreachable',
-    expr: 'max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max',
+    expr: `max by (cluster, group) (shardglass_config_poll_age_seconds) > 10 unless on (cluster, group) group:shardglass_left:max ${UNLESS_STARTING}`,
     forSeconds: 30,
     findingSeconds: 4,
     kind: 'degraded',
@@ -208,7 +209,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassArchiveDown',
     // An archive that has moved may still be a target at its old address.
-    expr: 'up{role="archive"} == 0 unless on (cluster) up{role="archive"} == 1',
+    expr: `${withMachine('up{role="archive"} == 0')} unless on (cluster) up{role="archive"} == 1 ${UNLESS_STARTING}`,
     forSeconds: 60,
     findingSeconds: 4,
     kind: 'telemetry',

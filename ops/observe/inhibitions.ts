@@ -1,6 +1,8 @@
 // Declares which alerts are symptoms of others. The health check (ops/health/) lists symptoms under
 // their cause, and Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
+import type { Evidence } from '../health/evidence.ts'
+import { isDownWithMachine, isShortOfMachine } from '../health/machines.ts'
 import { ALERTS } from './alert-rules.ts'
 
 type Name = (typeof ALERTS)[number]['name']
@@ -11,6 +13,8 @@ export type Inhibition = {
   readonly effects: readonly Name[]
   /** Labels on which cause and effect must agree. */
   readonly equal: readonly string[]
+  /** Replaces `equal` in the health check, which knows more than the labels say. */
+  readonly matches?: (cause: Evidence, effect: Evidence) => boolean
 }
 
 const GROUP = ['cluster', 'role', 'group']
@@ -81,6 +85,7 @@ export const CAUSES: readonly Inhibition[] = [
     why: 'A process that keeps crashing is down, and never gets ready.',
     causes: ['ShardglassProcessCrashing'],
     effects: [
+      'ShardglassRestarting',
       'ShardglassReplicaDown',
       'ShardglassReplicaNotReady',
       'ShardglassReplicaHasNoVote',
@@ -90,22 +95,41 @@ export const CAUSES: readonly Inhibition[] = [
   },
   {
     why: 'Its agent counts the same restarts.',
-    causes: ['ShardglassRestarting', 'ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
+    causes: ['ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
     effects: ['ShardglassProcessCrashing'],
     equal: REPLICA,
   },
   {
-    why: 'The processes of a silent machine are down, and their replacements begin as learners.',
+    why: 'The processes of an unreachable machine are down.',
+    causes: ['ShardglassMachineSilent'],
+    effects: ['ShardglassReplicaDown', 'ShardglassArchiveDown'],
+    equal: ['cluster', 'machine'],
+    matches: isDownWithMachine,
+  },
+  {
+    why: 'Its groups are a voter short, and replacements begin as learners.',
     causes: ['ShardglassMachineSilent'],
     effects: [
-      'ShardglassReplicaDown',
       'ShardglassReplicaSilent',
+      'ShardglassReplicaLagging',
       'ShardglassReplicaHasNoVote',
       'ShardglassOneFailureFromLoss',
       'ShardglassNoArchive',
-      'ShardglassArchiveDown',
     ],
-    // Replicas have no machine label. A lost quorum is never suppressed.
+    // These alerts have no machine label. A lost quorum is never suppressed.
+    equal: CLUSTER,
+    matches: isShortOfMachine,
+  },
+  {
+    why: 'Nobody can open a connection to a process whose certificate has expired.',
+    causes: ['ShardglassCertificateExpired'],
+    effects: [
+      ...ERRORS,
+      'ShardglassProbeFailing',
+      'ShardglassMasterUnreachable',
+      'ShardglassSpansLost',
+      'ShardglassArchiveSilent',
+    ],
     equal: CLUSTER,
   },
   {
@@ -169,9 +193,15 @@ export const CAUSES: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
-    why: 'A slow disk makes its replica slow to accept, and requests wait for a quorum of disks.',
+    why: 'A slow disk makes its replica slow to accept.',
     causes: ['ShardglassFsyncSlow'],
-    effects: ['ShardglassPeerSlow', 'ShardglassSlowRequests'],
+    effects: ['ShardglassPeerSlow'],
+    equal: GROUP,
+  },
+  {
+    why: 'Requests wait for a quorum of disks.',
+    causes: ['ShardglassFsyncSlow'],
+    effects: ['ShardglassSlowRequests'],
     equal: CLUSTER,
   },
   {

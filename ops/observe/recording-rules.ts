@@ -16,6 +16,7 @@ const LONG_WINDOWS = ['30m', '1h', '6h', '3d'] as const
 
 export type RecordedName =
   | `cluster:shardglass_request_errors:ratio_rate${'5m' | (typeof LONG_WINDOWS)[number]}`
+  | 'cluster:shardglass_starting:max'
   | 'cluster:shardglass_requests:rate5m'
   | 'cluster:shardglass_request_errors:rate5m'
   | 'cluster_op:shardglass_request_duration_seconds:p99_rate5m'
@@ -44,6 +45,14 @@ export const UNLESS_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:ma
  * address, so it counts as up if any of its targets responds.
  */
 export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${UNLESS_LEFT}`
+
+/** Excludes a new cluster, whose processes are still coming up. */
+export const UNLESS_STARTING = 'unless on (cluster) cluster:shardglass_starting:max'
+
+/** Adds the label `machine`: the target's host, which is also a machine's default name. */
+export function withMachine(expr: string): string {
+  return `label_replace(${expr}, "machine", "$1", "instance", "\\\\[?(.*?)\\\\]?:[0-9]+")`
+}
 
 const requestRate = (matchers: string): string =>
   `sum by (cluster) (rate(shardglass_requests_total{${matchers}}[5m]))`
@@ -76,6 +85,17 @@ const SHORT_WINDOW_RULES: readonly Recording[] = [
     record: 'replica:shardglass_event_loop_lag_seconds:p90_rate5m',
     expr: `histogram_quantile(0.9, sum by (${REPLICA_LABELS}, le) (rate(shardglass_event_loop_lag_seconds_bucket[5m])))`,
     why: 'p90 event loop lag; high values indicate CPU starvation.',
+  },
+  {
+    record: 'cluster:shardglass_starting:max',
+    // After a reboot, nodes have a configuration on disk, so an outage is not taken for a start.
+    expr: [
+      'max by (cluster) (time() - process_start_time_seconds{role="shardmaster"}) < 600',
+      'and max by (cluster) (shardglass_master_config_number) <= 0',
+      'unless on (cluster) (shardglass_config_number > 0 or shardglass_data_missing > 0)',
+    ].join('\n'),
+    why: 'Age of a new cluster that no group has joined yet, for at most 10 minutes.',
+    emptyWhile: 'a group has joined',
   },
   {
     record: 'group:shardglass_configured:max',

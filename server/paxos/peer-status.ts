@@ -28,7 +28,9 @@ export function peerStatus(
     },
     members: (membership?.members ?? []).map(({ replica, incarnation }) => {
       const follower = leadership?.followers.get(replica)
-      const lagSlots = follower === undefined ? null : Math.max(0, log.decided - follower.applied)
+      // A new leader does not know a follower's progress until its first reply.
+      const hasReplied = follower !== undefined && follower.ackedSentAt > Number.NEGATIVE_INFINITY
+      const lagSlots = hasReplied ? Math.max(0, log.decided - follower.applied) : null
       const silentMicros = follower === undefined ? null : now.micros - follower.lastContactAt
       return { replica, incarnation, lagSlots, silentMicros }
     }),

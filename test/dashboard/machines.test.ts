@@ -70,7 +70,10 @@ const work = (state: string, reason: string) => ({ purpose: 'repair', state, gid
 
 /** Machine m2 holds replica 1 of every group. */
 function killM2(fields = {}, silentMs = 60_000): void {
-  for (const url of [MASTERS[1], urlsOf(1)[1], urlsOf(2)[1]]) rig.cluster.statuses.delete(url)
+  const urls = [MASTERS[1], urlsOf(1)[1], urlsOf(2)[1]]
+  for (const url of urls) rig.cluster.statuses.delete(url)
+  // The simulated nodes do not listen at the addresses of the simulated machines.
+  rig.dashboard.services.reader.health.options.machineOf = url => (urls.includes(url) ? 'm2' : url)
   show(fleetOf(4, fields, { m2: { silentMs } }))
 }
 
@@ -254,7 +257,10 @@ test('a dead machine is one finding, which says what becomes of it', async () =>
     killM2(fields, silentMs)
     await later()
     const [cause, ...others] = verdict().findings
-    assert.deepEqual([cause.text, cause.href], ['Machine m2 is silent.', '/machines'])
+    assert.deepEqual(
+      [cause.text, cause.href],
+      ['Machine m2 is unreachable; all groups serve, without margin.', '/machines'],
+    )
     assert.match(cause.action, new RegExp(action))
     const down = cause.symptoms.filter(({ condition }) => condition === 'ShardglassReplicaDown')
     assert.equal(down.length, 3)
@@ -266,9 +272,8 @@ test('a dead machine is one finding, which says what becomes of it', async () =>
 })
 
 test("a repair's learner that has not started yet is not taken for a recovery", async () => {
-  rig.cluster.statuses.delete(urlsOf(1)[1])
   const starting = { work: [work('running', 'replica 1/3 is catching up')] }
-  show(fleetOf(4, starting, { m2: { silentMs: 400_000 } }))
+  killM2(starting, 400_000)
   const { config, metrics } = rig.cluster
   const groups = { ...config.groups, 1: [...urlsOf(1), 'http://127.0.1.4:4000'] }
   rig.cluster.config = { ...config, num: config.num + 1, groups }
@@ -279,8 +284,8 @@ test("a repair's learner that has not started yet is not taken for a recovery", 
   await later()
   const [{ action, symptoms }] = verdict().findings
   assert.match(action, /^The controller is repairing it/)
-  const learner = symptoms.find(({ text }) => text.includes('127.0.1.4'))
-  assert.match(learner.action, /^Leave it to its agent and the controller/)
+  assert.ok(symptoms.some(({ nodes }) => nodes.includes('http://127.0.1.4:4000')))
+  assert.equal(verdict().findings.length, 1)
 })
 
 test('a completed repair leaves a note and no finding', async () => {

@@ -122,7 +122,7 @@ const loop: readonly Panel[] = [
     unit: 'age',
     width: 8,
     page: '/nodes',
-    alerts: ['ShardglassRestarting'],
+    alerts: ['ShardglassRestarting', 'ShardglassStarting'],
     queries: [{ expr: `time() - ${selected('process_start_time_seconds')}`, legend: WHO }],
   },
   {
@@ -145,7 +145,7 @@ const loop: readonly Panel[] = [
     unit: 'age',
     width: 8,
     page: '/nodes',
-    alerts: ['ShardglassCertificateExpiring'],
+    alerts: ['ShardglassCertificateExpiring', 'ShardglassCertificateExpired'],
     queries: [
       {
         expr: `${selected('tls_expiry_timestamp_seconds')} - time()`,

@@ -32,7 +32,7 @@ export type ReportedReplica = {
   readonly replica: number
   readonly since: number
   readonly state: 'running' | 'stopped' | 'set-aside'
-  /** Since the agent started. */
+  /** Falls to 0 after 15 minutes without one. */
   readonly uncleanExits: number
   /** Null unless the process has responded since the previous report. */
   readonly observed: ReplicaObservation | null

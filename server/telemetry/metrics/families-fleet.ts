@@ -51,7 +51,7 @@ export const FLEET_FAMILIES = {
   ),
   machine_unclean_exits_total: counter(
     MASTERS,
-    "Unclean exits of such a process since the start of the machine's agent",
+    'Unclean exits of such a process; resets after 15 minutes without one',
     { machine, process },
   ),
   service_is_running: gauge(MASTERS, '1 if a responding machine runs the service', {

@@ -7,6 +7,10 @@ export const HEALTH_FAMILIES = {
     [...NODES, ...ARCHIVE],
     'Share of the last 15 s in which the process neither ran nor waited for a CPU, though it had work',
   ),
+  recent_crashes: gauge(
+    [...NODES, ...ARCHIVE],
+    'Unclean exits that the data directory records; 0 after 15 minutes without one',
+  ),
   wal_sync_median_seconds: gauge(
     NODES,
     'Median duration of the latest log writes of the last 20 s; 0 if there were too few',

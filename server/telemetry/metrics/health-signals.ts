@@ -5,7 +5,10 @@ import type { HEALTH_FAMILIES } from './families-health.ts'
 import { by, type SourcesOf } from './metric-sources.ts'
 import type { NodeNumbers } from './node-metrics.ts'
 
-export type HealthName = Exclude<keyof typeof HEALTH_FAMILIES, 'event_loop_frozen_ratio'>
+export type HealthName = Exclude<
+  keyof typeof HEALTH_FAMILIES,
+  'event_loop_frozen_ratio' | 'recent_crashes'
+>
 
 /** The latest notable events of a replica. Times are µs on the clock of the events. */
 export class HealthSignals {

@@ -3,12 +3,14 @@
 
 import { type EventLoopUtilization, performance } from 'node:perf_hooks'
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
+import { recentCrashes } from '../../process/crash-streak.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import { FreezeMeter } from './freeze-meter.ts'
 import type { SourcesOf } from './metric-sources.ts'
 
 export type ProcessFamilyName =
   | 'build_info'
+  | 'recent_crashes'
   | 'tls_expiry_timestamp_seconds'
   | 'event_loop_frozen_ratio'
   | 'event_loop_lag_seconds'
@@ -60,6 +62,7 @@ export function watchProcess(version: string): {
         labels: { certificate },
         value: ms / 1000,
       })),
+    recent_crashes: recentCrashes,
     event_loop_frozen_ratio: () => freezes.ratio(performance.now()),
     event_loop_lag_seconds: () => lag,
     event_loop_utilization_ratio: () => {

@@ -96,7 +96,7 @@ const INCIDENTS = {
         'paxos_peer_silence_seconds{peer="0"}': 12,
       })
     },
-    line: /^Warning: Group 1: kv1a does not respond.* It was the leader; kv1b took over 12.0 s ago.* start it again/,
+    line: /^Warning: Group 1: kv1a does not respond.* It was the leader; kv1b took over\..* start it again/,
     symptoms: ['OneFailureFromLoss', 'ReplicaSilent'],
   },
   'a frozen follower': {
@@ -234,12 +234,7 @@ test('a busy machine is one finding; no leader blames itself, and a last bucket 
   assert.deepEqual(others, [])
   assert.match(cause.text, /starved of CPU.* more than 410 ms \(and 5 more like it\)/)
   assert.deepEqual(cause.nodes, it.urls('kv'))
-  const peers = cause.symptoms.filter(one => one.condition === 'ShardglassPeerSlow')
-  assert.deepEqual(
-    peers.map(({ href }) => href),
-    ['/nodes#node-1-2', '/nodes#node-2-2'],
-  )
-  assert.equal(peers[0].text, 'Group 1: kv1c has a p99 accept latency of more than 410 ms.')
+  assert.equal(it.monitor.figures(1, 0).acceptP99, undefined)
   assert.equal(it.monitor.figures(1, 2).acceptP99.isLowerBound, true)
 })
 
@@ -300,10 +295,10 @@ test('a node is called by its own name, and failed requests are one symptom', ()
     it.set('kv1a', { 'requests_total{op="put",code="disk-full"}': count })
     return it.scrape()
   })
-  assert.equal(findings[0].text, 'Group 1: the disk is full on anna (1/1, 127.0.1.2:4000).')
+  assert.equal(findings[0].text, 'Group 1: the disk is full on anna.')
   assert.deepEqual(names(findings[0].symptoms), ['ErrorBudgetBurnsFast'])
   it.kill('127.0.1.2')
-  assert.match(it.scrape().headline, /^Group 1: anna \(1\/1, .*\) does not respond/)
+  assert.match(it.scrape().headline, /^Group 1: anna does not respond/)
 })
 
 test('shardmasters without any group are not good', () => {

@@ -19,12 +19,33 @@ const work = (state: string) => ({
   [leader('controller_work', `purpose="repair", state="${state}"`)]: '2x100',
 })
 
+/** Replicas of groups 1 and 2 on each host, which are up as given. */
+function hosts(states: Record<string, readonly number[]>): Record<string, string> {
+  const series = Object.entries(states).flatMap(([host, ups], replica) =>
+    ups.map((up, at) => [
+      of('up', { group: at + 1, replica }, `instance="${host}:420${at}"`),
+      `${up}x100`,
+    ]),
+  )
+  return Object.fromEntries(series)
+}
+
+const firstStart = (config: number) => ({
+  [leader('process_start_time_seconds')]: '0x200',
+  [leader('master_config_number')]: `${config}x200`,
+})
+
 export const MACHINE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassMachineSilent',
     fires: {
-      what: 'its repair is overdue',
-      series: { [SILENCE]: '400+5x100', [DELAY]: '0x100' },
+      what: 'the repair of one is overdue, and one without an agent is dead',
+      series: {
+        [SILENCE]: '400+5x100',
+        [DELAY]: '0x100',
+        ...hosts({ m1: [1, 1], m2: [0, 0], '[fd00::3]': [0, 0] }),
+      },
+      firing: 2,
       at: '1m',
     },
     spares: {
@@ -32,7 +53,28 @@ export const MACHINE_CASES: readonly AlertCase[] = [
       series: { [SILENCE]: '5+5x6 0x100', [DELAY]: '295-5x6 stale' },
       at: '1m',
     },
-    sparesToo: { what: 'it was repaired', series: { [SILENCE]: '400+5x100' }, at: '2m' },
+    sparesToo: [
+      { what: 'it was repaired', series: { [SILENCE]: '400+5x100' }, at: '2m' },
+      { what: 'single processes are down', series: hosts({ m1: [0, 0, 1], m2: [0] }), at: '2m' },
+      {
+        what: 'its agent reports',
+        series: { ...hosts({ m1: [1, 1], m2: [0, 0] }), [IS_UP]: '0x100' },
+        at: '2m',
+      },
+    ],
+  },
+  {
+    alert: 'ShardglassStarting',
+    fires: { what: 'no group joins', series: firstStart(0), at: '6m' },
+    spares: { what: 'a reboot', series: firstStart(2), at: '6m' },
+    sparesToo: [
+      { what: 'it has taken too long', series: firstStart(0), at: '11m' },
+      {
+        what: 'the shardmasters have lost their data',
+        series: { ...firstStart(0), [of('config_number')]: '2x200' },
+        at: '6m',
+      },
+    ],
   },
   {
     alert: 'ShardglassUnusedMachineSilent',
@@ -69,7 +111,7 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     },
     spares: {
       what: 'it crashed long ago',
-      series: { [EXITS]: '40x100', [IS_UP]: '1x100' },
+      series: { [EXITS]: '40x5 0x100', [IS_UP]: '1x100' },
       at: '2m',
     },
     sparesToo: {

@@ -209,14 +209,27 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassRestarting',
     fires: {
-      what: 'starts every minute',
-      series: { [of('process_start_time_seconds')]: '0x11 60x11 120x11 180x11 240x60' },
-      at: '6m',
+      what: 'it crashed six times before the first scrape',
+      series: { [of('recent_crashes')]: '6x100' },
+      at: '1m',
     },
     spares: {
-      what: 'an upgrade',
-      series: { [of('process_start_time_seconds')]: '0x30 150x60' },
+      what: 'two crashes and many clean restarts',
+      series: { [of('recent_crashes')]: '2x100', [of('process_start_time_seconds')]: '0+5x100' },
       at: '6m',
+    },
+  },
+  {
+    alert: 'ShardglassCertificateExpired',
+    fires: {
+      what: 'it expired ten seconds ago',
+      series: { [of('tls_expiry_timestamp_seconds', {}, 'certificate="own"')]: '50x100' },
+      at: '1m',
+    },
+    spares: {
+      what: 'a minute is left',
+      series: { [of('tls_expiry_timestamp_seconds', {}, 'certificate="own"')]: '120x100' },
+      at: '1m',
     },
   },
   {

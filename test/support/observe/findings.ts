@@ -5,8 +5,6 @@ import type { Verdict } from '../../../ops/health/verdict.ts'
 const BUSY_MACHINE = [
   'ShardglassProcessorStarved',
   'ShardglassEventLoopSaturated',
-  'ShardglassFsyncSlow',
-  'ShardglassPeerSlow',
   'ShardglassSlowRequests',
 ]
 
