@@ -180,7 +180,7 @@ function membershipFindings(
   const taken = (voters ?? []).filter(id => !group.leavers.includes(given.servers[id] ?? ''))
   const problem = problemOfMembers({ gid, servers: places, voters: taken }, given.servers)
   return {
-    obstacles: [problem, survival.cuts && danger].flatMap(text => (text ? `${text}.` : [])),
+    obstacles: [problem, survival.isCutOff && danger].flatMap(text => (text ? `${text}.` : [])),
     warnings,
     danger,
   }

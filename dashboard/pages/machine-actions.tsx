@@ -4,7 +4,9 @@ import { ShardglassError } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { sentence } from '../model/machines.ts'
+import { linkBlockers } from '../model/stop-check.ts'
 import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
+import type { Services } from '../services.ts'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { FLEET_PLAN_PATH } from '../views/fleet-forms.tsx'
 import { visible } from '../views/html.ts'
@@ -22,6 +24,8 @@ export const fleetPlanPage = page<PlanModel>({
   async load({ services, session, query }) {
     const action = parseAction(query)
     if (typeof action === 'string') return new Missing(400, action)
+    const refusal = await drainRefusal(services, action)
+    if (refusal !== null) return new Missing(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     try {
       const result = await shardmasters.changeMachines(action, { isPreview: true })
@@ -59,6 +63,13 @@ export const fleetPlanPage = page<PlanModel>({
   ),
 })
 
+/** A drain announces a stop, which broken links may forbid. The shardmasters do not know them. */
+async function drainRefusal({ reader }: Services, action: FormAction): Promise<string | null> {
+  if (action.op !== 'drain' || action.forMs === 0) return null
+  const [blocker] = linkBlockers(await reader.current(), reader.names, action.name)
+  return blocker === undefined ? null : `${blocker} Nothing was changed.`
+}
+
 function titleOf(action: FormAction): string {
   return actionText(action).replace(/^./, letter => letter.toUpperCase())
 }
@@ -70,6 +81,8 @@ export const fleetAction: Action = {
     const action = parseAction(form)
     if (typeof action === 'string') return failed(400, action)
     if (!isConfirmed(form)) return failed(400, 'Preview the change first; nothing was changed.')
+    const refusal = await drainRefusal(services, action)
+    if (refusal !== null) return failed(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     try {
       await services.audit.around(session.grant.name, actionText(action), () =>

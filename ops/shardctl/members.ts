@@ -154,6 +154,10 @@ async function changeMembers(
     const survival = await survivalIn(session, servers, wanted)
     if (!session.isJson) say(survivalText(wanted.gid, survival))
     const danger = quorumWarning(wanted.gid, survival)
+    if (survival.isCutOff && flags.yes !== true) {
+      const detail = `${danger}. Repair the link first, or pass --yes`
+      throw new ShardglassError({ code: 'conflict', detail, outcome: 'not_applied' })
+    }
     if (danger !== null) {
       warn(session, danger)
       await confirm(`group ${gid}`, flags)

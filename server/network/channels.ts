@@ -110,7 +110,12 @@ export class PeerChannels<Request, Reply> {
       return false
     }
     const link = route instanceof PeerChannel ? route.link : route
-    const hasRequester = requester && link !== null && link.presence.versions.wire >= REQUESTER_WIRE
+    // While dialling, rely on the cluster version: from 4 on, every accepted peer knows requesters.
+    const hasRequester =
+      requester &&
+      (link === null
+        ? this.context.leastRules() >= 4
+        : link.presence.versions.wire >= REQUESTER_WIRE)
     const item = this.encodeCall(
       hasRequester ? { type: 'call', id, request, requester } : { type: 'call', id, request },
       link,

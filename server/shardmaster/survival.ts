@@ -31,6 +31,8 @@ export type Survival = {
   readonly silent: readonly number[]
   /** The broken links that the counts allow for; absent if there are none. */
   readonly cuts?: readonly Cut[]
+  /** The change would cost the group its majority only because of those links. */
+  readonly isCutOff?: boolean
 }
 
 /** `isManaged`: agents start the group's replicas. */
@@ -78,7 +80,10 @@ export function survivalOf({
   )
   const during = Math.min(connectedSpare(staying, present.length, cuts), last)
   const now = connectedSpare(healthy, present.length, cuts)
-  return { now, during, after: last, silent, ...(cuts.length > 0 && { cuts }) }
+  const counts = { now, during, after: last, silent }
+  if (cuts.length === 0) return counts
+  const ifLinked = survivalOf({ before, after, voters, leavers, roleAt })
+  return { ...counts, cuts, isCutOff: now >= 0 && during < 0 && ifLinked.during >= 0 }
 }
 
 export function survivalText(gid: number, { now, during, after, silent, cuts }: Survival): string {
@@ -93,10 +98,13 @@ export function survivalText(gid: number, { now, during, after, silent, cuts }: 
 }
 
 /** A warning if the change would cost the group its majority; otherwise null. */
-export function quorumWarning(gid: number, { now, during, cuts }: Survival): string | null {
+export function quorumWarning(
+  gid: number,
+  { now, during, cuts = [], isCutOff }: Survival,
+): string | null {
   if (now < 0 || during >= 0) return null
   const name = gid === 0 ? 'the shardmaster group' : `group ${gid}`
-  if (cuts !== undefined)
+  if (isCutOff)
     return `${name} would have no directly connected majority: ${cutsText(cuts, id => `${gid}/${id}`)}`
   return `${name} may stop serving: this change removes, or gives new addresses to, replicas that its majority needs`
 }
