@@ -1,8 +1,11 @@
-// The age of the last backup, on the overview.
+// Each backup job with its age, its size and the times to which it can restore the cluster.
 
 import type { LastBackup } from '../../ops/views/last-backup.ts'
-import { ago, seconds, time } from './format.ts'
+import { ago, bytes, seconds, time } from './format.ts'
+import { visible } from './html.ts'
 import { Empty, Panel, Time } from './layout.tsx'
+
+type BackupJob = NonNullable<LastBackup['jobs']>[number]
 
 export function BackupPanel({
   last,
@@ -11,37 +14,47 @@ export function BackupPanel({
   readonly last: LastBackup | null
   readonly nowMs: number
 }) {
+  // Shardmasters of older releases keep one record for all jobs.
+  const jobs = last === null ? [] : (last.jobs ?? [{ ...last, name: 'Last backup' }])
   return (
-    <Panel title="Last backup">
-      {last === null ? (
+    <Panel title="Backups" class="backup-jobs">
+      {jobs.length === 0 && (
         <Empty>
-          None seen yet. Make one with <code class="command">shardctl backup FILE</code>.
+          No job is recorded. Make a backup with <code class="command">shardctl backup FILE</code>.
         </Empty>
-      ) : (
-        <>
-          <p>
-            <b>{ago(last.at, nowMs)}</b>, at <Time ms={last.at} text={`${time(last.at)} UTC`} />
-          </p>
-          {(last.jobs ?? [{ ...last, name: null }]).map(job => (
-            <Job {...job} nowMs={nowMs} />
-          ))}
-        </>
       )}
+      {jobs.map(job => (
+        <p>
+          <b>{visible(job.name)}</b> <Time ms={job.at} text={ago(job.at, nowMs)} />
+          {job.extent && ` · ${bytes(job.extent.bytes)}`} · <Deadline {...job} nowMs={nowMs} />
+          <br />
+          <span class="dim">
+            <RestorePoints {...job} />
+          </span>
+        </p>
+      ))}
     </Panel>
   )
 }
 
-type JobProps = Pick<LastBackup, 'at' | 'alertAfterMs'> & {
-  /** The backup job's name; null if the shardmasters' release has no backup jobs. */
-  readonly name: string | null
-  readonly nowMs: number
+function RestorePoints({ extent, at }: BackupJob) {
+  const moment = (ms: number, suffix = ' UTC') => <Time ms={ms} text={time(ms) + suffix} />
+  if (extent === undefined) return <>Recorded {moment(at)}; size and restore points unknown</>
+  if (extent.from === extent.to) return <>Restores to {moment(extent.to)}</>
+  return (
+    <>
+      Restore points from {moment(extent.from, '')} to {moment(extent.to)}
+    </>
+  )
 }
 
-function Job({ name, at, alertAfterMs, nowMs }: JobProps) {
-  const last = name === null ? '' : `Job ${name}: ${ago(at, nowMs)}. `
+function Deadline({ at, alertAfterMs, nowMs }: BackupJob & { readonly nowMs: number }) {
   const inMs = at + alertAfterMs - nowMs
   const span = seconds(Math.round(Math.abs(inMs) / 1000))
-  if (alertAfterMs === 0) return <p class="dim">{`${last}No deadline.`}</p>
-  if (inMs < 0) return <p class="warn">{`${last}The next one is overdue by ${span}.`}</p>
-  return <p class="dim">{`${last}The next one is due within ${span}.`}</p>
+  if (alertAfterMs === 0) return <span>no deadline</span>
+  return inMs < 0 ? (
+    <b class="warn">{`overdue by ${span}`}</b>
+  ) : (
+    <span>{`next due within ${span}`}</span>
+  )
 }

@@ -50,7 +50,7 @@ function addJobCommands(backup: Command, run: Run): void {
     .action(run(async session => (await jobs()).record(session, backup.opts<JobFlags>())))
   backup
     .command('jobs')
-    .description("list each job's last backup and deadline")
+    .description("list each job's last backup, size, restore points and deadline")
     .action(run(async session => (await jobs()).list(session)))
   backup
     .command('retire <job>')

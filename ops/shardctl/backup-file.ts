@@ -2,6 +2,7 @@
 
 import { Capture } from '../backup/capture/capture.ts'
 import { ClusterReplaced } from '../backup/capture/port.ts'
+import { extentOfFile } from '../backup/extent.ts'
 import { BackupWriter } from '../backup/file-writer.ts'
 import { isEncrypted } from '../backup/inspection.ts'
 import { clusterText, isStill } from '../backup/origin.ts'
@@ -41,7 +42,7 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
     if (!isPiped && kept === null && keys === 0 && (await isEncrypted(path)))
       source.onWarning(`the earlier ${path} was encrypted, and this backup is not`)
     const finished = { origin, cut, written: await contents.finish(file, cut), isFull: true }
-    job.onFinished()
+    job.onFinished(async () => extentOfFile(finished))
     const result = {
       file: path,
       ...resultOf(finished),

@@ -1,6 +1,7 @@
 // `shardctl backup --follow`: runs a continuous backup, and prints what it writes and deletes.
 
 import { backUpContinuously, type ContinuousOptions } from '../backup/continuous.ts'
+import { FolderExtent } from '../backup/extent.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { durationText, plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
@@ -23,6 +24,7 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
   const { keepMs } = folder
   const retention = `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
   note({ type: 'retention', keepMs }, retention)
+  const extent = new FolderExtent(folder.folder)
   let obstacle: string | null = null
   let lastAt: string | null = null
   const hasFinalCut = await backUpContinuously({
@@ -31,7 +33,8 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     finishing: interrupted,
     signal: deadlineOfFinalCut(job),
     onFile(finished) {
-      job.onFinished()
+      extent.add(finished)
+      job.onFinished(() => extent.measure())
       lastAt = isoOf(finished.cut.at)
       const isNews = session.isJson || finished.isFull || obstacle !== null || interrupted.aborted
       if (isNews) show(session, resultOf(finished), textOf(finished))
@@ -45,6 +48,7 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
       sayFailure({ code: 'retrying', detail: `${message}; retrying` }, session.isJson)
     },
     onChainDeleted({ path, files, at, lastAt: to }) {
+      extent.invalidate()
       const deleted = { path, files: files.length, from: isoOf(at), to: isoOf(to) }
       const text = `deleted ${path}: ${plural(files.length, 'cut')} from ${deleted.from} to ${deleted.to}`
       note({ type: 'deleted', ...deleted }, text)

@@ -5,6 +5,7 @@ import type { ContinuousOptions } from '../backup/continuous.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import type { FinishedFile } from '../backup/source.ts'
 import { bytesText, durationText, plural } from '../views/format.ts'
+import type { MeasureExtent } from './backup-report.ts'
 import type { Progress } from './progress.ts'
 import type { Session } from './session.ts'
 
@@ -28,7 +29,7 @@ export type BackupJob = {
   /** Aborted by a second SIGINT or SIGTERM. */
   readonly interruptedAgain: AbortSignal
   /** Must be called whenever a backup file has become durable. */
-  readonly onFinished: () => void
+  readonly onFinished: (measure: MeasureExtent) => void
 }
 
 export function resultOf({ origin, cut, written, isFull }: FinishedFile) {

@@ -4,7 +4,7 @@
 import { isoOf } from '../backup/snapshot.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
-import { durationText } from '../views/format.ts'
+import { bytesText, durationText } from '../views/format.ts'
 import { lastBackupOf } from '../views/last-backup.ts'
 import { type JobFlags, jobName, jobOf, recordBackup } from './backup-report.ts'
 import { CODE, type Session, show } from './session.ts'
@@ -40,19 +40,26 @@ export async function list(session: Session): Promise<number> {
   const views = await nodeViews(urls.filter(Boolean), session.token)
   if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
   const nowMs = Date.now()
-  const jobs = (lastBackupOf(views)?.jobs ?? []).map(({ name, at, alertAfterMs }) => ({
+  const jobs = (lastBackupOf(views)?.jobs ?? []).map(({ name, at, alertAfterMs, extent }) => ({
     name,
     at: isoOf(at),
     alertAfterMs,
     isOverdue: alertAfterMs > 0 && nowMs > at + alertAfterMs,
+    bytes: extent?.bytes ?? null,
+    restorable: extent === undefined ? null : { from: isoOf(extent.from), to: isoOf(extent.to) },
   }))
-  const rows = jobs.map(({ name, at, alertAfterMs, isOverdue }) => [
+  const rows = jobs.map(({ name, at, alertAfterMs, isOverdue, bytes, restorable }) => [
     name,
     at,
+    bytes === null ? '-' : bytesText(bytes),
+    restorable === null ? '-' : [...new Set([restorable.from, restorable.to])].join(' to '),
     alertAfterMs === 0 ? 'never' : spanText(alertAfterMs),
     isOverdue ? 'overdue' : 'ok',
   ])
-  const table = columns([['JOB', 'LAST BACKUP', 'ALERT AFTER', 'STATE'], ...rows])
+  const table = columns([
+    ['JOB', 'LAST BACKUP', 'SIZE', 'RESTORE POINTS', 'ALERT AFTER', 'STATE'],
+    ...rows,
+  ])
   show(session, { jobs }, jobs.length === 0 ? 'no backup job is recorded' : table)
   return CODE.ok
 }

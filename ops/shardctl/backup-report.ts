@@ -3,7 +3,7 @@
 
 import { durationOf } from '../../server/base/duration.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { JOB_NAME, JOB_NAME_RULE } from '../../server/shardmaster/last-backup.ts'
+import { type BackupExtent, JOB_NAME, JOB_NAME_RULE } from '../../server/shardmaster/last-backup.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
 import { type Session, sayFailure, UsageError } from './session.ts'
 
@@ -28,11 +28,16 @@ const FOLLOW_DEADLINE_MS = 15 * 60_000
 /** The statuses that mean "no backup jobs": from an older release, or below cluster version 4. */
 const NO_JOBS_STATUSES = [404, 409]
 
+/** Finds what the job holds now; null if unknown. */
+export type MeasureExtent = () => Promise<BackupExtent | null>
+
 export class BackupReporter {
   private readonly session: Session
   private readonly job: Job | null
   private readonly calls: AdminCalls
   private pending: Promise<void> | null = null
+  /** A backup that finished while a report was in flight. */
+  private next: MeasureExtent | null = null
   private isFailing = false
 
   constructor(session: Session, flags: JobFlags) {
@@ -46,7 +51,8 @@ export class BackupReporter {
     this.calls = new AdminCalls(session)
   }
 
-  report(): void {
+  report(measure: MeasureExtent): void {
+    this.next = measure
     if (this.job !== null) this.pending ??= this.send(this.job)
   }
 
@@ -58,7 +64,11 @@ export class BackupReporter {
 
   private async send(job: Job): Promise<void> {
     try {
-      await recordBackup(this.session, this.calls, job)
+      while (this.next !== null) {
+        const measure = this.next
+        this.next = null
+        await recordBackup(this.session, this.calls, job, await measure())
+      }
       this.isFailing = false
     } catch (error) {
       const cause = error instanceof Error ? error.message : String(error)
@@ -100,10 +110,13 @@ export async function recordBackup(
   session: Pick<Session, 'shardmasters'>,
   calls: AdminCalls,
   { job, alertAfterMs, unnamedAfterMs }: Job,
+  extent: BackupExtent | null = null,
 ): Promise<boolean> {
   const { 0: urls = [] } = await session.shardmasters.members()
   try {
-    await calls.post(urls, () => jsonPost('/v1/backup-jobs', { job, alertAfterMs }))
+    await calls.post(urls, () =>
+      jsonPost('/v1/backup-jobs', { job, alertAfterMs, ...(extent && { extent }) }),
+    )
     return true
   } catch (error) {
     const status = error instanceof ShardglassError ? error.status : null

@@ -80,8 +80,8 @@ export async function backup(
         progress.show(`scanned ${counts.scannedKeys} of about ${plural(expectedKeys, 'key')}`),
       onWarning,
     },
-    onFinished() {
-      reporter.report()
+    onFinished(measure) {
+      reporter.report(measure)
       progress.clear()
       const { skewMs } = clock
       if (skewMs !== 0 && !wasSkewed) onWarning(skewText(skewMs))

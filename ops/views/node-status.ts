@@ -41,6 +41,10 @@ const transfer = z.object({
 })
 
 const deadline = z.object({ at: count, alertAfterMs: count })
+const backupJob = deadline.extend({
+  name: z.string(),
+  extent: z.object({ bytes: count, from: count, to: count }).optional(),
+})
 
 const machine = z.object({
   config: numberOrNull,
@@ -49,9 +53,7 @@ const machine = z.object({
   handoffs: z.array(transfer).catch([]),
   /** The group's last forced recovery. `isFenced` means that it has replaced this replica's log. */
   recovery: z.object({ config: count, epoch: count, isFenced: z.boolean() }).optional(),
-  lastBackup: deadline
-    .extend({ jobs: z.array(deadline.extend({ name: z.string() })).optional() })
-    .optional(),
+  lastBackup: deadline.extend({ jobs: z.array(backupJob).optional() }).optional(),
   isSafeToStop: z.boolean().catch(false),
   isDataMissing: z.boolean().catch(false),
   problem: z.string().nullable().catch(null),

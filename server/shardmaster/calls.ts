@@ -36,7 +36,7 @@ import {
   orders,
   verification,
 } from './fleet/schema.ts'
-import { JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
+import { type BackupExtent, JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
   AnyChange,
@@ -151,7 +151,11 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     planRebuild: variant({}),
     rebuild: variant({ without: list(gid, GROUPS_MAX), servers, actor: words, reason: words }),
     backupMade: variant({ alertAfterMs: uint }),
-    backupJob: variant({ job: text(JOB_NAME_CHARS_MAX), alertAfterMs: nullable(uint) }),
+    backupJob: variant({
+      job: text(JOB_NAME_CHARS_MAX),
+      alertAfterMs: nullable(uint),
+      extent: optional(object<BackupExtent>({ bytes: uint, from: uint, to: uint })),
+    }),
     machineReport: variant({ report: machineReport, verification: nullable(verification) }),
     fleet: variant({ historyLimit: uint, isStale: optional(flag) }),
     fleetAction: variant({ action: fleetAction, actor: words, isPreview: flag }),

@@ -12,7 +12,7 @@ import { cancelledHandoffs, fromJson, partitioner } from './config-schema.ts'
 import { decodeChange, decodeConfig, encodeConfig, record, text } from './decode.ts'
 import { type FleetCommand, fleetCommand } from './fleet/command.ts'
 import { type ClusterIdentity, identitySchema } from './identity.ts'
-import type { JobReport } from './last-backup.ts'
+import { type JobReport, readExtent, writeExtent } from './last-backup.ts'
 import type { AnyChange } from './operation.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
@@ -147,7 +147,7 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.uint(command.alertAfterMs).done()
     case 'backupJob':
       writeMaybe(writer.text(command.job), command.alertAfterMs)
-      return writer.done()
+      return (command.extent === undefined ? writer : writeExtent(writer, command.extent)).done()
     case 'beginEmpty':
       writer.uint(command.gid).text(command.before).text(command.life)
       return writer.u8(Number(command.hasFlag)).done()
@@ -274,7 +274,7 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     case 'backupMade':
       return { type, alertAfterMs: reader.uint() }
     case 'backupJob':
-      return { type, job: reader.text(), alertAfterMs: readMaybe(reader) }
+      return { type, ...readJobReport(reader) }
     case 'beginEmpty': {
       const lives = { gid: reader.uint(), before: reader.text(), life: reader.text() }
       return { type, ...lives, hasFlag: reader.u8() === 1 }
@@ -294,4 +294,9 @@ function writeMaybe(writer: ByteWriter, value: number | null): void {
 function readMaybe(reader: ByteReader): number | null {
   const value = reader.uint()
   return value === 0 ? null : value - 1
+}
+
+function readJobReport(reader: ByteReader): JobReport {
+  const report = { job: reader.text(), alertAfterMs: readMaybe(reader) }
+  return reader.remaining === 0 ? report : { ...report, extent: readExtent(reader) }
 }

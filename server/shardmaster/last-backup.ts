@@ -12,13 +12,20 @@ type Deadline = {
   readonly alertAfterMs: number
 }
 
-export type BackupJob = Deadline & { readonly name: string }
+/** What a job holds: its size, and its first and last restore point in ms since 1970. */
+export type BackupExtent = { readonly bytes: number; readonly from: number; readonly to: number }
+
+export type BackupJob = Deadline & { readonly name: string; readonly extent?: BackupExtent }
 
 /** The last backup of any job. Its deadline is the earliest of all jobs. */
 export type LastBackup = Deadline & { readonly jobs: readonly BackupJob[] }
 
 /** Reports that the job has just made a backup or, if `alertAfterMs` is null, retires the job. */
-export type JobReport = { readonly job: string; readonly alertAfterMs: number | null }
+export type JobReport = {
+  readonly job: string
+  readonly alertAfterMs: number | null
+  readonly extent?: BackupExtent
+}
 
 export const JOB_NAME_CHARS_MAX = 64
 export const JOB_NAME = new RegExp(`^[A-Za-z0-9][\\w.-]{0,${JOB_NAME_CHARS_MAX - 1}}$`)
@@ -27,6 +34,7 @@ export const NO_JOBS_YET = 'backup jobs need cluster version 4: see shardctl upg
 
 const KEY = 'backup'
 const JOBS_KEY = 'backupJobs'
+const EXTENT_PREFIX = 'backupExtent/'
 const HOUR_MS = 3_600_000
 
 /**
@@ -47,7 +55,11 @@ export function readLastBackup(store: StoreReader): LastBackup | null {
     return { ...last, jobs: [{ name: jobOfUnnamed(last.alertAfterMs), ...last }] }
   const reader = new ByteReader(storedJobs)
   const jobs: BackupJob[] = []
-  while (reader.remaining > 0) jobs.push({ name: reader.text(), ...readDeadline(reader) })
+  while (reader.remaining > 0) {
+    const job = { name: reader.text(), ...readDeadline(reader) }
+    const extent = store.get(EXTENT_PREFIX + job.name)
+    jobs.push(extent === undefined ? job : { ...job, extent: readExtent(new ByteReader(extent)) })
+  }
   return { ...last, jobs }
 }
 
@@ -59,7 +71,7 @@ export function writeLastBackup(transaction: StoreTransaction, last: Deadline): 
 /** Records a job's backup, or retires the job. Returns why the report is refused, or null. */
 export function applyJobReport(
   transaction: StoreTransaction,
-  { job: name, alertAfterMs }: JobReport,
+  { job: name, alertAfterMs, extent }: JobReport,
   { wallMs, jobsMax }: { readonly wallMs: number; readonly jobsMax: number },
 ): string | null {
   const last = readLastBackup(transaction)
@@ -77,6 +89,9 @@ export function applyJobReport(
     writer.text(job.name).uint(job.at).uint(job.alertAfterMs)
   }
   transaction.put(JOBS_KEY, writer.done())
+  // An earlier extent says nothing about this backup, which may have replaced the earlier files.
+  if (extent === undefined || alertAfterMs === null) transaction.delete(EXTENT_PREFIX + name)
+  else transaction.put(EXTENT_PREFIX + name, writeExtent(new ByteWriter(), extent).done())
   const at = alertAfterMs === null ? (last?.at ?? wallMs) : wallMs
   writeLastBackup(transaction, { at, alertAfterMs: untilFirstDeadline(jobs, at) })
   return null
@@ -88,6 +103,14 @@ function untilFirstDeadline(jobs: readonly BackupJob[], fromMs: number): number 
     .filter(job => job.alertAfterMs > 0)
     .map(job => job.at - fromMs + job.alertAfterMs)
   return left.length === 0 ? 0 : Math.max(1, Math.min(...left, Number.MAX_SAFE_INTEGER))
+}
+
+export function writeExtent(writer: ByteWriter, { bytes, from, to }: BackupExtent): ByteWriter {
+  return writer.uint(bytes).uint(from).uint(to)
+}
+
+export function readExtent(reader: ByteReader): BackupExtent {
+  return { bytes: reader.uint(), from: reader.uint(), to: reader.uint() }
 }
 
 function readDeadline(reader: ByteReader): Deadline {

@@ -8,15 +8,21 @@ const test = suite('backup panel and token form')
 test('the backup panel says when the next backup is due', () => {
   const shown = alertAfterMs =>
     String(BackupPanel({ last: { at: 1_000, alertAfterMs }, nowMs: 31_000 }))
-  assert.match(shown(40_000), /30 s ago.*00:00:01 UTC.*due within 10 s/)
+  assert.match(shown(40_000), /30 s ago.*due within 10 s.*00:00:01 UTC.*unknown/)
   assert.match(shown(10_000), 'overdue by 20 s')
   assert.not.match(shown(0), 'due')
   const jobs = [
-    { name: 'follow', at: 1_000, alertAfterMs: 10_000 },
+    {
+      name: 'follow',
+      at: 1_000,
+      alertAfterMs: 10_000,
+      extent: { bytes: 2048, from: 1, to: 1_000 },
+    },
     { name: 'manual', at: 30_000, alertAfterMs: 0 },
   ]
   const both = String(BackupPanel({ last: { at: 30_000, alertAfterMs: 1, jobs }, nowMs: 31_000 }))
-  assert.match(both, /Job follow: 30 s ago.*overdue by 20 s.*Job manual.*No deadline/)
+  assert.match(both, /follow.*30 s ago.*2 KiB.*overdue by 20 s.*manual.*no deadline/)
+  assert.match(both, /Restore points from .*00:00:00<.* to .*00:00:01 UTC/)
 })
 
 test('a rejected token form keeps what was typed', async () => {

@@ -14,7 +14,12 @@ type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<Http
 
 const UNNAMED = z.strictObject({ alertAfterMs: z.int().min(0) })
 const JOB = z.strictObject({ job: z.string().regex(JOB_NAME, `must be ${JOB_NAME_RULE}`) })
-const NAMED = JOB.extend(UNNAMED.shape)
+/** Up to the last time that a Date can hold, so that every reader can print it. */
+const TIME = z.int().min(0).max(8.64e15)
+const EXTENT = z
+  .strictObject({ bytes: z.int().min(0), from: TIME, to: TIME })
+  .refine(({ from, to }) => from <= to, 'from must not be after to')
+const NAMED = JOB.extend({ ...UNNAMED.shape, extent: EXTENT.optional() })
 
 const alertAfterMs = {
   type: 'integer',
@@ -22,6 +27,13 @@ const alertAfterMs = {
   description: 'when the next backup is overdue; 0: never',
 }
 const job = { type: 'string', pattern: JOB_NAME.source }
+const extent = {
+  type: 'object',
+  description:
+    'the size of what the job holds, and its first and last restore point in ms since 1970',
+  required: ['bytes', 'from', 'to'],
+  properties: { bytes: { type: 'integer' }, from: { type: 'integer' }, to: { type: 'integer' } },
+}
 const RECORDED = {
   description: 'recorded',
   ...jsonWith({ at: { type: 'integer', description: 'ms since 1970' } }),
@@ -57,14 +69,22 @@ export function backupReportRoutes(execute: Execute): readonly Route[] {
       doc: {
         operationId: 'report-backup-job',
         summary: 'Record that a job has just made a backup, for the alert on its age',
-        requestBody: bodyOf({ job, alertAfterMs }, { job: 'nightly', alertAfterMs: 93_600_000 }),
+        requestBody: bodyOf(
+          { job, alertAfterMs },
+          { job: 'nightly', alertAfterMs: 93_600_000 },
+          { extent },
+        ),
         responses: {
           200: RECORDED,
           400: { description: 'bad-request: also if there are too many jobs' },
           409: { description: 'conflict: the cluster version is below 4' },
         },
       },
-      handle: handler(NAMED, body => ({ type: 'backupJob', ...body })),
+      handle: handler(NAMED, ({ extent: held, ...body }) => ({
+        type: 'backupJob',
+        ...body,
+        ...(held && { extent: held }),
+      })),
     },
     {
       method: 'POST',
@@ -85,7 +105,8 @@ export function backupReportRoutes(execute: Execute): readonly Route[] {
   ]
 }
 
-function bodyOf(properties: object, example: object) {
-  const schema = { type: 'object', required: Object.keys(properties), properties }
+function bodyOf(required: object, example: object, optional: object = {}) {
+  const properties = { ...required, ...optional }
+  const schema = { type: 'object', required: Object.keys(required), properties }
   return { required: true, content: { 'application/json': { schema, example } } }
 }

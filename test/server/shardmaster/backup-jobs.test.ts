@@ -107,4 +107,18 @@ test('an older cluster gets the report without the job, and a manual one keeps i
   }
 })
 
+test("a job's extent survives a restart, and ends with a report that has none", () => {
+  const { group, report, last } = masters(4)
+  const extent = { bytes: 2 ** 41, from: 1_700_000_000_000, to: 1_700_000_900_000 }
+  group.ask({ type: 'backupJob', job: 'follow', alertAfterMs: HOUR, extent })
+  report('nightly', HOUR)
+  assert.deepEqual(
+    last().jobs.map(job => job.extent),
+    [extent, undefined],
+  )
+  assert.deepEqual(group.replicas[1].restart().machine.status().lastBackup, last())
+  report('follow', HOUR)
+  assert.equal(last().jobs[0].extent, undefined)
+})
+
 test.run()
