@@ -37,8 +37,6 @@ export type Section =
   | 'machines'
   | 'nodes'
   | 'shards'
-  | 'instances'
-  | 'handoffs'
   | 'traces'
   | 'audit'
   | 'keys'

@@ -5,8 +5,8 @@ import { acknowledgeAction, auditPage } from './pages/audit.tsx'
 import { charts } from './pages/charts.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
-import { handoffPage, handoffs } from './pages/handoffs.tsx'
-import { instancePage, instances } from './pages/instances.tsx'
+import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
+import { instancePage } from './pages/instances.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
 import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
@@ -20,7 +20,8 @@ import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
 import { shardPage, shardsPage } from './pages/shards.tsx'
 import { timeline } from './pages/timeline.tsx'
-import { tracePage, traces } from './pages/traces.tsx'
+import { tracePage } from './pages/trace.tsx'
+import { instancesJson, traces } from './pages/traces.tsx'
 import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 
 export const PAGES: readonly AnyPage[] = [
@@ -42,9 +43,9 @@ export const PAGES: readonly AnyPage[] = [
   shardPage,
   upgradePage,
   recoveryPage,
-  instances,
+  instancesJson,
   instancePage,
-  handoffs,
+  handoffsJson,
   handoffPage,
   traces,
   tracePage,

@@ -7,6 +7,8 @@ import type { Target } from './exchange.ts'
 export const REDIRECTS: ReadonlyMap<string, string> = new Map([
   ['/charts', '/timeline?view=groups'],
   ['/groups', '/nodes'],
+  ['/handoffs', '/configs?show=handoffs'],
+  ['/instances', '/traces?name=paxos.instance'],
 ])
 
 /** Where to redirect a request for `target`; null to serve it. */

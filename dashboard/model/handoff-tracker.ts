@@ -20,6 +20,8 @@ export type TrackedHandoff = {
   readonly rate: number | null
   /** When a poll first reported the handoff, ms since 1970. */
   readonly since: number
+  /** When a poll last found that more data had been sent, or else `since`. */
+  readonly progressAt: number
   readonly doneAt: number | null
 }
 
@@ -99,13 +101,14 @@ export class HandoffTracker {
       sentBytes,
       rate,
       since: known?.since ?? at,
+      progressAt: known?.sentBytes === sentBytes ? known.progressAt : at,
       doneAt: null,
       lookedAt: at,
     })
   }
 }
 
-type Reported = Omit<TrackedHandoff, 'rate' | 'since' | 'doneAt'>
+type Reported = Omit<TrackedHandoff, 'rate' | 'since' | 'progressAt' | 'doneAt'>
 
 /** The handoffs in progress, merged from both groups' reports: only the source knows the size. */
 function openHandoffs(view: ClusterView): readonly Reported[] {

@@ -2,6 +2,9 @@
 // durations measured on their own clocks. To place those on the leader's clock, the rest of the
 // round trip is assumed to split equally between request and response.
 
+import { plural } from '../../ops/views/format.ts'
+import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
+import { type DurationFormat, durationFormat } from '../../ops/views/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT } from '../../server/telemetry/otlp/span-model.ts'
 
@@ -25,6 +28,8 @@ export type Step = {
   readonly kind: StepKind
   /** The time of the step, in µs since the start of the span. */
   readonly at: number
+  /** When the message was sent, or the sync began, that ends with this step. */
+  readonly since?: number
   /** The acceptor involved; null for a step of the leader alone. */
   readonly acceptor: number | null
   /** The time is estimated rather than measured. */
@@ -34,6 +39,9 @@ export type Step = {
 
 export type Replay = {
   readonly leader: number | null
+  readonly leaderName: string
+  /** Each acceptor's node name, by replica id. */
+  readonly names: Readonly<Record<number, string>>
   /** The acceptors' replica ids, ascending. */
   readonly acceptors: readonly number[]
   /** The steps in chronological order. */
@@ -50,28 +58,37 @@ type TimedEvent = {
   readonly attributes: ArchivedSpan['attributes']
 }
 
-export function replayOf(span: ArchivedSpan): Replay {
+export function replayOf(span: ArchivedSpan, namesOf: ReplicaNames = NO_NAMES): Replay {
   const isThin = span.events.length === 0
   const found = isThin ? eventsFromSummary(span) : span.events.map(relativeTo(span.startMicros))
   const events = [...found].sort((one, other) => one.at - other.at)
   const proposedAt = events.find(({ name }) => name === EVENT.proposed)?.at ?? 0
   const quorum = numberOf(span.attributes[ATTR.quorum])
+  const known = namesOf(span.gid ?? 0, span.startMicros)
+  const nameOf = (id: number | null): string =>
+    id === span.replica ? span.node : (known.get(id ?? -1) ?? `Acceptor ${id}`)
+  const total = Math.max(span.durationMicros, events.at(-1)?.at ?? 0, 1)
+  const context = { leader: span.replica, nameOf, duration: durationFormat(total) }
   let acceptances = 0
   const steps = events.flatMap((event): readonly (Step | null)[] => {
-    if (event.name !== EVENT.accepted) return [stepOf(event, span)]
+    if (event.name !== EVENT.accepted) return [stepOf(event, span, nameOf)]
     acceptances += 1
     const makesQuorum = event.attributes[ATTR.isQuorum] === true || acceptances === quorum
-    return acceptedSteps(event, proposedAt, { leader: span.replica, makesQuorum, acceptances })
+    return acceptedSteps(event, proposedAt, { ...context, makesQuorum, acceptances })
   })
   const sorted = steps.filter(step => step !== null).sort((one, other) => one.at - other.at)
   const members = numberOf(span.attributes[ATTR.members]) ?? 0
   const named = sorted.flatMap(({ acceptor }) => (acceptor === null ? [] : [acceptor]))
-  const all = new Set([...Array.from({ length: Math.min(9, members) }, (_, id) => id), ...named])
+  const all = new Set(named)
+  // Replica ids have gaps after a replacement, so the silent acceptors cannot be found by counting.
+  for (const id of known.keys()) if (all.size < members) all.add(id)
   return {
     leader: span.replica,
+    leaderName: span.node,
+    names: Object.fromEntries([...all].map(id => [id, nameOf(id)])),
     acceptors: [...all].sort((one, other) => one - other),
     steps: sorted,
-    total: Math.max(span.durationMicros, sorted.at(-1)?.at ?? 0, 1),
+    total,
     isThin,
   }
 }
@@ -119,19 +136,24 @@ const TEXTS: Readonly<Record<string, readonly [StepKind, string]>> = {
   refused: ['refused', 'rejected the request: it had promised a higher ballot'],
   abandoned: ['abandoned', 'The leader lost leadership; the next leader decides this slot'],
   decided: ['decided', 'A quorum has accepted: the value is decided'],
-  applied: ['applied', 'The leader applied the commands and responded to the clients'],
+  applied: ['applied', 'The leader applied the batch and responded to the clients'],
 }
 
 /** Converts an event to a step; null for an unknown event, such as one from another release. */
-function stepOf({ name, at, attributes }: TimedEvent, span: ArchivedSpan): Step | null {
+function stepOf(
+  { name, at, attributes }: TimedEvent,
+  span: ArchivedSpan,
+  nameOf: (id: number) => string,
+): Step | null {
   const known = Object.hasOwn(TEXTS, name) ? TEXTS[name] : undefined
   if (known === undefined) return null
   const [kind, words] = known
   const acceptor = numberOf(attributes[ATTR.acceptor])
   const isByAcceptor = kind === 'promise' || kind === 'refused'
-  const text = isByAcceptor && acceptor !== null ? `Acceptor ${acceptor} ${words}` : words
+  const text = isByAcceptor && acceptor !== null ? `${nameOf(acceptor)} ${words}` : words
   const commands = numberOf(span.attributes[ATTR.commands])
-  const batch = kind === 'proposed' && commands !== null ? `, with ${commands} commands` : ''
+  const batch =
+    kind === 'proposed' && commands !== null ? `, with ${plural(commands, 'command')}` : ''
   return { kind, at, acceptor, isEstimate: false, text: text + batch }
 }
 
@@ -141,6 +163,8 @@ function acceptedSteps(
   proposedAt: number,
   context: {
     readonly leader: number | null
+    readonly nameOf: (id: number | null) => string
+    readonly duration: DurationFormat
     readonly makesQuorum: boolean
     readonly acceptances: number
   },
@@ -152,30 +176,30 @@ function acceptedSteps(
   const asked = numberOf(attributes[ATTR.asked]) ?? 0
   const oneWay = isOwn ? 0 : Math.max(0, (at - proposedAt - asked - answered) / 2)
   const receipt = proposedAt + asked + oneWay
-  const later = asked > 0 ? `, sent ${asked} µs after the proposal` : ''
-  const subject = isOwn ? `Acceptor ${acceptor}, the leader itself,` : `Acceptor ${acceptor}`
-  const step = (kind: StepKind, moment: number, text: string, isEstimate = !isOwn): Step => {
-    return { kind, at: Math.round(moment), acceptor, isEstimate, text: `${subject} ${text}` }
+  const later = asked > 0 ? `, sent ${context.duration(asked)} after the proposal` : ''
+  const subject = context.nameOf(acceptor)
+  const step = (kind: StepKind, [from, to]: readonly [number, number], text: string): Step => {
+    const isEstimate = !isOwn && kind !== 'quorum' && kind !== 'accepted'
+    const times = { since: Math.round(Math.min(at, from)), at: Math.round(Math.min(at, to)) }
+    return { kind, ...times, acceptor, isEstimate, text: `${subject} ${text}` }
   }
-  const count = context.makesQuorum ? `: quorum reached with ${context.acceptances} acceptors` : ''
+  const count = context.makesQuorum
+    ? `: quorum reached with ${plural(context.acceptances, 'acceptor')}`
+    : ''
   return [
-    ...(isOwn ? [] : [step('received', receipt, `received the accept request${later}`)]),
+    step('received', [proposedAt + asked, receipt], `received the accept request${later}`),
     step(
       'durable',
-      Math.min(at, receipt + durable),
-      `synced it to disk, ${durable} µs after receipt`,
+      [receipt, receipt + durable],
+      `synced it to disk in ${context.duration(durable)}`,
     ),
-    ...(isOwn
-      ? []
-      : [
-          step(
-            'answered',
-            Math.min(at, receipt + answered),
-            `sent its response, ${answered} µs after receipt`,
-          ),
-        ]),
-    step(context.makesQuorum ? 'quorum' : 'accepted', at, `acknowledged${count}`, false),
-  ]
+    step('answered', [receipt + durable, receipt + answered], 'sent its response'),
+    step(
+      context.makesQuorum ? 'quorum' : 'accepted',
+      [receipt + answered, at],
+      `acknowledged${count}`,
+    ),
+  ].filter(({ kind }) => !isOwn || (kind !== 'received' && kind !== 'answered'))
 }
 
 function numberOf(value: unknown): number | null {

@@ -34,7 +34,11 @@ export const auditPage = page<ArchiveResult<AuditReport>>({
   ),
   parts: {
     violations: result =>
-      result.value === null ? <ArchiveNote result={result} /> : <Open report={result.value} />,
+      result.value === null ? (
+        <ArchiveNote result={result} />
+      ) : (
+        <OpenViolations report={result.value} />
+      ),
     coverage: ({ value }) => (
       <>
         {value === null ? null : <Checks report={value} />}
@@ -45,7 +49,7 @@ export const auditPage = page<ArchiveResult<AuditReport>>({
   },
 })
 
-function Open({ report }: { readonly report: AuditReport }) {
+function OpenViolations({ report }: { readonly report: AuditReport }) {
   const { status, text } = summaryOf(report)
   return (
     <>
@@ -60,11 +64,11 @@ function Open({ report }: { readonly report: AuditReport }) {
 
 function ViolationPanel({ violation }: { readonly violation: Violation }) {
   const { id, check, summary, evidence, firstAt, lastAt, occurrences, acknowledged } = violation
-  const again = occurrences > 1 ? `; ${plural(occurrences, 'time')} until ${time(lastAt)}` : ''
+  const repeats = occurrences > 1 ? `; ${plural(occurrences, 'time')} until ${time(lastAt)}` : ''
   return (
     <Panel
       title={`Violation ${id}: ${summary}`}
-      note={`${time(firstAt)} UTC${again}`}
+      note={`${time(firstAt)} UTC${repeats}`}
       class={acknowledged === null ? 'danger' : ''}
     >
       {evidence.map(({ traceId, node, claim }) => (
@@ -87,7 +91,7 @@ function ViolationPanel({ violation }: { readonly violation: Violation }) {
   )
 }
 
-/** Outside the live parts, which are shared between sessions. */
+/** The form holds the session's CSRF secret, so it cannot be in a live part: viewers share those. */
 function Acknowledge(props: { readonly open: readonly Violation[]; readonly session: Session }) {
   const { open, session } = props
   if (open.length === 0 || !hasRole(session, 'admin')) return null
@@ -122,7 +126,7 @@ function Checks({ report }: { readonly report: AuditReport }) {
         })}
       </Table>
       <p class="dim">
-        What was not seen is no violation: a node that crashes loses its last spans, and an
+        Missing evidence is not a violation: a node that crashes loses its last spans, and an
         overloaded one drops some.
       </p>
     </Panel>
@@ -160,7 +164,7 @@ export const acknowledgeAction: Action = {
   role: 'admin',
   async run({ services, session }, form) {
     const id = wholeParam(form.get('id'), 1, Number.MAX_SAFE_INTEGER)
-    if (id === null) return notDone(400, 'Choose a violation.')
+    if (id === null) return failure(400, 'Choose a violation.')
     const { archive } = services.clients.of(session.token)
     const absent = `There is no violation ${id}.`
     const { value, problem } = await services.audit.around(
@@ -170,11 +174,11 @@ export const acknowledgeAction: Action = {
       result => (result.value === null ? `refused: ${result.problem ?? absent}` : 'done'),
     )
     if (value !== null) return { type: 'go', to: '/audit' }
-    return problem === null ? notDone(404, absent) : notDone(503, problem)
+    return problem === null ? failure(404, absent) : failure(503, problem)
   },
 }
 
-function notDone(status: number, text: string): Outcome {
+function failure(status: number, text: string): Outcome {
   const body = (
     <>
       <h1>The violation was not acknowledged</h1>

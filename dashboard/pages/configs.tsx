@@ -1,23 +1,36 @@
-// The numbered configurations: the time line, each one by itself with how far its shards are, and any
-// two side by side.
+// Configurations with the handoffs that they caused: the history, one configuration with its
+// progress, and the comparison of two.
 
 import { cancellationText, replicaChanges } from '../../ops/views/change-details.ts'
+import { lengthOf } from '../../ops/views/time-scale.ts'
 import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import type { HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { ArchiveResult } from '../model/archive-result.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
+import { type CancelResult, cancelResultOf, type Move, movesOf } from '../model/moves.ts'
 import { causeText } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
+import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, type PageContext, page } from '../page.ts'
+import { ArchiveNote } from '../views/archive-note.tsx'
 import { DiffTable, MapAt, Slider } from '../views/config-views.tsx'
-import { plural, time, whole } from '../views/format.ts'
+import { micros, plural, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
+import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
 import { visible } from '../views/html.ts'
 import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Cancellation, Moves } from '../views/moves.tsx'
+import { Ignored } from '../views/search-fields.tsx'
+import { searchHandoffs } from './handoffs.tsx'
 
+/** Each source group records its cancelled moves in a configuration of its own. */
+const CANCEL_RESULTS_MAX = 100
 const PAGE = 25
-/** Configurations of very many shards are large, and each line needs the one before as well. */
+/** The page size above 1,000 shards, where each configuration is large. */
 const PAGE_LARGE = 5
 
 type Line = {
@@ -32,88 +45,161 @@ type HistoryModel = {
   readonly newer: number | null
 }
 
-export const configs = page<HistoryModel>({
+type ConfigsModel = HistoryModel & {
+  readonly moves: readonly Move[]
+  /** The filters of a search for handoffs, whose results replace the history. */
+  readonly search: SearchFields | null
+  readonly archived: ArchiveResult<HandoffsAnswer> | null
+}
+
+/** How many of the newest handoffs are read for the durations in the history. */
+const HANDOFFS_SUMMARIZED = 128
+
+export const configs = page<ConfigsModel>({
   path: '/configs',
   role: 'monitor',
   section: 'configs',
   title: () => 'Configurations',
-  isReloading: true,
   async load(context) {
-    const { config: latest } = await context.services.reader.current()
-    if (latest === null)
-      return new Missing(
-        503,
-        'Cannot read the configuration from any shardmaster. Check the shardmasters on the Groups page.',
-      )
-    const count = latest.shards.length > 1_000 ? PAGE_LARGE : PAGE
-    const top = Math.min(
-      latest.num,
-      wholeParam(context.query.get('to'), 0, latest.num) ?? latest.num,
-    )
-    const { found, above } = await downFrom(context, top, count + 1)
-    const lines = found.slice(0, count).map((config, index) => {
-      const before = found[index + 1]
-      return {
-        config,
-        diff: before === undefined ? null : diffOf(before, config),
-        changes: replicaChanges(config, before),
-      }
-    })
-    return {
-      latest: latest.num,
-      lines,
-      older: found[count]?.num ?? null,
-      newer: top < latest.num ? Math.min(latest.num, above) : null,
+    const { services, session, query } = context
+    const view = await services.reader.current()
+    const moves = movesOf(services.reader.handoffs.list(), view)
+    if (query.get('show') === 'handoffs' && hasRole(session, 'reader')) {
+      const search = searchOf(query)
+      const history = { latest: view.config?.num ?? 0, lines: [], older: null, newer: null }
+      return { ...history, moves, search, archived: await searchHandoffs(context, search) }
     }
+    const [history, archived] = await Promise.all([
+      loadHistory(context),
+      searchHandoffs(context, {}, HANDOFFS_SUMMARIZED),
+    ])
+    return history instanceof Missing ? history : { ...history, moves, search: null, archived }
   },
-  json: ({ latest, lines, older, newer }) => ({
-    latest,
-    older,
-    newer,
+  json: ({ latest, lines, older, newer, moves, archived }) => ({
+    ...{ latest, older, newer, moves },
     configs: lines.map(({ config: { shards: _, ...config }, diff }) => ({ ...config, diff })),
+    handoffs: archived?.value?.handoffs ?? null,
   }),
-  view: (model, _context, part) => (
+  view: ({ latest, search }, { session, query }, part) => (
     <>
-      <h1>Configurations</h1>
-      <form class="row" method="get" action="/configs/compare">
-        <label>
-          Compare
-          <input
-            name="a"
-            inputmode="numeric"
-            required
-            value={Math.max(0, model.latest - 1)}
-            size={6}
-          />
-        </label>
-        <label>
-          with
-          <input name="b" inputmode="numeric" required value={model.latest} size={6} />
-        </label>
-        <button type="submit">Compare</button>
-        <a href={`/configs/${model.latest}`}>Browse the history</a>
-      </form>
+      <div class="heading-row">
+        <h1>Configurations</h1>
+        <p class="buttons">
+          {search !== null && <a href="/configs">All configurations</a>}
+          <a href={`/configs/${latest}`}>Browse the history</a>
+          {hasRole(session, 'reader') && (
+            <a class="button" href="/reconfigure">
+              Reconfigure
+            </a>
+          )}
+        </p>
+      </div>
+      {part('moves')}
+      <div class="filters">
+        {hasRole(session, 'reader') && <HandoffSearch fields={search ?? {}} />}
+        <CompareForm latest={latest} />
+      </div>
+      {search !== null && <Ignored fields={ignoredOf(query)} />}
       {part('history')}
     </>
   ),
-  parts: { history: model => <History {...model} /> },
+  parts: {
+    moves: ({ moves }, { session }) =>
+      moves.length === 0 ? (
+        <p class="trace-summary">No handoffs in progress.</p>
+      ) : (
+        <Moves moves={moves} canPlan={hasRole(session, 'reader')} />
+      ),
+    history: model =>
+      model.search === null || model.archived === null ? (
+        <History {...model} />
+      ) : (
+        <HandoffTable found={model.archived} fields={model.search} />
+      ),
+  },
 })
 
-function History({ lines, older, newer }: HistoryModel) {
+async function loadHistory(context: PageContext): Promise<HistoryModel | Missing> {
+  const { config: latest } = await context.services.reader.current()
+  if (latest === null)
+    return new Missing(
+      503,
+      'Cannot read the configuration from any shardmaster. Check the shardmasters on the Nodes page.',
+    )
+  const count = latest.shards.length > 1_000 ? PAGE_LARGE : PAGE
+  const top = Math.min(latest.num, wholeParam(context.query.get('to'), 0, latest.num) ?? latest.num)
+  const { found, above } = await historyPage(context, top, count + 1)
+  const lines = found.slice(0, count).map((config, index) => {
+    const before = found[index + 1]
+    return {
+      config,
+      diff: before === undefined ? null : diffOf(before, config),
+      changes: replicaChanges(config, before),
+    }
+  })
+  return {
+    latest: latest.num,
+    lines,
+    older: found[count]?.num ?? null,
+    newer: top < latest.num ? Math.min(latest.num, above) : null,
+  }
+}
+
+function CompareForm({ latest }: { readonly latest: number }) {
   return (
-    <Panel title="Timeline" note="newest first">
-      <Table
-        label="Configurations"
-        head={[
-          ['Number', 'num'],
-          'Decided (UTC)',
-          'What',
-          'Who',
-          'Reason',
-          'Groups',
-          ['Moved', 'num'],
-        ]}
-      >
+    <form class="row" method="get" action="/configs/compare">
+      <label>
+        Compare
+        <input name="a" inputmode="numeric" required value={Math.max(0, latest - 1)} size={6} />
+      </label>
+      <label>
+        with
+        <input name="b" inputmode="numeric" required value={latest} size={6} />
+      </label>
+      <button type="submit">Compare</button>
+    </form>
+  )
+}
+
+/** How long a configuration's handoffs took, and the longest pause; unknown unless all were read. */
+function HandoffCells({
+  diff,
+  moves,
+  archived,
+}: Pick<ConfigsModel, 'moves' | 'archived'> & Pick<Line, 'diff'>) {
+  const active = moves.find(({ open }) => open.some(({ config }) => config === diff?.to))
+  const finished = archived?.value?.handoffs.filter(({ config }) => config === diff?.to) ?? []
+  const isComplete = finished.length > 0 && finished.length === diff?.moved.length
+  const pauses = finished.flatMap(({ pauseMicros }) => pauseMicros ?? [])
+  const took = micros(isComplete ? lengthOf(finished) : null)
+  return (
+    <>
+      <td class="num">
+        {active === undefined ? took : active.isStuck ? <b class="warn">stuck</b> : 'in progress'}
+      </td>
+      <td class="num">
+        {micros(isComplete && pauses.length === finished.length ? Math.max(...pauses) : null)}
+      </td>
+    </>
+  )
+}
+
+const HISTORY_HEAD = [
+  ['Number', 'num'],
+  'Decided (UTC)',
+  'What',
+  'Who',
+  'Reason',
+  'Groups',
+  ['Moved', 'num'],
+  ['Took', 'num'],
+  ['Longest pause', 'num'],
+] as const
+
+function History({ lines, older, newer, moves, archived }: ConfigsModel) {
+  return (
+    <Panel title="History" note="a number opens its handoffs" class="config-history">
+      <Table label="Configurations" head={HISTORY_HEAD}>
         {lines.map(({ config, diff, changes }) => (
           <tr>
             <th scope="row" class="num">
@@ -122,7 +208,9 @@ function History({ lines, older, newer }: HistoryModel) {
             <td>
               <Time ms={config.at} text={time(config.at)} />
             </td>
-            <td class="wrap">{changes.length > 0 ? visible(changes.join(', ')) : what(config)}</td>
+            <td class="wrap">
+              {changes.length > 0 ? visible(changes.join(', ')) : changeSummary(config)}
+            </td>
             <td>{visible(text(config.cause.actor))}</td>
             <td class="wrap">{visible(text(config.cause.reason))}</td>
             <td>
@@ -137,6 +225,7 @@ function History({ lines, older, newer }: HistoryModel) {
                 </a>
               )}
             </td>
+            <HandoffCells diff={diff} moves={moves} archived={archived} />
           </tr>
         ))}
       </Table>
@@ -148,23 +237,23 @@ function History({ lines, older, newer }: HistoryModel) {
   )
 }
 
-const TAGS = 12
+const GROUPS_SHOWN = 12
 
 function Groups({ config }: { readonly config: ConfigView }) {
   const gids = Object.keys(config.groups).map(Number)
   return (
     <>
-      {gids.slice(0, TAGS).map(gid => (
+      {gids.slice(0, GROUPS_SHOWN).map(gid => (
         <>
           <GroupTag gid={gid} />{' '}
         </>
       ))}
-      {gids.length > TAGS ? `and ${gids.length - TAGS} more` : ''}
+      {gids.length > GROUPS_SHOWN ? `and ${gids.length - GROUPS_SHOWN} more` : ''}
     </>
   )
 }
 
-function what({ cause, num }: ConfigView): string {
+function changeSummary({ cause, num }: ConfigView): string {
   if (cause.op === 'move') return `shard ${text(cause.shard)} to group ${text(cause.gid)}`
   if (Array.isArray(cause.moves)) return plural(cause.moves.length, 'shard')
   if (cause.op === 'join' || cause.op === 'leave') return `group ${text(cause.gid)} ${cause.op}s`
@@ -185,13 +274,19 @@ type ConfigModel = {
   readonly latest: number
   readonly diff: ConfigDiff | null
   readonly moving: readonly TrackedHandoff[]
-  /** Groups that had not adopted it when last asked; null: it is not the latest. */
+  /** Groups that have not adopted this configuration; null unless it is the latest. */
   readonly behind: readonly number[] | null
   /** Groups of which no majority responds at the addresses of the latest configuration. */
   readonly silent: readonly string[]
   readonly changes: readonly string[]
   readonly unsettled: number
+  /** Groups that have left and may be stopped. */
   readonly safe: readonly string[]
+  readonly moves: readonly Move[]
+  /** The finished handoffs; null if no shard moved, or the role may not read traces. */
+  readonly archived: ArchiveResult<HandoffsAnswer> | null
+  /** Set if this configuration requests a cancellation. */
+  readonly cancellation: CancelResult | null
 }
 
 export const configPage = page<ConfigModel>({
@@ -204,17 +299,24 @@ export const configPage = page<ConfigModel>({
     const num = wholeParam(numberOf(context), 0, Number.MAX_SAFE_INTEGER)
     if (num === null) return new Missing(404, 'The configuration number must be 0 or greater.')
     const view = await context.services.reader.current()
-    const [config, before] = await byNumber(context, num === 0 ? [0] : [num, num - 1])
-    // For a number beyond the latest, a shardmaster tells the latest.
+    const [config, before] = await fetchConfigs(context, num === 0 ? [0] : [num, num - 1])
+    // For a number beyond the latest, a shardmaster returns the latest configuration.
     if (config?.num !== num) return new Missing(404, `There is no configuration ${num}.`)
     const latest = Math.max(config.num, view.config?.num ?? 0)
     const groups = groupsOf(view)
     const isLatest = num === latest
     const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
+    const diff = before === undefined ? null : diffOf(before, config)
+    const handoffs = context.services.reader.handoffs.list()
+    const hasHandoffs = diff !== null && diff.moved.length > 0 && config.cause.op !== 'cancelled'
     return {
-      config,
-      latest,
-      diff: before === undefined ? null : diffOf(before, config),
+      ...{ config, latest, diff },
+      moves: movesOf(handoffs, view).filter(({ open }) => open.some(one => one.config === num)),
+      archived: hasHandoffs ? await searchHandoffs(context, { config: num }) : null,
+      cancellation:
+        config.cause.op === 'cancel'
+          ? cancelResultOf(config, await configsAfter(context, num, latest), { handoffs, groups })
+          : null,
       moving: context.services.reader.handoffs.list(num),
       behind: isLatest
         ? members.filter(({ configNum }) => (configNum ?? 0) < num).map(({ gid }) => gid)
@@ -238,7 +340,7 @@ export const configPage = page<ConfigModel>({
       <h1>{`Configuration ${model.config.num}`}</h1>
       <Slider num={model.config.num} latest={model.latest} />
       {part('progress')}
-      <Facts {...model} />
+      <Cause {...model} />
       <Panel
         title="Shard map"
         note={model.diff === null ? undefined : `outlined shards moved in this configuration`}
@@ -250,12 +352,16 @@ export const configPage = page<ConfigModel>({
           <DiffTable diff={model.diff} />
         </Panel>
       )}
+      {part('handoffs')}
     </>
   ),
-  parts: { progress: model => <Progress {...model} /> },
+  parts: {
+    progress: (model, { session }) => <Progress {...model} canPlan={hasRole(session, 'reader')} />,
+    handoffs: model => <FinishedHandoffs {...model} />,
+  },
 })
 
-function Facts({ config, diff, changes }: ConfigModel) {
+function Cause({ config, diff, changes }: ConfigModel) {
   return (
     <Panel title="Cause">
       <dl class="facts">
@@ -284,10 +390,29 @@ function Facts({ config, diff, changes }: ConfigModel) {
 
 const MOVING_SHOWN = 100
 
-function Progress({ config, moving, behind, silent, unsettled, safe }: ConfigModel) {
+/** Without the archive's spans, lists the handoffs that the dashboard itself saw finish. */
+function FinishedHandoffs({ config, archived, moving }: ConfigModel) {
+  if (archived?.value?.handoffs.length)
+    return <HandoffTable found={archived} fields={{ config: config.num }} />
+  const arrived = moving.filter(({ phase }) => phase === 'arrived').slice(0, MOVING_SHOWN)
+  return (
+    <>
+      {archived !== null && <ArchiveNote result={archived} />}
+      {arrived.length > 0 && (
+        <Panel title="Finished handoffs">
+          <HandoffList moving={arrived} label="Shards that arrived" />
+        </Panel>
+      )}
+    </>
+  )
+}
+
+function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
+  const { config, moving, behind, silent, unsettled, safe, moves, cancellation, canPlan } = props
   const open = moving.filter(({ phase }) => phase !== 'arrived')
   return (
     <>
+      {cancellation !== null && <Cancellation {...cancellation} />}
       {silent.map(name => (
         <Notice level="bad">{`No majority of ${name} responds at these addresses. Start the replicas there, or correct the addresses on the group's page.`}</Notice>
       ))}
@@ -308,9 +433,9 @@ function Progress({ config, moving, behind, silent, unsettled, safe }: ConfigMod
             value={moving.length - open.length}
             aria-label="shards that arrived"
           />
-          <HandoffList moving={moving.slice(0, MOVING_SHOWN)} />
         </Panel>
       )}
+      <Moves moves={moves} canPlan={canPlan} shardsShown={MOVING_SHOWN} />
     </>
   )
 }
@@ -336,7 +461,7 @@ function Settled({
   return <Notice level="ok">Settled: every shard is where this configuration puts it.</Notice>
 }
 
-/** `/configs/5`; the slider asks for `/configs/at?num=5`. */
+/** The number in `/configs/5`, or in the slider's `/configs/at?num=5`. */
 function numberOf({ params, query }: PageContext): string | null | undefined {
   return params.num === 'at' ? query.get('num') : params.num
 }
@@ -347,7 +472,7 @@ type CompareModel = {
   readonly diff: ConfigDiff
 }
 
-/** `/configs/3..7`; the form asks for `/configs/compare?a=3&b=7`. */
+/** Serves `/configs/3..7`, and the form's `/configs/compare?a=3&b=7`. */
 export const comparePage = page<CompareModel>({
   path: '/configs/{pair}',
   fits: ({ pair = '' }) => pair === 'compare' || pair.includes('..'),
@@ -383,14 +508,14 @@ async function comparison(context: PageContext): Promise<CompareModel | Missing 
   )
   if (match === null) return null
   const [low, high] = [Number(match[1]), Number(match[2])].sort((one, other) => one - other)
-  const [before, after] = await byNumber(context, [low ?? 0, high ?? 0])
+  const [before, after] = await fetchConfigs(context, [low ?? 0, high ?? 0])
   if (before === undefined || after === undefined)
     return new Missing(404, 'One of these configurations does not exist.')
   return { before, after, diff: diffOf(before, after) }
 }
 
-/** As many as there are, in the order of the numbers. */
-async function byNumber(
+/** Fetches these configurations in order, omitting those that do not exist. */
+async function fetchConfigs(
   { services, session }: PageContext,
   nums: readonly number[],
 ): Promise<readonly ConfigView[]> {
@@ -400,14 +525,30 @@ async function byNumber(
   return found.filter(config => config !== null)
 }
 
-/** Newest first, across the gaps that rebuilds have left. `above`: the top of the page before. */
-async function downFrom(
+/** Fetches the configurations that may record the result of a cancellation requested in `num`. */
+function configsAfter(
+  context: PageContext,
+  num: number,
+  latest: number,
+): Promise<readonly ConfigView[]> {
+  const length = Math.min(latest - num, CANCEL_RESULTS_MAX)
+  return fetchConfigs(
+    context,
+    Array.from({ length }, (_, index) => num + 1 + index),
+  )
+}
+
+/**
+ * Fetches `count` configurations from `top` downwards, skipping the gaps that rebuilds leave in the
+ * numbers. `above` is the first number of the next newer page.
+ */
+async function historyPage(
   context: PageContext,
   top: number,
   count: number,
 ): Promise<{ readonly found: readonly ConfigView[]; readonly above: number }> {
   const nums = Array.from({ length: Math.min(count, top + 1) }, (_, index) => top - index)
-  const found = await byNumber(context, nums)
+  const found = await fetchConfigs(context, nums)
   if (found.length === nums.length) return { found, above: top + count - 1 }
   const all = await context.services.clients
     .of(context.session.token)

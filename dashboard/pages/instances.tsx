@@ -1,136 +1,20 @@
-// Paxos instances: searching them, and one of them replayed step by step.
+// The step-by-step replay of one Paxos instance.
 
-import type {
-  ArchivedSpan,
-  InstancesAnswer,
-} from '../../server/telemetry/otlp/archive-responses.ts'
+import { replicaNames } from '../../ops/views/replica-names.ts'
+import { durationFormat } from '../../ops/views/time-scale.ts'
+import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { instanceFromNodes } from '../model/live-instances.ts'
-import { type LiveSearch, searchLive } from '../model/live-search.ts'
 import { wholeParam } from '../model/params.ts'
 import { type Replay, replayOf } from '../model/replay.ts'
-import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
-import { bytes, clock, micros, time, whole } from '../views/format.ts'
+import { bytes, clock, plural, time, whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
-import { InstanceTable } from '../views/instance-table.tsx'
-import { lanes } from '../views/lanes.ts'
-import { Empty, Panel, Table } from '../views/layout.tsx'
-import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
-
-type SearchModel = {
-  readonly fields: SearchFields
-  readonly said: ArchiveResult<InstancesAnswer>
-  readonly gids: readonly number[]
-  /** Of the nodes themselves, where the archive is away; null: it answered. */
-  readonly live: LiveSearch | null
-  readonly ignored: readonly string[]
-}
-
-const LIMIT = 50
-
-export const instances = page<SearchModel>({
-  path: '/instances',
-  role: 'reader',
-  section: 'instances',
-  title: () => 'Instances',
-  async load({ services, session, query }) {
-    const view = await services.reader.current()
-    const groups = groupsOf(view)
-    const fields = searchOf(query)
-    const { archive } = services.clients.of(session.token)
-    const { gid, origin, minMicros, from, to, order, before } = fields
-    const asked = { limit: LIMIT, gid, origin, minMicros, from, to, order, before }
-    const found = await queryArchive(archive, client => client.instances(asked))
-    const asker = { connections: services.connections, token: session.token }
-    const place = { limit: LIMIT, nowMs: services.nowMs() }
-    const live = found.value !== null ? null : await searchLive(asker, groups, fields, place)
-    const gids = groups.map(group => group.gid)
-    return { fields, said: found, gids, live, ignored: ignoredOf(query) }
-  },
-  view: ({ fields, said: found, gids, live, ignored }) => (
-    <>
-      <h1>Instances</h1>
-      <SearchForm fields={fields} gids={gids} />
-      <Ignored fields={ignored} />
-      <ArchiveNote result={found} />
-      {found.value === null ? (
-        <Panel title="Reported by the leaders" note={orderText(fields)}>
-          <p>{live?.reach}</p>
-          {live === null || live.rows.length === 0 ? (
-            <Empty>No matches.</Empty>
-          ) : (
-            <InstanceTable rows={live.rows} hasGroup />
-          )}
-        </Panel>
-      ) : (
-        <Panel title={orderText(fields)} note="* completed the quorum">
-          {found.value.instances.length === 0 ? (
-            <Empty>No matches.</Empty>
-          ) : (
-            <InstanceTable rows={found.value.instances} hasGroup />
-          )}
-          {found.value.next === null ? null : (
-            <p>
-              <a href={pageLink('/instances', fields, found.value.next)}>More</a>
-            </p>
-          )}
-        </Panel>
-      )}
-    </>
-  ),
-})
-
-function orderText({ order }: SearchFields): string {
-  return order === 'slowest' ? 'Slowest first, by duration' : 'Newest first'
-}
-
-function SearchForm({
-  fields,
-  gids,
-}: {
-  readonly fields: SearchFields
-  readonly gids: readonly number[]
-}) {
-  return (
-    <form class="row" method="get" action="/instances">
-      <label>
-        Group
-        <select name="gid">
-          <option value="">any</option>
-          {gids.map(gid => (
-            <option value={gid} selected={gid === fields.gid}>
-              {groupName(gid)}
-            </option>
-          ))}
-        </select>
-      </label>
-      <label>
-        Value
-        <select name="origin">
-          {['', 'own', 'inherited', 'noop'].map(origin => (
-            <option value={origin} selected={origin === (fields.origin ?? '')}>
-              {origin === '' ? 'any' : origin}
-            </option>
-          ))}
-        </select>
-      </label>
-      <MinDurationField fields={fields} />
-      <label>
-        From (1h, or a time)
-        <input name="from" size={12} value={fields.from ?? ''} />
-      </label>
-      <label>
-        To
-        <input name="to" size={12} value={fields.to ?? ''} />
-      </label>
-      <OrderAndSubmit fields={fields} />
-    </form>
-  )
-}
+import { Lanes } from '../views/lanes.tsx'
+import { Panel, Table } from '../views/layout.tsx'
 
 type InstanceModel = {
   readonly gid: number
@@ -139,26 +23,29 @@ type InstanceModel = {
   readonly span: ArchivedSpan
   readonly others: readonly ArchivedSpan[]
   readonly replay: Replay
-  readonly said: ArchiveResult<unknown>
+  readonly archived: ArchiveResult<unknown>
   readonly decided: number | null
 }
 
 export const instancePage = page<InstanceModel>({
   path: '/groups/{gid}/instances/{slot}',
   role: 'reader',
-  section: 'instances',
+  section: 'traces',
   title: ({ gid, slot }) => `Slot ${slot} of ${groupName(gid)}`,
   load: instanceModel,
   json: ({ gid, slot, span, others, replay }) => ({ gid, slot, span, others, replay }),
   view: model => (
     <>
-      <h1>{`Slot ${whole(model.slot)} of ${groupName(model.gid)}`}</h1>
-      <Neighbours {...model} />
-      <ArchiveNote result={model.said} />
+      <div class="heading-row">
+        <h1>{`Slot ${whole(model.slot)} of ${groupName(model.gid)}`}</h1>
+        <Neighbours {...model} />
+      </div>
+      <Summary {...model} />
+      <ArchiveNote result={model.archived} />
       <Player {...model} />
       <div class="halves">
         <Steps {...model} />
-        <Facts {...model} />
+        <Details {...model} />
       </div>
     </>
   ),
@@ -173,18 +60,18 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const view = await services.reader.current()
   const group = groupsOf(view).find(found => found.gid === gid)
   const { archive } = services.clients.of(session.token)
-  const asker = { connections: services.connections, token: session.token }
+  const caller = { connections: services.connections, token: session.token }
   const found = await queryArchive(archive, client => client.instance(gid, slot))
-  const kept = found.value?.spans ?? []
-  const spans = kept.length > 0 ? kept : await instanceFromNodes(asker, group, slot)
+  const stored = found.value?.spans ?? []
+  const spans = stored.length > 0 ? stored : await instanceFromNodes(caller, group, slot)
   const leaders = spans.filter(({ name }) => name === SPAN.instance)
   const chosen = leaders.find(({ spanId }) => spanId === query.get('span')) ?? leaders.at(-1)
   if (chosen === undefined)
     return new Missing(404, absentText(found, gid, slot, group?.decided ?? null))
-  const replay = replayOf(chosen)
+  const replay = replayOf(chosen, replicaNames(view, services.reader.names))
   const step = wholeParam(query.get('step'), 0, 10_000) ?? replay.steps.length - 1
   return {
-    ...{ gid, slot, span: chosen, replay, said: found },
+    ...{ gid, slot, span: chosen, replay, archived: found },
     step: Math.min(step, Math.max(0, replay.steps.length - 1)),
     others: spans.filter(({ spanId }) => spanId !== chosen.spanId),
     decided: group?.decided ?? null,
@@ -214,7 +101,24 @@ function Neighbours({ gid, slot, decided }: InstanceModel) {
         <a id="slot-on" class="button" rel="next" href={of(slot + 1)}>{`slot ${slot + 1} →`}</a>
       ) : null}
       <a href={`/groups/${gid}`}>{groupName(gid)}</a>
-      <a href={`/instances?gid=${gid}&order=slowest`}>slowest instances</a>
+      <a href={`/traces?name=paxos.instance&gid=${gid}&order=slowest`}>slowest instances</a>
+    </p>
+  )
+}
+
+function Summary({ span, replay: { steps, total, names } }: InstanceModel) {
+  const decided = steps.find(({ kind }) => kind === 'decided')
+  const voter = names[steps.find(({ kind }) => kind === 'quorum')?.acceptor ?? -1]
+  const batch = plural(Number(span.attributes[ATTR.commands] ?? 0), 'command')
+  const quorum = voter === undefined ? '' : `, and ${voter} completed the quorum`
+  return (
+    <p class="trace-summary">
+      <b>
+        {decided === undefined
+          ? 'Not decided under this leader.'
+          : `Decided in ${durationFormat(total)(decided.at)}.`}
+      </b>
+      {visible(` ${span.node} proposed ${batch}${quorum}.`)}
     </p>
   )
 }
@@ -224,20 +128,18 @@ function Player(model: InstanceModel) {
   const now = replay.steps[step]
   return (
     <Panel title="Replay" note={replay.isThin ? 'summary span: main timings only' : undefined}>
-      <Buttons {...model} />
+      <StepControls {...model} />
       <p class="now" role="status">
         {now === undefined
           ? 'No steps recorded.'
-          : `${micros(now.at)}: ${now.text}${now.isEstimate ? ' (time estimated)' : ''}.`}
+          : `${durationFormat(replay.total)(now.at)}: ${visible(now.text)}${now.isEstimate ? ' (time estimated)' : ''}.`}
       </p>
-      <section class="scroll" tabindex={0} aria-label="Instance timeline">
-        {lanes(replay, step)}
-      </section>
+      <Lanes replay={replay} selected={step} />
     </Panel>
   )
 }
 
-function Buttons({ gid, slot, step, replay, span, others }: InstanceModel) {
+function StepControls({ gid, slot, step, replay, span, others }: InstanceModel) {
   const last = replay.steps.length - 1
   const extra = others.length > 0 ? `&span=${span.spanId}` : ''
   const at = (wanted: number) => `/groups/${gid}/instances/${slot}?step=${wanted}${extra}`
@@ -269,7 +171,7 @@ function Buttons({ gid, slot, step, replay, span, others }: InstanceModel) {
       ) : null}
       {step < last ? (
         <a class="button" id="step-on" href={at(step + 1)}>
-          On →
+          Next →
         </a>
       ) : null}
       {step > 0 ? (
@@ -293,7 +195,7 @@ function Steps({ gid, slot, step, replay, span, others }: InstanceModel) {
                 href={`/groups/${gid}/instances/${slot}?step=${index}${extra}`}
                 aria-current={index === step ? 'step' : undefined}
               >
-                {`${isEstimate ? '≈ ' : ''}${micros(at)}`}
+                {`${isEstimate ? '≈ ' : ''}${durationFormat(replay.total)(at)}`}
               </a>
             </td>
             <td class="wrap">{visible(text)}</td>
@@ -304,25 +206,27 @@ function Steps({ gid, slot, step, replay, span, others }: InstanceModel) {
   )
 }
 
-function Facts({ gid, slot, span, others }: InstanceModel) {
+function Details({ gid, slot, span, others, replay }: InstanceModel) {
   const start = span.startMicros / 1000
-  const facts: readonly (readonly [string, Html])[] = [
+  const details: readonly (readonly [string, Html])[] = [
     ['Leader', visible(span.node)],
     ['Ballot', attributeOf(span, ATTR.ballot)],
     ['Started (UTC)', `${time(start).slice(0, 10)} ${clock(start)}`],
-    ['Duration', micros(span.durationMicros)],
+    ['Duration', durationFormat(replay.total)(span.durationMicros)],
     ['Value', valueText(span)],
     ['Phases', span.attributes[ATTR.path] === 'full' ? 'prepare and accept' : ONE_PHASE],
     ['Quorum', `${attributeOf(span, ATTR.quorum)} of ${attributeOf(span, ATTR.members)}`],
     ['Outcome', attributeOf(span, ATTR.outcome)],
     ['Trace', <TraceLink traceId={span.traceId} />],
     ...(span.links.length === 0 ? [] : [['Requests', <Requests span={span} />] as const]),
-    ...others.map(other => ['Related span', <Other gid={gid} slot={slot} span={other} />] as const),
+    ...others.map(
+      other => ['Related span', <RelatedSpan gid={gid} slot={slot} span={other} />] as const,
+    ),
   ]
   return (
     <Panel title="Details">
       <dl class="facts">
-        {facts.map(([name, value]) => (
+        {details.map(([name, value]) => (
           <>
             <dt>{name}</dt>
             <dd>{value}</dd>
@@ -343,7 +247,7 @@ function attributeOf(span: ArchivedSpan, name: string): string {
 
 function valueText(span: ArchivedSpan): string {
   const size = span.attributes[ATTR.bytes]
-  const commands = `${attributeOf(span, ATTR.commands)} commands`
+  const commands = plural(Number(span.attributes[ATTR.commands] ?? 0), 'command')
   return [
     attributeOf(span, ATTR.origin),
     commands,
@@ -375,7 +279,7 @@ function Requests({ span }: { readonly span: ArchivedSpan }) {
   )
 }
 
-function Other(props: {
+function RelatedSpan(props: {
   readonly gid: number
   readonly slot: number
   readonly span: ArchivedSpan

@@ -1,32 +1,33 @@
-// Slow and failed requests by time, key or shard, each with the cause and a link to its replay.
+// Slow and failed requests by time, key or shard, grouped by cause.
 
 import { shardOfKey } from '../../ops/views/key-shards.ts'
 import { queryArchive } from '../model/archive-result.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'
 import { wholeParam } from '../model/params.ts'
-import { around, type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import { type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { concerns, type TimelineEvent } from '../recorder/event-log.ts'
 import { keyHashOf } from '../requests/key-hash.ts'
 import { type RequestRow, rowsOf, SAME_START_MS } from '../requests/rows.ts'
 import { EventTable } from '../views/event-table.tsx'
-import { plural, time } from '../views/format.ts'
-import { cut, visible } from '../views/html.ts'
-import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { plural } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Empty, Notice, Panel } from '../views/layout.tsx'
 import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
+import { RequestCauses } from '../views/request-causes.tsx'
 import { Ignored, OrderAndSubmit } from '../views/search-fields.tsx'
 
 type Filter = {
   readonly key: string | null
-  /** The key's, if there is one. */
+  /** The key's shard if a key was given, or else the shard from the form. */
   readonly shard: number | null
   readonly only: 'slow' | 'failed' | undefined
   readonly order: 'slowest' | undefined
 }
 
 type Matches = {
-  /** Null: the search was not possible. */
+  /** Null if the archive could not be searched. */
   readonly requests: readonly RequestRow[] | null
   readonly next: string | null
   readonly problem: string | null
@@ -36,7 +37,7 @@ type RequestsModel = Matches & {
   readonly now: number
   readonly range: TimeRange
   readonly filter: Filter
-  /** They explain requests that reached no node. */
+  /** The outages in the range, which explain requests that reached no node. */
   readonly outages: readonly TimelineEvent[]
 }
 
@@ -103,8 +104,8 @@ async function search(
   const { services, session, query } = context
   const { key, shard, only, order } = filter
   const { archive } = services.clients.of(session.token)
-  const asker = { connections: services.connections, token: session.token }
-  const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, asker)
+  const caller = { connections: services.connections, token: session.token }
+  const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, caller)
   const subject = { shard: shard ?? undefined, keyHash: keyHash ?? undefined }
   const found = await queryArchive(archive, client =>
     client.slowRequests({
@@ -196,69 +197,31 @@ function SearchForm({ filter, range }: RequestsModel) {
 
 function Requests({ requests, next, filter, range }: RequestsModel) {
   if (requests === null) return null
-  return (
-    <Panel
-      title={filter.order === 'slowest' ? 'Slowest first' : 'Newest first'}
-      note={filter.shard === null ? undefined : `shard ${filter.shard}`}
-    >
-      {requests.length === 0 ? (
+  if (requests.length === 0 && next === null) {
+    return (
+      <Panel title="None found">
         <Empty>
-          None found. Each node traces up to 100 requests per second that fail or take longer than
-          its --trace-slow-ms (250 by default).
+          Each node traces up to 100 requests per second that fail or take longer than its
+          --trace-slow-ms (250 by default).
         </Empty>
-      ) : (
-        <div class="stacked">
-          <Table
-            label="Requests"
-            head={['Start (UTC)', 'Request', 'Result', 'Where the time went', 'Open']}
-          >
-            {requests.map(row => (
-              <Row row={row} isByKey={filter.key !== null} />
-            ))}
-          </Table>
-        </div>
-      )}
-      {next === null ? null : (
-        <p>
-          <a href={linkTo('/requests', { ...fieldsOf(filter), ...range.fields, before: next })}>
-            More
-          </a>
-        </p>
-      )}
-    </Panel>
-  )
-}
-
-function Row({ row, isByKey }: { readonly row: RequestRow; readonly isByKey: boolean }) {
-  const { at, micros, op, keys, node, gid, isFailed, replay, finding } = row
-  const name = op === 'atomic' ? 'transaction' : visible(cut(op, 20))
+      </Panel>
+    )
+  }
+  const shard = filter.shard === null ? '' : ` of shard ${filter.shard}`
   return (
-    <tr>
-      <td>
-        <a href={linkTo('/timeline', { gid, ...around(at, at + micros / 1000) })}>
-          <Time ms={at} text={time(at).slice(5)} />
-        </a>
-      </td>
-      <td>
-        {keys === null ? name : `${name} of ${plural(keys, 'key')}`}{' '}
-        <span class="dim">{`at ${visible(cut(node, 40))}`}</span>
-      </td>
-      <td class={isFailed ? 'bad' : 'warn'}>{isFailed ? 'failed' : 'slow'}</td>
-      <td class="wrap">
-        <p>
-          <b>{visible(cut(row.sentence, 300))}</b>
-        </p>
-        {finding === null ? null : <p class="dim">{`At that time: ${visible(finding)}`}</p>}
-        {isByKey && !row.hasKeyHashes ? (
-          <p class="dim">It used this key’s shard; its keys were not traced.</p>
-        ) : null}
-      </td>
-      <td>
-        <p>
-          {replay === null ? null : <a href={replay}>Replay</a>}{' '}
-          <a href={`/traces/${encodeURIComponent(row.traceId)}`}>Trace</a>
-        </p>
-      </td>
-    </tr>
+    <>
+      <p class="trace-summary">
+        {`${plural(requests.length, 'request')}${shard}, by cause. `}
+        {next !== null && (
+          <>
+            {`The range has more, ${filter.order ?? 'newest'} first: `}
+            <a href={linkTo('/requests', { ...fieldsOf(filter), ...range.fields, before: next })}>
+              next page
+            </a>
+          </>
+        )}
+      </p>
+      <RequestCauses rows={requests} isByKey={filter.key !== null} />
+    </>
   )
 }

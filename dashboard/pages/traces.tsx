@@ -1,25 +1,39 @@
-// Traces: searching the archive for spans, and one trace with everything that is linked to it.
-
+import { type ReplicaNames, replicaNames } from '../../ops/views/replica-names.ts'
 import { retentionRows, usageText } from '../../ops/views/retention.ts'
-import type { ArchivedSpan, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
-import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import type { InstancesAnswer, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
+import { groupsOf } from '../model/groups.ts'
+import { type LiveSearch, searchLive } from '../model/live-search.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
-import { Missing, page } from '../page.ts'
+import { jsonPage, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
-import { bytes, clock, micros, plural, time, whole } from '../views/format.ts'
+import { bytes, clock, micros, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
+import { InstanceTable } from '../views/instance-table.tsx'
 import { Empty, Panel, Table, Time } from '../views/layout.tsx'
 import { Retention, type RetentionModel } from '../views/retention.tsx'
 import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
-import { labelOf, SpanFigure } from '../views/span-figure.tsx'
 
 type TracesModel = {
   readonly fields: SearchFields
+  /** The archive's response. The name is part of the released JSON form. */
   readonly said: ArchiveResult<SpansAnswer>
   readonly id: string | null
   readonly ignored: readonly string[]
   readonly retention: RetentionModel | null
+  /** Set if the search is for Paxos instances. */
+  readonly instances: InstanceSearch | null
+}
+
+type InstanceSearch = {
+  readonly fields: SearchFields
+  /** The archive's response. The name is part of the released JSON form. */
+  readonly said: ArchiveResult<InstancesAnswer>
+  readonly gids: readonly number[]
+  /** The leaders' newest instances; null if the archive responded. */
+  readonly live: LiveSearch | null
+  readonly ignored: readonly string[]
 }
 
 const LIMIT = 50
@@ -28,8 +42,9 @@ export const traces = page<TracesModel>({
   path: '/traces',
   role: 'reader',
   section: 'traces',
-  title: () => 'Traces',
-  async load({ services, session, query }) {
+  title: () => 'Spans',
+  async load(context) {
+    const { services, session, query } = context
     const id = query.get('id')?.trim().toLowerCase() ?? ''
     const fields = searchOf(query)
     const { archive } = services.clients.of(session.token)
@@ -52,33 +67,123 @@ export const traces = page<TracesModel>({
       usage: usageText(status, bytes),
       rows: retentionRows(status, Date.now()),
     }
-    return { fields, said: found, id: id === '' ? null : id, ignored: ignoredOf(query), retention }
+    // The search for instances lacks these filters.
+    const isForInstances = name === SPAN.instance && (shard ?? config ?? outcome) === undefined
+    const instances = isForInstances ? await searchInstances(context) : null
+    return {
+      fields,
+      instances,
+      said: found,
+      id: id === '' ? null : id,
+      ignored: ignoredOf(query),
+      retention,
+    }
   },
-  view: ({ fields, said: found, id, ignored, retention }) => (
+  view: ({ fields, said: found, id, ignored, retention, instances }, { services: { reader } }) => (
     <>
-      <h1>Traces</h1>
-      <form class="row" method="get" action="/traces/find">
-        <label class="grow">
-          Trace id, 32 hexadecimal digits
+      <div class="heading-row">
+        <h1>Spans</h1>
+        <form class="buttons" method="get" action="/traces/find">
           <input
             name="id"
+            aria-label="Trace id, 32 hexadecimal digits"
+            placeholder="Trace id"
+            size={28}
             required
             pattern="\s*[0-9a-fA-F]{32}\s*"
             value={id ?? ''}
             spellcheck={false}
             autocomplete="off"
           />
-        </label>
-        <button type="submit">Open</button>
-      </form>
-      <SearchForm fields={fields} />
+          <button type="submit">Open</button>
+        </form>
+      </div>
+      <nav class="ranges" aria-label="Common kinds">
+        {KINDS.map(([name, text]) => (
+          <a
+            href={name === undefined ? '/traces' : `/traces?name=${name}`}
+            aria-current={name === fields.name ? 'true' : undefined}
+          >
+            {text}
+          </a>
+        ))}
+      </nav>
+      <SearchForm fields={fields} isForInstances={instances !== null} />
       <Ignored fields={ignored} />
-      <ArchiveNote result={found} />
+      <ArchiveNote result={instances?.said ?? found} />
       {retention === null ? null : <Retention {...retention} />}
-      {found.value === null ? null : <Found answer={found.value} fields={fields} />}
+      {instances !== null && (
+        <InstanceResults {...instances} namesOf={replicaNames(reader.view, reader.names)} />
+      )}
+      {instances === null && found.value !== null && (
+        <SpanResults response={found.value} fields={fields} />
+      )}
     </>
   ),
 })
+
+export const instancesJson = jsonPage({
+  path: '/instances',
+  role: 'reader',
+  section: 'traces',
+  load: searchInstances,
+})
+
+async function searchInstances({ services, session, query }: PageContext): Promise<InstanceSearch> {
+  const groups = groupsOf(await services.reader.current())
+  const fields = searchOf(query)
+  const { archive } = services.clients.of(session.token)
+  const { gid, origin, minMicros, from, to, order, before } = fields
+  const filter = { limit: LIMIT, gid, origin, minMicros, from, to, order, before }
+  const found = await queryArchive(archive, client => client.instances(filter))
+  const caller = { connections: services.connections, token: session.token }
+  const options = { limit: LIMIT, nowMs: services.nowMs() }
+  const live = found.value !== null ? null : await searchLive(caller, groups, fields, options)
+  return {
+    fields,
+    said: found,
+    gids: groups.map(group => group.gid),
+    live,
+    ignored: ignoredOf(query),
+  }
+}
+
+function InstanceResults({
+  fields,
+  said: found,
+  live,
+  namesOf,
+}: InstanceSearch & { readonly namesOf: ReplicaNames }) {
+  const rows = found.value?.instances ?? live?.rows ?? []
+  const next = found.value?.next ?? null
+  return (
+    <Panel
+      title={fields.order === 'slowest' ? 'Slowest first, by duration' : 'Newest first'}
+      note={live === null ? 'a slot opens its replay' : 'reported by the leaders'}
+    >
+      {live !== null && <p>{live.reach}</p>}
+      {rows.length === 0 ? (
+        <Empty>No matches.</Empty>
+      ) : (
+        <InstanceTable rows={rows} namesOf={namesOf} hasGroup />
+      )}
+      {next !== null && (
+        <p>
+          <a href={pageLink('/traces', fields, next)}>More</a>
+        </p>
+      )}
+    </Panel>
+  )
+}
+
+const KINDS = [
+  [undefined, 'All'],
+  [SPAN.instance, 'Paxos instances'],
+  [SPAN.request, 'Requests'],
+  [SPAN.atomic, 'Transactions'],
+  [SPAN.election, 'Elections'],
+  [SPAN.handoff, 'Handoffs'],
+] as const
 
 const SEARCH = [
   ['gid', 'Group', 5],
@@ -89,7 +194,14 @@ const SEARCH = [
   ['to', 'To', 12],
 ] as const
 
-function SearchForm({ fields }: { readonly fields: SearchFields }) {
+function SearchForm({
+  fields,
+  isForInstances,
+}: {
+  readonly fields: SearchFields
+  readonly isForInstances: boolean
+}) {
+  const inputs = SEARCH.filter(([name]) => !isForInstances || ['gid', 'from', 'to'].includes(name))
   return (
     <form class="row" method="get" action="/traces">
       <label>
@@ -103,7 +215,19 @@ function SearchForm({ fields }: { readonly fields: SearchFields }) {
           ))}
         </select>
       </label>
-      {SEARCH.map(([name, text, size]) => (
+      {isForInstances && (
+        <label>
+          Value
+          <select name="origin">
+            {['', 'own', 'inherited', 'noop'].map(origin => (
+              <option value={origin} selected={origin === (fields.origin ?? '')}>
+                {origin || 'any'}
+              </option>
+            ))}
+          </select>
+        </label>
+      )}
+      {inputs.map(([name, text, size]) => (
         <label>
           {text}
           <input name={name} size={size} value={fields[name] ?? ''} />
@@ -115,17 +239,17 @@ function SearchForm({ fields }: { readonly fields: SearchFields }) {
   )
 }
 
-function Found({
-  answer,
+function SpanResults({
+  response,
   fields,
 }: {
-  readonly answer: SpansAnswer
+  readonly response: SpansAnswer
   readonly fields: SearchFields
 }) {
   return (
     <Panel title={fields.order === 'slowest' ? 'Slowest first' : 'Newest first'}>
-      {answer.spans.length === 0 ? <Empty>No matches.</Empty> : null}
-      {answer.spans.length === 0 ? null : (
+      {response.spans.length === 0 ? <Empty>No matches.</Empty> : null}
+      {response.spans.length === 0 ? null : (
         <Table
           label="Spans"
           head={[
@@ -140,7 +264,7 @@ function Found({
             'Outcome',
           ]}
         >
-          {answer.spans.map(span => (
+          {response.spans.map(span => (
             <tr>
               <th scope="row">
                 <a href={`/traces/${encodeURIComponent(span.traceId)}`}>
@@ -156,7 +280,13 @@ function Found({
               <td class="num">{micros(span.durationMicros)}</td>
               <td>{visible(cut(span.node, 40))}</td>
               <td class="num">{whole(span.gid)}</td>
-              <td class="num">{whole(span.slot)}</td>
+              <td class="num">
+                {span.name === SPAN.instance && span.gid !== null && span.slot !== null ? (
+                  <a href={`/groups/${span.gid}/instances/${span.slot}`}>{whole(span.slot)}</a>
+                ) : (
+                  whole(span.slot)
+                )}
+              </td>
               <td class="num">{whole(span.shard)}</td>
               <td class="num">{whole(span.config)}</td>
               <td class={span.status === 'error' ? 'bad' : ''}>
@@ -166,123 +296,11 @@ function Found({
           ))}
         </Table>
       )}
-      {answer.next === null ? null : (
+      {response.next === null ? null : (
         <p>
-          <a href={pageLink('/traces', fields, answer.next)}>More</a>
+          <a href={pageLink('/traces', fields, response.next)}>More</a>
         </p>
       )}
     </Panel>
-  )
-}
-
-type TraceModel = {
-  readonly traceId: string
-  readonly spans: readonly ArchivedSpan[]
-  readonly instances: readonly ArchivedSpan[]
-}
-
-export const tracePage = page<TraceModel>({
-  path: '/traces/{id}',
-  role: 'reader',
-  section: 'traces',
-  title: ({ traceId }) => `Trace ${traceId.slice(0, 12)}`,
-  async load({ services, session, params, query }) {
-    const given = params.id === 'find' ? (query.get('id') ?? '') : (params.id ?? '')
-    const traceId = given.trim().toLowerCase()
-    if (!/^[0-9a-f]{32}$/.test(traceId))
-      return new Missing(400, 'A trace id must have 32 hexadecimal digits.')
-    const { archive } = services.clients.of(session.token)
-    const found = await queryArchive(archive, client => client.trace(traceId))
-    if (found.value === null)
-      return new Missing(
-        found.problem === null ? 404 : 503,
-        found.problem ?? 'The archive has no trace with this id. It may have expired.',
-      )
-    const { spans } = found.value
-    const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
-    const whole_ = hasLinks ? await queryArchive(archive, client => client.request(traceId)) : null
-    return { traceId, spans, instances: whole_?.value?.instances ?? [] }
-  },
-  view: ({ traceId, spans, instances }) => (
-    <>
-      <h1>
-        Trace <span class="mono">{traceId}</span>
-      </h1>
-      <Panel title="Timeline" note={plural(spans.length + instances.length, 'span')}>
-        <SpanFigure spans={[...spans, ...instances]} />
-      </Panel>
-      {[...spans, ...instances].slice(0, SPANS_SHOWN).map(span => (
-        <SpanPanel span={span} />
-      ))}
-    </>
-  ),
-})
-
-const SPANS_SHOWN = 60
-const TEXT_SHOWN = 300
-
-function SpanPanel({ span }: { readonly span: ArchivedSpan }) {
-  const { gid, attributes, events, links, status, statusMessage } = span
-  const slot = attributes[ATTR.slot]
-  return (
-    <details class="panel">
-      <summary>
-        <b>{visible(cut(labelOf(span), 80))}</b> {micros(span.durationMicros)}{' '}
-        <span class="dim">{`${clock(span.startMicros / 1000)} UTC`}</span>
-        {status === 'error' ? (
-          <span class="bad">{` error: ${visible(cut(statusMessage ?? '', TEXT_SHOWN))}`}</span>
-        ) : null}
-      </summary>
-      {typeof slot === 'number' && gid !== null && span.name === SPAN.instance ? (
-        <p>
-          <a href={`/groups/${gid}/instances/${slot}`}>Replay this instance</a>
-        </p>
-      ) : null}
-      <dl class="facts">
-        {Object.entries(attributes).map(([name, value]) => (
-          <>
-            <dt class="mono">{visible(cut(name, 80))}</dt>
-            <dd>{visible(cut(String(value), TEXT_SHOWN))}</dd>
-          </>
-        ))}
-      </dl>
-      {events.length === 0 ? null : <Events span={span} />}
-      {links.length === 0 ? null : (
-        <p>
-          {`Linked: `}
-          {links.slice(0, 30).map(link => (
-            <>
-              <a class="mono" href={`/traces/${encodeURIComponent(link.traceId)}`}>
-                {visible(link.traceId.slice(0, 12))}
-              </a>{' '}
-            </>
-          ))}
-        </p>
-      )}
-    </details>
-  )
-}
-
-function Events({ span }: { readonly span: ArchivedSpan }) {
-  const { events } = span
-  return (
-    <Table label="Events" head={[['After', 'num'], 'Event', 'More']}>
-      {events.slice(0, 200).map(event => (
-        <tr>
-          <td class="num">{micros(event.atMicros - span.startMicros)}</td>
-          <td>{visible(cut(event.name, 60))}</td>
-          <td class="wrap">
-            {visible(
-              cut(
-                Object.entries(event.attributes)
-                  .map(([name, value]) => `${name.replace('shardglass.', '')} ${String(value)}`)
-                  .join(', '),
-                TEXT_SHOWN,
-              ),
-            )}
-          </td>
-        </tr>
-      ))}
-    </Table>
   )
 }

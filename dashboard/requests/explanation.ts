@@ -3,6 +3,7 @@
 
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import type { Phase } from '../model/phases.ts'
 import { theGroup } from '../recorder/states.ts'
 
 /** The inputs for explaining one request. */
@@ -17,9 +18,14 @@ export type Evidence = {
 
 /**
  * A share of the request's time, with its cause. `isVague` marks a cause that says where the time
- * went, but not why.
+ * went, but not why. `at` is the start of a rejected attempt, in µs since 1970.
  */
-type Part = { readonly micros: number; readonly cause: string; readonly isVague?: boolean }
+type Part = {
+  readonly micros: number
+  readonly cause: string
+  readonly isVague?: boolean
+  readonly at?: number
+}
 
 const NO_LEADER = '{group} had no leader'
 const TIMEOUT = '{group} did not finish it in time'
@@ -50,8 +56,8 @@ const CAUSES = new Map(
 /** A call that fails faster than this hit a closed port rather than an unresponsive process. */
 const SILENCE_MICROS = 200_000
 
-/** Returns a sentence such as "7.0 of 8.4 s: group 1 had no leader". */
-export function explain(evidence: Evidence): string {
+/** The largest share of the request's time. */
+export function mainCause(evidence: Evidence): Part {
   const { request } = evidence
   const total = request.durationMicros
   const parts = summed([
@@ -62,12 +68,39 @@ export function explain(evidence: Evidence): string {
   // Discount vague parts: related spans cover the same time and name a cause.
   const weight = ({ micros, isVague }: Part): number => (isVague ? 0.4 : 1) * micros
   const [largest] = parts.sort((one, other) => weight(other) - weight(one))
-  const [part, whole] = [Math.min(total, largest?.micros ?? total), total]
+  return { cause: largest?.cause ?? 'unknown', micros: Math.min(total, largest?.micros ?? total) }
+}
+
+/** Returns a sentence such as "7.0 of 8.4 s: group 1 had no leader". */
+export function explain(evidence: Evidence): string {
+  const { cause, micros: part } = mainCause(evidence)
+  const whole = evidence.request.durationMicros
   const share =
     whole < 1e6
       ? `${Math.ceil(part / 1e3)} of ${Math.ceil(whole / 1e3)} ms`
       : `${(part / 1e6).toFixed(1)} of ${(whole / 1e6).toFixed(1)} s`
-  return `${share}: ${largest?.cause}`
+  return `${share}: ${cause}`
+}
+
+/** The request's time in order. Consecutive attempts that failed for one cause are one phase. */
+export function requestPhases(evidence: Evidence): readonly Phase[] {
+  const { startMicros, durationMicros } = evidence.request
+  const retries = clientParts(evidence).map(part => ({
+    ...part,
+    cause: `the client retried: ${part.cause}`,
+  }))
+  const parts = [...retries, ...nodeParts(evidence)]
+  const phases: Phase[] = []
+  for (const [index, { at, micros, cause }] of parts.entries()) {
+    const [previous, isLast] = [phases.at(-1), index === parts.length - 1]
+    const from = at === undefined || isLast ? (previous?.to ?? 0) : at - startMicros
+    const to = isLast ? durationMicros : Math.min(durationMicros, from + micros)
+    const label = cause.replace(/^it waited/, 'waiting')
+    const tone = isLast && failureOf(evidence.request) === null ? 'work' : 'blocked'
+    if (previous?.label === label) phases[phases.length - 1] = { ...previous, to }
+    else if (to > from) phases.push({ label, tone, from, to })
+  }
+  return phases
 }
 
 /**
@@ -143,13 +176,14 @@ function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
     const micros = (attempts[index + 1]?.at ?? at + took) - at
     const before = parts.at(-1)
     const hasFollowers = attempts.some(one => one.gid === gid && one.outcome === 'notLeader')
-    if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros })
-    else if (outcome !== 'unreachable') parts.push(partFor(micros, outcome, gid))
+    if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros, at })
+    else if (outcome !== 'unreachable') parts.push({ ...partFor(micros, outcome, gid), at })
     else {
       const silence = took < SILENCE_MICROS ? 0 : took
       const cause = `${nameOf(gid, replica)} did not respond`
-      if (silence > 0) parts.push({ micros: silence, cause, isVague: true })
-      parts.push(partFor(micros - silence, hasFollowers ? 'notLeader' : outcome, gid))
+      if (silence > 0) parts.push({ micros: silence, cause, isVague: true, at })
+      const pause = partFor(micros - silence, hasFollowers ? 'notLeader' : outcome, gid)
+      parts.push({ ...pause, at: at + silence })
     }
   }
   const retried = numberIn(request.attributes, ATTR.retried) ?? 0

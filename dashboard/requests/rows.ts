@@ -6,7 +6,7 @@ import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
 import type { NodeView } from '../model/node-status.ts'
 import { endOf, type TimelineEvent } from '../recorder/event-log.ts'
 import { theGroup } from '../recorder/states.ts'
-import { explain, failureOf, groupOf, numberIn } from './explanation.ts'
+import { type Evidence, explain, failureOf, groupOf, mainCause, numberIn } from './explanation.ts'
 
 export type RequestRow = {
   readonly traceId: string
@@ -23,6 +23,11 @@ export type RequestRow = {
   readonly isFailed: boolean
   /** The explanation of where the time went. */
   readonly sentence: string
+  /** The cause in `sentence`, and the time that it took. */
+  readonly cause: string
+  readonly causeMicros: number
+  /** The name of the client's token; null if the node's release does not record it. */
+  readonly token: string | null
   /** A link to the instance that decided the request, if the archive still has it. */
   readonly replay: string | null
   /** The finding about the request's group at that time. */
@@ -64,7 +69,18 @@ export function rowsOf(
     return retries.length === 0 ? [span] : retries
   })
   const distinct = new Map(calls.map(span => [span.spanId, span]))
-  return Promise.all([...distinct.values()].map(span => rowOf(span, sources)))
+  return Promise.all([...distinct.values()].map(async span => (await analyze(span, sources)).row))
+}
+
+/** Groups rows by cause: first the cause with most failures, then the one that cost most time. */
+export function byCause(rows: readonly RequestRow[]): readonly [string, readonly RequestRow[]][] {
+  const groups = new Map<string, RequestRow[]>()
+  for (const row of rows) groups.set(row.cause, [...(groups.get(row.cause) ?? []), row])
+  const failures = (group: RequestRow[]): number => group.filter(row => row.isFailed).length
+  const cost = (group: RequestRow[]): number => group.reduce((sum, row) => sum + row.causeMicros, 0)
+  return [...groups].sort(
+    ([, one], [, other]) => failures(other) - failures(one) || cost(other) - cost(one),
+  )
 }
 
 function hashesOf({ attributes }: ArchivedSpan): readonly string[] {
@@ -89,10 +105,11 @@ function lastRetryOf(span: ArchivedSpan, hash: string, all: readonly ArchivedSpa
     .reduce((last, one) => (endOfSpan(one) > endOfSpan(last) ? one : last), span)
 }
 
-async function rowOf(
+/** Explains one request from its related spans and the events of its time. */
+export async function analyze(
   request: ArchivedSpan,
   { archive, nodes, owners, events }: RowSources,
-): Promise<RequestRow> {
+): Promise<{ readonly row: RequestRow; readonly evidence: Evidence }> {
   const { attributes, traceId, node, durationMicros: micros, links } = request
   const at = request.startMicros / 1000
   const op = String(attributes[ATTR.op] ?? 'request')
@@ -127,13 +144,17 @@ async function rowOf(
       event.at <= at + micros / 1000 + lagMs,
   )
   const findings = meanwhile.filter(({ kind }) => kind === 'finding')
-  return {
-    ...{ traceId, at, micros, op, node, gid },
+  const evidence = { request, related, hadElection, nameOf }
+  const { cause, micros: causeMicros } = mainCause(evidence)
+  const row = {
+    ...{ traceId, at, micros, op, node, gid, cause, causeMicros },
+    token: attributes[ATTR.token]?.toString() ?? null,
     keys: numberIn(attributes, ATTR.keys),
     hasKeyHashes: hashesOf(request).length > 0,
     isFailed: failureOf(request) !== null,
-    sentence: explain({ request, related, hadElection, nameOf }),
+    sentence: explain(evidence),
     replay: instance?.type === 'found' ? `/groups/${gid}/instances/${slot}` : null,
     finding: (findings.find(({ level }) => level === 'bad') ?? findings.at(-1))?.text ?? null,
   }
+  return { row, evidence }
 }

@@ -4,12 +4,15 @@ import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { bytes, plural, seconds } from './format.ts'
 import { GroupTag, Table } from './layout.tsx'
 
-export function HandoffList({ moving }: { readonly moving: readonly TrackedHandoff[] }) {
+export function HandoffList({
+  moving,
+  label = 'Shards in transit',
+}: {
+  readonly moving: readonly TrackedHandoff[]
+  readonly label?: string
+}) {
   return (
-    <Table
-      label="Shards in transit"
-      head={['Shard', 'From', 'To', 'Phase', 'Sent', ['Rate', 'num']]}
-    >
+    <Table label={label} head={['Shard', 'From', 'To', 'Phase', 'Sent', ['Rate', 'num']]}>
       {moving.map(entry => (
         <tr class={entry.phase}>
           <th scope="row">

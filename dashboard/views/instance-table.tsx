@@ -1,7 +1,10 @@
 // A table of Paxos instances.
 
+import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
+import { acceptorName } from '../../ops/views/steps.ts'
+import { durationFormat } from '../../ops/views/time-scale.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
-import { bytes, clock, micros, whole } from './format.ts'
+import { bytes, clock, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
 
@@ -14,15 +17,18 @@ const HEAD = [
   'Value',
   ['Commands', 'num'],
   ['Size', 'num'],
-  'Acceptors',
+  'Quorum completed by',
   'Leader',
 ] as const
 
 export function InstanceTable(props: {
   readonly rows: readonly InstanceLine[]
   readonly hasGroup?: boolean
+  readonly namesOf?: ReplicaNames
 }) {
-  const { rows, hasGroup = false } = props
+  const { rows, hasGroup = false, namesOf = NO_NAMES } = props
+  const duration = durationFormat(Math.max(0, ...rows.map(row => row.durationMicros)))
+  const micros = (value: number | null): string => (value === null ? '–' : duration(value))
   return (
     <Table label="Instances" head={hasGroup ? ['Group', ...HEAD] : HEAD}>
       {rows.map(row => (
@@ -40,7 +46,7 @@ export function InstanceTable(props: {
           <td>{visible(valueText(row))}</td>
           <td class="num">{whole(row.commands)}</td>
           <td class="num">{bytes(row.bytes)}</td>
-          <td>{acceptorsText(row)}</td>
+          <td>{visible(quorumText(row, namesOf))}</td>
           <td>{visible(row.node)}</td>
         </tr>
       ))}
@@ -53,9 +59,7 @@ function valueText({ origin, path, outcome }: InstanceLine): string {
   return outcome === null || outcome === 'ok' ? how : `${how}: ${outcome}`
 }
 
-function acceptorsText({ acceptors }: InstanceLine): string {
-  if (acceptors.length === 0) return '–'
-  return acceptors
-    .map(({ acceptor, madeQuorum }) => `${acceptor}${madeQuorum ? '*' : ''}`)
-    .join(' ')
+function quorumText(row: InstanceLine, namesOf: ReplicaNames): string {
+  const id = row.acceptors.find(({ madeQuorum }) => madeQuorum)?.acceptor
+  return id === undefined ? '–' : acceptorName(row, id, namesOf)
 }

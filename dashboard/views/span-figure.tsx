@@ -1,41 +1,145 @@
-// Draws spans as a waterfall on one time axis, each below its parent.
+// Draws spans as a waterfall on one time axis. Below each span are its phases, then its children.
 
+import { pauseOf } from '../../ops/archive/pause.ts'
+import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
+import { durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
-import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { micros } from './format.ts'
-import { visible } from './html.ts'
-import { type Bar, waterfall } from './svg.ts'
+import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { eventPhases, handoffPhases, instancePhases, type Phase } from '../model/phases.ts'
+import { replayOf } from '../model/replay.ts'
+import { theGroup } from '../recorder/states.ts'
+import { requestPhases } from '../requests/explanation.ts'
+import { plural } from './format.ts'
+import { cut, visible } from './html.ts'
+import { Axis, Grid, percent } from './time-axis.tsx'
 
-const SHOWN = 200
+const ROWS_MAX = 300
+const TICKS_MAX = 40
+/** The deepest indentation in traces.css. */
+const DEPTH_MAX = 3
 
-export function SpanFigure({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
-  const ordered = inTreeOrder(spans).slice(0, SHOWN)
-  const start = Math.min(...ordered.map(({ span }) => span.startMicros))
-  const end = Math.max(...ordered.map(({ span }) => span.startMicros + span.durationMicros))
-  const holders = lockHolders(spans)
-  const bars = ordered.map(({ span, depth }): Bar => {
-    const from = span.startMicros - start
-    const isHolder = depth === 0 && holders.has(span.traceId)
-    return {
-      label: visible(
-        `${isHolder ? 'lock holder' : labelOf(span)} · ${micros(span.durationMicros)}`,
-      ),
-      tone: toneOf(span),
-      from,
-      to: from + span.durationMicros,
-      depth,
-      marks: span.events
-        .slice(0, 40)
-        .map(({ atMicros }) => ({ at: atMicros - start, tone: 'event' })),
-    }
-  })
-  const label = `${ordered.length} spans over ${micros(end - start)}; they are listed below`
+type Props = {
+  readonly spans: readonly ArchivedSpan[]
+  readonly namesOf?: ReplicaNames
+  /** Whether the request's group elected a leader meanwhile. */
+  readonly hadElection?: boolean
+}
+
+/** A span or a phase, with `from` and `to` in µs since 1970. */
+type Row = Phase & { readonly depth: number; readonly span?: ArchivedSpan }
+
+export function SpanFigure(props: Props) {
+  const { spans } = props
+  const rows = [...pauseRows(spans), ...spanRows(props)]
+  const start = Math.min(...spans.map(({ startMicros }) => startMicros))
+  const total = lengthOf(spans)
   return (
-    <section class="scroll" tabindex={0} aria-label="Span timeline">
-      {waterfall(bars, end - start, label)}
-      <p class="dim">{`0 to ${micros(end - start)}; ticks mark events.`}</p>
-    </section>
+    <>
+      <ol class="waterfall" aria-label="Spans and their phases">
+        <li aria-hidden="true">
+          <Axis total={total} />
+        </li>
+        {rows.slice(0, ROWS_MAX).map(row => (
+          <Line row={row} start={start} total={total} />
+        ))}
+      </ol>
+      {rows.length > ROWS_MAX && (
+        <p class="dim">{`and ${plural(rows.length - ROWS_MAX, 'more row')}`}</p>
+      )}
+    </>
   )
+}
+
+function Line({
+  row,
+  start,
+  total,
+}: {
+  readonly row: Row
+  readonly start: number
+  readonly total: number
+}) {
+  const { span, from, to, tone, depth, node = '' } = row
+  const duration = durationFormat(total)
+  const label = visible(cut(row.label, 100))
+  const href = span === undefined ? null : replayLink(span)
+  const ticks = (span?.events ?? [])
+    .slice(0, TICKS_MAX)
+    .map(({ atMicros }) => percent(atMicros - start, total))
+  return (
+    <li class={span !== undefined || depth === 0 ? 'of-span' : undefined}>
+      <span class={`depth-${Math.min(depth, DEPTH_MAX)}`}>
+        {href === null ? label : <a href={href}>{label}</a>} <small>{visible(cut(node, 64))}</small>
+      </span>
+      <span class="num">{duration(to - from)}</span>
+      <svg class="track" role="img">
+        <title>{`from ${duration(from - start)} to ${duration(to - start)}`}</title>
+        <Grid total={total} />
+        <rect
+          class={`tone-${tone}`}
+          x={percent(from - start, total)}
+          width={percent(to - from, total)}
+          y="25%"
+          height="50%"
+          rx="2"
+        />
+        {to - from > total / 20 &&
+          ticks.map(x => <line class="tick" x1={x} x2={x} y1="55%" y2="80%" />)}
+      </svg>
+    </li>
+  )
+}
+
+/** The address of an instance's replay; null for any other span. */
+export function replayLink({ name, gid, attributes }: ArchivedSpan): string | null {
+  const slot = attributes[ATTR.slot]
+  const isInstance = name === SPAN.instance && gid !== null && typeof slot === 'number'
+  return isInstance ? `/groups/${gid}/instances/${slot}` : null
+}
+
+/** The time in which neither side of a handoff served the shard. */
+function pauseRows(spans: readonly ArchivedSpan[]): readonly Row[] {
+  const pause = pauseOf(spans)
+  if (pause === null) return []
+  const freezes = spans.flatMap(({ events }) => events.filter(({ name }) => name === EVENT.frozen))
+  const from = Math.min(...freezes.map(({ atMicros }) => atMicros))
+  return [{ label: 'clients wait', tone: 'blocked', from, to: from + pause, depth: 0 }]
+}
+
+function spanRows(props: Props): readonly Row[] {
+  const holders = lockHolders(props.spans)
+  // An instance has a trace of its own, because it serves many requests.
+  const request = props.spans.findLast(({ name }) => name === SPAN.request)
+  const nested = props.spans.map(span =>
+    request !== undefined && span.name === SPAN.instance
+      ? { ...span, parentSpanId: request.spanId }
+      : span,
+  )
+  return inTreeOrder(nested).flatMap(({ span, depth }): Row[] => {
+    const { startMicros: from, node } = span
+    const below = (phases: readonly Phase[], level: number): Row[] =>
+      phases.flatMap(phase => [
+        { ...phase, from: from + phase.from, to: from + phase.to, depth: level },
+        ...below(phase.children ?? [], level + 1),
+      ])
+    const label = depth === 0 && holders.has(span.traceId) ? 'lock holder' : labelOf(span)
+    return [
+      { label, node, tone: toneOf(span), from, to: from + span.durationMicros, depth, span },
+      ...below(phasesOf(span, props), depth + 1),
+    ]
+  })
+}
+
+function phasesOf(
+  span: ArchivedSpan,
+  { namesOf = NO_NAMES, hadElection = false }: Props,
+): readonly Phase[] {
+  if (span.name === SPAN.instance) return instancePhases(replayOf(span, namesOf))
+  if (span.name === SPAN.handoff) return handoffPhases(span)
+  if (span.name !== SPAN.request) return eventPhases(span)
+  const nameOf = (gid: number, id: number): string =>
+    namesOf(gid, span.startMicros).get(id) ?? `replica ${id} of ${theGroup(gid)}`
+  return requestPhases({ request: span, related: [], hadElection, nameOf })
 }
 
 /** The traces of the transactions that these spans waited for. */
@@ -44,17 +148,18 @@ function lockHolders(spans: readonly ArchivedSpan[]): ReadonlySet<string> {
   return new Set(waits.flatMap(({ links }) => links.map(({ traceId }) => traceId)))
 }
 
-export function labelOf({ name, node, attributes }: ArchivedSpan): string {
+export function labelOf({ name, gid, attributes }: ArchivedSpan): string {
   const side = attributes[ATTR.side]
   if (side === 'waiter') return `lock wait, shard ${attributes[ATTR.shard]}`
-  return `${side === undefined ? name : sideText(String(side))} ${node}`
+  const group = theGroup(gid ?? 0)
+  if (side !== undefined) return `${sideText(String(side))}: ${group}`
+  if (name === SPAN.instance) return `Paxos slot ${attributes[ATTR.slot] ?? '?'} of ${group}`
+  return name === SPAN.request ? String(attributes[ATTR.op] ?? name) : name
 }
 
-function toneOf({ name, status, attributes }: ArchivedSpan): string {
-  if (status === 'error' || attributes[ATTR.side] === 'waiter') return 'error'
-  if (name === SPAN.handoff) return attributes[ATTR.side] === 'giver' ? 'giver' : 'taker'
-  if (name === SPAN.instance) return 'instance'
-  return name === SPAN.accept ? 'accept' : name === SPAN.request ? '' : 'other'
+function toneOf({ status, attributes }: ArchivedSpan): Phase['tone'] {
+  if (status === 'error') return 'error'
+  return attributes[ATTR.side] === 'waiter' ? 'blocked' : 'span'
 }
 
 type Placed = { readonly span: ArchivedSpan; readonly depth: number }

@@ -10,13 +10,17 @@ import { explainAbsentInstance } from '../views/absence.ts'
 import { type ActiveMove, activeMoves, activeMovesText } from '../views/active-moves.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
 import { bytesText, durationText, timeText } from '../views/format.ts'
+import { NO_NAMES, type ReplicaNames, replicaNames } from '../views/replica-names.ts'
 import { retentionText } from '../views/retention.ts'
 import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
 import { locateArchive } from './archive-location.ts'
+import { namesIn } from './names.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
-/** The timeout for the shardmasters, which are only needed to list the moves in progress. */
+/** The timeout for the shardmasters, which are only needed for names and moves in progress. */
 const CONFIG_TIMEOUT_MS = 1_000
+/** How many configurations are searched for the address that a replica had at a span's time. */
+const RECENT_CONFIGS = 20
 
 export type IntervalFlags = {
   readonly since: string
@@ -35,7 +39,10 @@ export async function instance(session: Session, place: string): Promise<number>
     if (found.type === 'absent') {
       return reportAbsent(session, await explainAbsentInstance(archive, gid, slot))
     }
-    return showFound(session, found, ({ spans }) => instanceText(gid, slot, spans, width()))
+    const namesOf = await namesFor(session, found)
+    return showFound(session, found, ({ spans }) =>
+      instanceText(gid, slot, spans, width(), namesOf),
+    )
   })
 }
 
@@ -82,8 +89,9 @@ export async function slow(
       minMicros: Math.round(minMicros),
     } as const
     const found = await archive.instances(query)
+    const namesOf = await namesFor(session, found)
     return showFound(session, found, ({ instances }) =>
-      instances.length === 0 ? 'no instance in that time' : slowTable(instances),
+      instances.length === 0 ? 'no instance in that time' : slowTable(instances, namesOf),
     )
   })
 }
@@ -102,7 +110,8 @@ Requests leave a trace when they were slow or failed, when their caller's tracep
 01), and otherwise by random sampling. Exporters write every second or so: it may still arrive.`
       return reportAbsent(session, text)
     }
-    return showFound(session, found, value => requestText(value, width()))
+    const namesOf = await namesFor(session, found)
+    return showFound(session, found, value => requestText(value, width(), namesOf))
   })
 }
 
@@ -127,6 +136,20 @@ export function status(session: Session): Promise<number> {
   return withArchive(session, async archive =>
     showFound(session, await archive.status(), value => retentionText(value, Date.now())),
   )
+}
+
+/** Node names for the text of a trace. While the cluster is down, the text has replica ids. */
+async function namesFor(session: Session, found: Found<unknown>): Promise<ReplicaNames> {
+  if (session.isJson || found.type !== 'found' || !session.isKnown.shardmasters) return NO_NAMES
+  const recent = await session.shardmasters
+    .history(RECENT_CONFIGS, { timeoutMs: CONFIG_TIMEOUT_MS })
+    .catch(() => [])
+  if (recent[0] === undefined) return NO_NAMES
+  const nodes = await nodeViews(
+    [...new Set([...session.givenMasters, ...nodesOf(recent[0])])],
+    session.token,
+  )
+  return replicaNames({ recent, nodes }, await namesIn(session, nodes))
 }
 
 /** The moves in progress according to the nodes; empty if they do not respond. */
@@ -173,7 +196,7 @@ function handoffTable(handoffs: readonly HandoffLine[]): string {
   return columns([head, ...rows])
 }
 
-function slowTable(instances: readonly InstanceLine[]): string {
+function slowTable(instances: readonly InstanceLine[], namesOf: ReplicaNames): string {
   const rows = instances.map(line => [
     durationText(line.durationMicros),
     `${line.gid}/${line.slot}`,
@@ -181,7 +204,7 @@ function slowTable(instances: readonly InstanceLine[]): string {
     escaped(line.node),
     String(line.commands ?? '-'),
     escaped(line.origin ?? '-'),
-    slowestPart(line),
+    slowestPart(line, namesOf),
   ])
   const head = ['TOOK', 'INSTANCE', 'STARTED', 'LEADER', 'COMMANDS', 'ORIGIN', 'MOST OF IT']
   return columns([head, ...rows])

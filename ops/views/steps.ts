@@ -2,7 +2,9 @@
 
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { bytesText, durationText, plural } from './format.ts'
+import { bytesText, plural } from './format.ts'
+import type { ReplicaNames } from './replica-names.ts'
+import type { DurationFormat } from './time-scale.ts'
 
 export type Step = {
   /** µs since 1970. */
@@ -14,20 +16,23 @@ export type Step = {
   readonly text: string
 }
 
+/** How the steps of one trace write durations and replicas. */
+export type Style = { readonly duration: DurationFormat; readonly namesOf: ReplicaNames }
+
 type Event = ArchivedSpan['events'][number]
 
 /** All steps of these spans, oldest first. */
-export function stepsOf(spans: readonly ArchivedSpan[]): readonly Step[] {
+export function stepsOf(spans: readonly ArchivedSpan[], style: Style): readonly Step[] {
   return spans
     .flatMap(span => {
       if (span.name === SPAN.handoff) return handoffSteps(span)
-      return span.name === SPAN.atomic ? atomicSteps(span) : plainSteps(span)
+      return span.name === SPAN.atomic ? atomicSteps(span, style) : plainSteps(span, style)
     })
     .sort((one, other) => one.atMicros - other.atMicros)
 }
 
 /** The steps of one leader's instance, from queuing its first command to applying it. */
-export function instanceSteps(span: ArchivedSpan): readonly Step[] {
+export function instanceSteps(span: ArchivedSpan, style: Style): readonly Step[] {
   const { events } = span
   const queuedAt = timeOf(events, EVENT.queued)
   const proposedAt = timeOf(events, EVENT.proposed) ?? span.startMicros
@@ -35,7 +40,12 @@ export function instanceSteps(span: ArchivedSpan): readonly Step[] {
   return events.map(event => {
     const { atMicros } = event
     const sinceMicros = beginningOf(event, { queuedAt, proposedAt, decidedAt })
-    return { atMicros, sinceMicros, actor: span.node, text: instanceText(span, event, sinceMicros) }
+    return {
+      atMicros,
+      sinceMicros,
+      actor: span.node,
+      text: instanceText(span, event, sinceMicros, style),
+    }
   })
 }
 
@@ -62,10 +72,11 @@ function beginningOf(
   }
 }
 
-function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): string {
+function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number, style: Style): string {
   const { attributes: of } = span
   const acceptor = Number(event.attributes[ATTR.acceptor] ?? -1)
-  const actor = acceptor === span.replica ? `acceptor ${acceptor} (leader)` : `acceptor ${acceptor}`
+  const name = acceptorName(span, acceptor, style.namesOf)
+  const actor = acceptor === span.replica ? `${name} (leader)` : name
   switch (event.name) {
     case EVENT.queued:
       return 'the oldest command of the batch arrived'
@@ -76,15 +87,15 @@ function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): st
     case EVENT.proposed: {
       const took = event.atMicros - sinceMicros
       const batch = plural(Number(of[ATTR.commands] ?? 0), 'command')
-      const batching = took > 0 ? `, batched over ${durationText(took)}` : ''
+      const batching = took > 0 ? `, batched over ${style.duration(took)}` : ''
       return `accepts sent: a batch of ${batch}${batching}`
     }
     case EVENT.resent:
-      return `accept sent again to acceptor ${acceptor}`
+      return `accept sent again to ${name}`
     case EVENT.accepted: {
       const isQuorum = event.attributes[ATTR.isQuorum] === true
       const quorum = isQuorum ? `; quorum of ${String(of[ATTR.quorum] ?? '?')}` : ''
-      return `${actor}: ${acceptedText(event)}${quorum}`
+      return `${actor}: ${acceptedText(event, style)}${quorum}`
     }
     case EVENT.refused:
       return `${actor} refused: ${String(event.attributes[ATTR.reason] ?? of[ATTR.outcome] ?? '?')}`
@@ -99,6 +110,16 @@ function instanceText(span: ArchivedSpan, event: Event, sinceMicros: number): st
   }
 }
 
+/** The node name of an acceptor in this span's group, or its id if the name is unknown. */
+export function acceptorName(
+  span: Pick<ArchivedSpan, 'gid' | 'replica' | 'node' | 'startMicros'>,
+  id: number,
+  namesOf: ReplicaNames,
+): string {
+  if (id === span.replica) return span.node
+  return namesOf(span.gid ?? 0, span.startMicros).get(id) ?? `acceptor ${id}`
+}
+
 function numberIn({ attributes }: Event, key: string): number {
   return Number(attributes[key] ?? 0)
 }
@@ -111,25 +132,25 @@ function textIn({ attributes }: Event, key: string): string {
  * Describes an acceptance. The times to sync (`durable`) and to respond (`answered`) are measured
  * on the acceptor's clock, from its receipt of the accept.
  */
-function acceptedText({ attributes: of }: Event): string {
+function acceptedText({ attributes: of }: Event, style: Style): string {
   const parts = [
     [of[ATTR.durable], 'durable'],
     [of[ATTR.answered], 'answered'],
   ] as const
   const known = parts.flatMap(([micros, word]) =>
-    typeof micros === 'number' ? [`${word} in ${durationText(micros)}`] : [],
+    typeof micros === 'number' ? [`${word} in ${style.duration(micros)}`] : [],
   )
   const asked = of[ATTR.asked]
-  const later = typeof asked === 'number' ? [`asked ${durationText(asked)} later`] : []
+  const later = typeof asked === 'number' ? [`asked ${style.duration(asked)} later`] : []
   return [...later, ...known].join(', ') || 'accepted'
 }
 
 /** The step for an acceptor's own span, or for the leader's span of a very late acceptance. */
-export function acceptanceStep(span: ArchivedSpan): Step {
+export function acceptanceStep(span: ArchivedSpan, style: Style): Step {
   const { attributes: of, startMicros, durationMicros } = span
-  const acceptor = String(of[ATTR.acceptor] ?? span.replica ?? '?')
+  const acceptor = acceptorName(span, Number(of[ATTR.acceptor] ?? span.replica), style.namesOf)
   const outcome = String(of[ATTR.outcome] ?? 'ok')
-  const text = `acceptor ${acceptor} ${acceptanceText(of, outcome)}`
+  const text = `${acceptor} ${acceptanceText(of, outcome, style)}`
   return {
     atMicros: startMicros + durationMicros,
     sinceMicros: startMicros,
@@ -138,8 +159,8 @@ export function acceptanceStep(span: ArchivedSpan): Step {
   }
 }
 
-function acceptanceText(of: ArchivedSpan['attributes'], outcome: string): string {
-  const accepted = (): string => acceptedText({ name: '', atMicros: 0, attributes: of })
+function acceptanceText(of: ArchivedSpan['attributes'], outcome: string, style: Style): string {
+  const accepted = (): string => acceptedText({ name: '', atMicros: 0, attributes: of }, style)
   if (outcome === 'ok') return `itself: ${accepted()}`
   if (outcome === 'late') return `accepted after the decision: ${accepted()}`
   const promised =
@@ -193,10 +214,10 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
 }
 
 /** One shard's steps in a transaction. */
-function atomicSteps(span: ArchivedSpan): readonly Step[] {
+function atomicSteps(span: ArchivedSpan, style: Style): readonly Step[] {
   const { attributes: of, events } = span
   const shard = `shard ${String(of[ATTR.shard])}`
-  if (of[ATTR.side] === 'waiter') return [lockWaitStep(span)]
+  if (of[ATTR.side] === 'waiter') return [lockWaitStep(span, style)]
   return events.map((event, at) => {
     const where = `in slot ${textIn(event, ATTR.slot)}`
     const { atMicros } = event
@@ -215,10 +236,10 @@ function atomicSteps(span: ArchivedSpan): readonly Step[] {
   }
 }
 
-function lockWaitStep(span: ArchivedSpan): Step {
+function lockWaitStep(span: ArchivedSpan, style: Style): Step {
   const { attributes: of, startMicros, durationMicros } = span
   const verb = of[ATTR.outcome] === 'timeout' ? 'timed out after' : 'waited'
-  const text = `shard ${String(of[ATTR.shard])} ${verb} ${durationText(durationMicros)} behind another transaction's lock`
+  const text = `shard ${String(of[ATTR.shard])} ${verb} ${style.duration(durationMicros)} behind another transaction's lock`
   return {
     atMicros: startMicros + durationMicros,
     sinceMicros: startMicros,
@@ -228,7 +249,7 @@ function lockWaitStep(span: ArchivedSpan): Step {
 }
 
 /** Returns the steps of any other span: its start, its events and its end. */
-function plainSteps(span: ArchivedSpan): readonly Step[] {
+function plainSteps(span: ArchivedSpan, style: Style): readonly Step[] {
   const { startMicros, durationMicros } = span
   const actor = actorOf(span)
   const events = span.events.map(event => {
@@ -236,21 +257,22 @@ function plainSteps(span: ArchivedSpan): readonly Step[] {
     const { atMicros } = event
     // An event with a duration is stamped with its start, but its step is listed at its end.
     const ended = atMicros + (typeof took === 'number' ? took : 0)
-    return { atMicros: ended, sinceMicros: atMicros, actor, text: eventText(event) }
+    return { atMicros: ended, sinceMicros: atMicros, actor, text: eventText(event, style) }
   })
   const outcome = span.attributes[ATTR.outcome]
   const result = outcome === undefined ? '' : `: ${String(outcome)}`
   const name = String((span.name === SPAN.request ? span.attributes[ATTR.op] : null) ?? span.name)
   const begun = { atMicros: startMicros, sinceMicros: startMicros, actor, text: `${name} begins` }
-  const text = `${name}${result}, ${durationText(durationMicros)}`
+  const text = `${name}${result}, ${style.duration(durationMicros)}`
   const atMicros = startMicros + durationMicros
   return [begun, ...events, { atMicros, sinceMicros: startMicros, actor, text }]
 }
 
-function eventText({ name, attributes }: Event): string {
+function eventText({ name, attributes, atMicros }: Event, style: Style): string {
   if (name === EVENT.attempt) {
     const { [ATTR.peer]: replica, [ATTR.peerGroup]: gid, [ATTR.outcome]: outcome } = attributes
-    return `asked replica ${String(replica)} of group ${String(gid)}: ${String(outcome)}`
+    const node = style.namesOf(Number(gid), atMicros).get(Number(replica))
+    return `asked ${node ?? `replica ${String(replica)} of group ${String(gid)}`}: ${String(outcome)}`
   }
   const pairs = Object.entries(attributes).map(
     ([key, value]) => `${key.replace(/^shardglass\./, '')} ${String(value)}`,

@@ -9,7 +9,9 @@ import type {
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { bytesText, durationText, plural, timeText } from './format.ts'
-import { acceptanceStep, instanceSteps, stepsOf } from './steps.ts'
+import { NO_NAMES, type ReplicaNames } from './replica-names.ts'
+import { acceptanceStep, acceptorName, instanceSteps, type Style, stepsOf } from './steps.ts'
+import { type DurationFormat, durationFormat, lengthOf } from './time-scale.ts'
 import { waterfall } from './waterfall.ts'
 
 type Width = number | undefined
@@ -23,7 +25,10 @@ export function instanceText(
   slot: number,
   spans: readonly ArchivedSpan[],
   width: Width,
+  namesOf: ReplicaNames = NO_NAMES,
 ): string {
+  const duration = durationFormat(Math.max(0, ...spans.map(span => span.durationMicros)))
+  const style = { duration, namesOf }
   const proposals = spans.filter(({ name }) => name === SPAN.instance)
   const logs = new Set(spans.map(({ traceId }) => traceId))
   const parts = proposals.map((span, at) => {
@@ -32,7 +37,7 @@ export function instanceText(
     const title = isOlder
       ? `an older log of group ${gid}, slot ${slot}`
       : `slot ${slot} of group ${gid}`
-    return `${at === 0 ? '' : '\n'}${oneInstance(title, span, others, width)}`
+    return `${at === 0 ? '' : '\n'}${oneInstance(title, span, others, { ...style, width })}`
   })
   const orphans = spans.filter(
     span => span.name === SPAN.accept && !proposals.some(proposal => belongsTo(span, proposal)),
@@ -42,7 +47,10 @@ export function instanceText(
       proposals.length === 0
         ? `slot ${slot} of group ${gid}: no leader's span, only acceptors' own`
         : '\nacceptors, of ballots whose leader left no span'
-    const picture = waterfall(orphans.map(acceptanceStep), { width, isActorShown: true })
+    const picture = waterfall(
+      orphans.map(one => acceptanceStep(one, style)),
+      { width, duration, isActorShown: true },
+    )
     parts.push(title, '', picture)
   }
   if (logs.size > 1) parts.push(`\n(${logs.size} incarnations of the group had this slot)`)
@@ -58,16 +66,18 @@ function oneInstance(
   title: string,
   span: ArchivedSpan,
   acceptances: readonly ArchivedSpan[],
-  width: Width,
+  style: Style & { readonly width: Width },
 ): string {
+  const { width, duration } = style
   const { attributes: of } = span
-  const steps = [...instanceSteps(span), ...acceptances.map(acceptanceStep)].sort(
-    (one, other) => one.atMicros - other.atMicros,
-  )
+  const steps = [
+    ...instanceSteps(span, style),
+    ...acceptances.map(one => acceptanceStep(one, style)),
+  ].sort((one, other) => one.atMicros - other.atMicros)
   const picture =
     steps.length === 0
       ? '(no events: the span was truncated)'
-      : waterfall(steps, { width, isActorShown: false })
+      : waterfall(steps, { width, duration, isActorShown: false })
   const commands = plural(Number(of[ATTR.commands] ?? 0), 'command')
   const details = [
     `${commands} (${bytesText(Number(of[ATTR.bytes] ?? 0))})`,
@@ -76,20 +86,19 @@ function oneInstance(
     of[ATTR.path] === 'full' ? 'with a phase 1 of its own' : 'phase 1 done before',
     `quorum ${String(of[ATTR.quorum] ?? '?')} of ${String(of[ATTR.members] ?? '?')}`,
   ]
-  const leader = span.replica === null ? '' : ` (replica ${span.replica})`
   return [
-    `${title}: ${resultText(span)}`,
+    `${title}: ${resultText(span, duration)}`,
     details.join(', '),
-    `${timeText(span.startMicros)}, led by ${escaped(span.node)}${leader}, trace ${span.traceId}`,
+    `${timeText(span.startMicros)}, led by ${escaped(span.node)}, trace ${span.traceId}`,
     '',
     picture,
   ].join('\n')
 }
 
-function resultText(span: ArchivedSpan): string {
+function resultText(span: ArchivedSpan, duration: DurationFormat): string {
   const after = (name: string): string | null => {
     const found = span.events.find(event => event.name === name)
-    return found === undefined ? null : durationText(found.atMicros - span.startMicros)
+    return found === undefined ? null : duration(found.atMicros - span.startMicros)
   }
   const [decided, applied] = [after(EVENT.decided), after(EVENT.applied)]
   if (decided === null)
@@ -111,37 +120,41 @@ function originText(origin: string): string {
 }
 
 /** Describes the part of a Paxos instance that took the most time. */
-export function slowestPart(line: InstanceLine): string {
+export function slowestPart(line: InstanceLine, namesOf: ReplicaNames = NO_NAMES): string {
   const { proposedMicros, decidedMicros, appliedMicros, durationMicros } = line
   if (decidedMicros === null) return `not decided: ${escaped(line.outcome ?? '?')}`
   const proposed = Math.min(proposedMicros ?? 0, decidedMicros)
   const applied = Math.max(decidedMicros, appliedMicros ?? decidedMicros)
   const parts = [
     { took: proposed, text: () => `waiting for a slot, ${durationText(proposed)}` },
-    { took: decidedMicros - proposed, text: () => quorumText(line, decidedMicros - proposed) },
+    {
+      took: decidedMicros - proposed,
+      text: () => quorumText(line, decidedMicros - proposed, namesOf),
+    },
     {
       took: applied - decidedMicros,
       text: () => `applying, ${durationText(applied - decidedMicros)}`,
     },
-    { took: durationMicros - applied, text: () => lateText(line, decidedMicros) },
+    { took: durationMicros - applied, text: () => lateText(line, decidedMicros, namesOf) },
   ]
   const most = parts.reduce((one, other) => (other.took > one.took ? other : one))
   return most.text()
 }
 
 /** Names the acceptor that completed the quorum, and whether its disk caused the delay. */
-function quorumText({ acceptors }: InstanceLine, took: number): string {
-  const quorum = acceptors.find(({ madeQuorum }) => madeQuorum)
+function quorumText(line: InstanceLine, took: number, namesOf: ReplicaNames): string {
+  const quorum = line.acceptors.find(({ madeQuorum }) => madeQuorum)
   if (quorum === undefined) return `the quorum, ${durationText(took)}`
   const { acceptor, durableMicros } = quorum
   const isDisk = durableMicros !== null && durableMicros * 2 > took
   const where = isDisk ? `its disk ${durationText(durableMicros)}` : 'not its disk'
-  return `the quorum, by acceptor ${acceptor}, ${durationText(took)} (${where})`
+  return `the quorum, by ${escaped(acceptorName(line, acceptor, namesOf))}, ${durationText(took)} (${where})`
 }
 
-function lateText({ acceptors }: InstanceLine, decidedMicros: number): string {
-  const late = acceptors.at(-1)?.acceptor ?? '?'
-  return `a late response from acceptor ${late}; decided after ${durationText(decidedMicros)}`
+function lateText(line: InstanceLine, decidedMicros: number, namesOf: ReplicaNames): string {
+  const id = line.acceptors.at(-1)?.acceptor
+  const late = id === undefined ? 'an acceptor' : escaped(acceptorName(line, id, namesOf))
+  return `a late response from ${late}; decided after ${durationText(decidedMicros)}`
 }
 
 export function handoffText(
@@ -150,8 +163,9 @@ export function handoffText(
   width: Width,
 ): string {
   const { shard, config, from, to, keys, bytes } = line
+  const duration = durationFormat(line.durationMicros)
   const pause =
-    line.pauseMicros === null ? 'pause unknown' : `clients waited ${durationText(line.pauseMicros)}`
+    line.pauseMicros === null ? 'pause unknown' : `clients waited ${duration(line.pauseMicros)}`
   const sides = [
     line.giver === null ? 'the source' : '',
     line.taker === null ? 'the destination' : '',
@@ -160,19 +174,29 @@ export function handoffText(
     sides.length === 0 ? [] : [`(no span of ${sides.join(' and ')}: dropped, or not ended yet)`]
   const way = `shard ${shard} from group ${from ?? '?'} to group ${to ?? '?'}`
   const parts = plural(line.chunks ?? 0, 'part')
-  const took = `${durationText(line.durationMicros)} in total`
+  const took = `${duration(line.durationMicros)} in total`
   return [
     `${way} at configuration ${config}: ${escaped(line.outcome ?? '?')}, ${pause}`,
     `${plural(keys ?? 0, 'key')}, ${bytesText(bytes ?? 0)}, ${parts}, ${took}`,
     `${timeText(line.startMicros)}, trace ${line.traceId}`,
     ...missing,
     '',
-    waterfall(stepsOf(spans), { width, isActorShown: true }),
+    waterfall(stepsOf(spans, { duration, namesOf: NO_NAMES }), {
+      width,
+      duration,
+      isActorShown: true,
+    }),
   ].join('\n')
 }
 
-export function requestText(response: RequestAnswer, width: Width): string {
+export function requestText(
+  response: RequestAnswer,
+  width: Width,
+  namesOf: ReplicaNames = NO_NAMES,
+): string {
   const { traceId, spans, instances, isPartial } = response
+  const duration = durationFormat(lengthOf(spans))
+  const style = { duration, namesOf }
   const [first] = spans.filter(({ name }) => name === SPAN.request)
   const changes = instances.filter(({ name }) => name === SPAN.atomic)
   const of = first?.attributes ?? {}
@@ -180,8 +204,9 @@ export function requestText(response: RequestAnswer, width: Width): string {
   const what =
     first === undefined
       ? 'a trace'
-      : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${durationText(first.durationMicros)}`
+      : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${duration(first.durationMicros)}`
   const details = [
+    detail(of[ATTR.token], 'token '),
     detail(of[ATTR.shard], 'shard '),
     detail(of[ATTR.config], 'configuration '),
     detail(of[ATTR.readPath], 'read by '),
@@ -194,11 +219,11 @@ export function requestText(response: RequestAnswer, width: Width): string {
     ...(details.length === 0 ? [] : [escaped(details.join(', '))]),
     `${timeText(spans[0]?.startMicros ?? 0)}, trace ${traceId}`,
     '',
-    waterfall(stepsOf([...spans, ...changes]), { width, isActorShown: true }),
+    waterfall(stepsOf([...spans, ...changes], style), { width, duration, isActorShown: true }),
   ]
   for (const span of instances.filter(({ name }) => name === SPAN.instance)) {
     const slot = `slot ${String(span.attributes[ATTR.slot] ?? '?')} of group ${span.gid ?? '?'}`
-    parts.push('', oneInstance(`decided in ${slot}`, span, [], width))
+    parts.push('', oneInstance(`decided in ${slot}`, span, [], { ...style, width }))
   }
   if (isPartial) parts.push('', "the archive's search timed out: some instances may be missing")
   return parts.join('\n')

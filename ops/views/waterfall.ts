@@ -4,6 +4,7 @@
 import { escaped } from '../../server/process/log.ts'
 import { durationText } from './format.ts'
 import type { Step } from './steps.ts'
+import type { DurationFormat } from './time-scale.ts'
 
 const WIDTH_MIN = 72
 const WIDTH_MAX = 160
@@ -18,14 +19,19 @@ const STEPS_MAX = 400
 /** Draws the steps, one per line. Set `isActorShown` if they come from several nodes. */
 export function waterfall(
   steps: readonly Step[],
-  options: { readonly width?: number | undefined; readonly isActorShown: boolean },
+  options: {
+    readonly width?: number | undefined
+    readonly isActorShown: boolean
+    readonly duration?: DurationFormat
+  },
 ): string {
+  const { duration = durationText } = options
   const shown = steps.slice(0, STEPS_MAX)
   const start = Math.min(...shown.map(({ sinceMicros }) => sinceMicros))
   const end = Math.max(...shown.map(({ atMicros }) => atMicros))
   const rows = shown.map(({ atMicros, actor, text }) => {
     const name = options.isActorShown ? cut(escaped(actor), ACTOR_MAX) : ''
-    return { after: durationText(atMicros - start), name, text: escaped(text) }
+    return { after: duration(atMicros - start), name, text: escaped(text) }
   })
   const widest = (read: (row: (typeof rows)[number]) => string): number =>
     Math.max(0, ...rows.map(row => read(row).length))

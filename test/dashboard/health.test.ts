@@ -113,7 +113,7 @@ test('a long move shows how much is left', async () => {
     copy(bytes, bytes)
     await later(50_000)
   }
-  const page = await textOf('/handoffs')
+  const page = await textOf('/configs?show=handoffs')
   assert.match(page, /0 g1 g2 being copied 400 B of 1000 B, 10 keys/)
   assert.match(page, /2 g1 g2 waiting 0 B of 1000 B, 10 keys/)
 })

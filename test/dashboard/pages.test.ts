@@ -8,6 +8,8 @@ import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('pages of the dashboard')
+const HANDOFFS = '/configs?show=handoffs'
+const INSTANCES = '/traces?name=paxos.instance'
 let rig: DashboardRig
 let cookie = ''
 
@@ -131,18 +133,18 @@ test('without the archive every filter and order still holds, or the page says t
   rig.cluster.statuses.set(url, statusOf(1, 0, []))
   await later()
   const slots = async (query: string) => {
-    const page = await html(`/instances?gid=1${query}`)
+    const page = await html(`/traces?name=paxos.instance&gid=1${query}`)
     return [...page.matchAll(/\/groups\/1\/instances\/(\d+)"/g)].map(match => Number(match[1]))
   }
   assert.equal(await slots(''), [4, 3, 2, 1])
   assert.equal(await slots('&order=slowest&minMs=1000'), [1, 2, 3])
   assert.equal(await slots('&order=slowest&minMs=1000&origin=own'), [2, 3])
   assert.equal(await slots('&from=1h'), [], 'they are of 1970')
-  const page = textOf(await html('/instances?gid=1&order=slowest'))
+  const page = textOf(await html('/traces?name=paxos.instance&gid=1&order=slowest'))
   assert.match(page, /Slowest first, by duration .*Only the newest instances .* searched: 4/)
-  assert.match(page, /Duration .* 7 s/)
-  for (const path of ['/instances', '/traces', '/handoffs']) {
-    const odd = textOf(await html(`${path}?gid=one&minMs=1s&from=yesterday`))
+  assert.match(page, /Duration .* 7\.000 s/)
+  for (const path of [INSTANCES, '/traces?name=', HANDOFFS]) {
+    const odd = textOf(await html(`${path}&gid=one&minMs=1s&from=yesterday`))
     assert.match(odd, /Ignored filters: group “one”.*from “yesterday”.*min\. duration “1s”/, path)
   }
   node.close()
@@ -161,8 +163,8 @@ test('an archive that hangs holds up one page once, for any user', async () => {
     assert.match(text, /The archive did not respond in time/, path)
     return performance.now() - startedAt
   }
-  await lookAt('/handoffs', cookies[0]!)
-  for (const path of ['/handoffs', '/groups/1', '/groups/1/-/events', '/instances']) {
+  await lookAt(HANDOFFS, cookies[0]!)
+  for (const path of [HANDOFFS, '/groups/1', '/groups/1/-/events', INSTANCES]) {
     for (const headers of cookies) {
       const took = await lookAt(path, headers)
       assert.ok(took < 1_000, `${path}: ${took} ms`)
@@ -236,16 +238,16 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   put(2, [taker, ...others(2)])
   await later()
   assert.match(await html('/overview/-/map'), /<b>0<\/b><i>g1→g2<\/i>/)
-  assert.match(textOf(await html('/handoffs')), /being copied 500 B of 1000 B, 100 keys/)
+  assert.match(textOf(await html(HANDOFFS)), /being copied 500 B of 1000 B, 100 keys/)
   put(1, [{ ...giver, bytes: 400 }, ...others(1)])
   put(2, [{ ...taker, bytes: 100 }, ...others(2)])
   await later()
-  assert.match(textOf(await html('/handoffs')), /500 B of 1000 B/, 'a new leader may know less')
+  assert.match(textOf(await html(HANDOFFS)), /500 B of 1000 B/, 'a new leader may know less')
   put(1, others(1))
   put(2, [serving(0), ...others(2)])
   await later()
   assert.match(await html('/overview/-/map'), /<b>0<\/b><i>g2<\/i>/)
-  assert.match(textOf(await html('/handoffs')), /No handoffs in progress/)
+  assert.match(textOf(await html(HANDOFFS)), /No handoffs in progress/)
   const [moved] = rig.dashboard.services.reader.handoffs.list(3)
   assert.is(moved?.phase, 'arrived')
   assert.is(moved?.sentBytes, 1_000)
@@ -275,8 +277,8 @@ test('untrusted input is rendered as text on every page that shows it', async ()
     '/groups/1',
     '/groups/0',
     '/reconfigure',
-    '/handoffs',
-    '/instances',
+    HANDOFFS,
+    INSTANCES,
     '/settings',
     `/keys?key=${encodeURIComponent(evil)}`,
     `/reconfigure/plan?op=${encodeURIComponent(evil)}&gid=1`,

@@ -322,7 +322,7 @@ test('an acceptor that was asked later is shown with its later accept', () => {
   for (const { steps } of [whole, thin]) {
     const received = steps.find(({ kind }) => kind === 'received')
     assert.is(received?.at, 20_110)
-    assert.match(received?.text ?? '', /sent 20000 µs after the proposal/)
+    assert.match(received?.text ?? '', /sent 20\.00 ms after the proposal/)
   }
 })
 

@@ -168,8 +168,8 @@ test('"why was my write of this key slow?" takes three clicks, or the keyboard',
       await page.getByLabel('Key', { exact: true }).fill(key)
       await page.getByRole('button', { name: 'Explain slow requests' }).click()
       await found()
-      const row = page.getByRole('row').filter({ hasText: /s: group 1 had no leader/ })
-      await row.getByRole('link', { name: 'Replay' }).first().click()
+      const cause = page.getByRole('region', { name: 'Requests: group 1 had no leader' })
+      await cause.getByRole('link', { name: 'Replay' }).first().click()
       await page.getByRole('heading', { name: /^Slot \d+ of group 1$/ }).waitFor()
     }
     await page.goto(`${url}/timeline`)

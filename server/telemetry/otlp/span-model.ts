@@ -124,6 +124,8 @@ export const ATTR = {
   groups: 'shardglass.groups',
   // Attributes of requests. A key appears only as a keyed hash.
   keyHash: 'shardglass.key_hash',
+  /** The name of the client's token. */
+  token: 'shardglass.token',
   /**
    * The hashes of the keys of a slow or failed batch or transaction, comma-separated. Absent if
    * there are too many.

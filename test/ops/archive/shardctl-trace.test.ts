@@ -95,7 +95,7 @@ test('an instance is shown, or the reason why there is none', async () => {
   const found = await trace('instance 1/7')
   assert.is(found.code, 0, found.err)
   assert.match(found.out, /^slot 7 of group 1: decided after/)
-  assert.match(found.out, /acceptor 1: durable in .*\n.*acceptor 0 \(leader\): .*; quorum of 2/)
+  assert.match(found.out, /acceptor 1: durable in .*\n.*kv1a \(leader\): .*; quorum of 2/)
   const json = shape.instanceAnswer.parse(JSON.parse((await trace('instance 1/7', ['--json'])).out))
   assert.is(json.spans[0]?.attributes[ATTR.slot], 7)
   const later = await trace('instance 1/4711')
@@ -140,7 +140,7 @@ test('moves are listed, and one is shown from both sides', async () => {
 test('a request leads to the instance that decided it', async () => {
   const { code, out } = await trace(`request 00-${REQUEST}-${'b'.repeat(16)}-01`)
   assert.is(code, 0)
-  assert.match(out, /^put: ok after 80\.0 ms\nshard 5\n/)
+  assert.match(out, /^put: ok after 80\.00 ms\nshard 5\n/)
   assert.match(out, /asked replica 2 of group 1: ok/)
   assert.match(out, /decided in slot 7 of group 1: decided after/)
   const none = await trace(`request ${'9'.repeat(32)}`)

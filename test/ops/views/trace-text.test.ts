@@ -77,20 +77,20 @@ function plainInstance(more: object = {}) {
 }
 
 test('an instance is shown step by step, in words and to scale', () => {
-  const text = instanceText(1, 4_711, archived(plainInstance()), 100)
+  const text = instanceText(1, 4_711, archived(plainInstance()), 94, () => new Map([[1, 'kv1b']]))
   assert.is(
     text,
     `slot 4711 of group 1: decided after 6.00 ms, applied after 6.25 ms
 12 commands (3.40 KB), its own, ballot 3.0, phase 1 done before, quorum 2 of 3
-2026-11-25 10:42:01.123456 UTC, led by kv1a (replica 0), trace ${'a'.repeat(32)}
+2026-11-25 10:42:01.123456 UTC, led by kv1a, trace ${'a'.repeat(32)}
 
-   0 µs  the oldest command of the batch arrived                                    |*             |
-3.00 ms  accepts sent: a batch of 12 commands, batched over 3.00 ms                 |----*         |
-5.00 ms  acceptor 2: durable in 1.50 ms, answered in 1.55 ms                        |    ---*      |
-6.00 ms  acceptor 0 (leader): durable in 2.90 ms, answered in 2.95 ms; quorum of 2  |    -----*    |
-6.00 ms  decided                                                                    |    -----*    |
-6.25 ms  applied                                                                    |         *    |
-9.00 ms  acceptor 1: durable in 5.10 ms, answered in 5.15 ms                        |    ---------*|`,
+0.00 ms  the oldest command of the batch arrived                              |*             |
+3.00 ms  accepts sent: a batch of 12 commands, batched over 3.00 ms           |----*         |
+5.00 ms  acceptor 2: durable in 1.50 ms, answered in 1.55 ms                  |    ---*      |
+6.00 ms  kv1a (leader): durable in 2.90 ms, answered in 2.95 ms; quorum of 2  |    -----*    |
+6.00 ms  decided                                                              |    -----*    |
+6.25 ms  applied                                                              |         *    |
+9.00 ms  kv1b: durable in 5.10 ms, answered in 5.15 ms                        |    ---------*|`,
   )
 })
 
@@ -98,7 +98,7 @@ test('an acceptor that was asked later is marked so', () => {
   const attributes = { [ATTR.acceptor]: 1, [ATTR.asked]: 14_000, [ATTR.durable]: 300 }
   const events = [event(EVENT.proposed, MICROS), event(EVENT.accepted, MICROS + 15_000, attributes)]
   const text = instanceText(1, 4_711, archived(plainInstance({ events })), 100)
-  assert.match(text, /acceptor 1: asked 14\.0 ms later, durable in 300 µs +\| +--\*\|/)
+  assert.match(text, /acceptor 1: asked 14\.00 ms later, durable in 0\.30 ms +\| +--\*\|/)
 })
 
 test('an acceptor that wrote a span of its own stands among the steps', () => {
@@ -118,7 +118,7 @@ test('an acceptor that wrote a span of its own stands among the steps', () => {
   const text = instanceText(1, 4_711, archived(plainInstance(), refusal), 120)
   assert.match(
     text,
-    /4\.00 ms {2}acceptor 1 itself: refused ballot 3\.0 \(ballot, it had promised 4\.1\)/,
+    /4\.00 ms {2}kv1b itself: refused ballot 3\.0 \(ballot, it had promised 4\.1\)/,
   )
   const alone = instanceText(1, 4_711, archived(refusal), 120)
   assert.match(alone, /no leader's span, only acceptors' own/)
@@ -143,7 +143,7 @@ test('an acceptance that the leader reports after the decision is not shown as a
   const text = instanceText(1, 4_711, archived(plainInstance(), late), 120)
   assert.match(
     text,
-    /12\.0 ms {2}acceptor 1 accepted after the decision: durable in 5\.10 ms, answered in 5\.15 ms/,
+    /12\.00 ms {2}acceptor 1 accepted after the decision: durable in 5\.10 ms, answered in 5\.15 ms/,
   )
   assert.not.match(text, /refused/)
 })
@@ -241,7 +241,7 @@ test("a handoff is one story of both sides, and says which side's span is missin
   const text = handoffText(line, spans.map(archivedSpan), 110)
   assert.match(
     text,
-    /^shard 17 from group 1 to group 2 at configuration 3: ok, clients waited 21\.0 ms/,
+    /^shard 17 from group 1 to group 2 at configuration 3: ok, clients waited 21\.00 ms/,
   )
   const order = [
     'froze shard 17',

@@ -1,0 +1,96 @@
+import type { HandoffLine, HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import type { ArchiveResult } from '../model/archive-result.ts'
+import { pageLink, type SearchFields } from '../model/search.ts'
+import { ArchiveNote } from './archive-note.tsx'
+import { bytes, micros, time, whole } from './format.ts'
+import { visible } from './html.ts'
+import { Empty, GroupTag, Panel, Table, Time } from './layout.tsx'
+
+const SEARCH = [
+  ['shard', 'Shard'],
+  ['config', 'Configuration'],
+  ['gid', 'Group'],
+  ['from', 'From (1h, or a time)'],
+  ['to', 'To'],
+] as const
+
+export function HandoffSearch({ fields }: { readonly fields: SearchFields }) {
+  return (
+    <form class="row" method="get" action="/configs">
+      <input type="hidden" name="show" value="handoffs" />
+      {SEARCH.map(([name, text]) => (
+        <label>
+          {text}
+          <input name={name} size={10} value={fields[name] ?? ''} />
+        </label>
+      ))}
+      <button type="submit">Find handoffs</button>
+    </form>
+  )
+}
+
+export function HandoffTable({
+  found,
+  fields,
+}: {
+  readonly found: ArchiveResult<HandoffsAnswer>
+  readonly fields: SearchFields
+}) {
+  const lines = found.value?.handoffs ?? []
+  const next = found.value?.next ?? null
+  return (
+    <Panel title="Finished handoffs" note="a shard opens its phases" class="config-history">
+      <ArchiveNote result={found} />
+      {found.value !== null && lines.length === 0 ? <Empty>The archive has none.</Empty> : null}
+      {lines.length === 0 ? null : (
+        <Table
+          label="Handoffs"
+          head={[
+            'Shard',
+            ['Config', 'num'],
+            'From',
+            'To',
+            'Started (UTC)',
+            ['Duration', 'num'],
+            ['Clients waited', 'num'],
+            ['Keys', 'num'],
+            ['Size', 'num'],
+            'Outcome',
+          ]}
+        >
+          {lines.map(line => (
+            <HandoffRow line={line} />
+          ))}
+        </Table>
+      )}
+      {next === null ? null : (
+        <p>
+          <a href={`${pageLink('/configs', fields, next)}&show=handoffs`}>More</a>
+        </p>
+      )}
+    </Panel>
+  )
+}
+
+function HandoffRow({ line }: { readonly line: HandoffLine }) {
+  return (
+    <tr>
+      <th scope="row">
+        <a href={`/handoffs/${line.config}/${line.shard}`}>{line.shard}</a>
+      </th>
+      <td class="num">
+        <a href={`/configs/${line.config}`}>{line.config}</a>
+      </td>
+      <td>{line.from === null ? '–' : <GroupTag gid={line.from} />}</td>
+      <td>{line.to === null ? '–' : <GroupTag gid={line.to} />}</td>
+      <td>
+        <Time ms={line.startMicros / 1000} text={time(line.startMicros / 1000)} />
+      </td>
+      <td class="num">{micros(line.durationMicros)}</td>
+      <td class="num">{micros(line.pauseMicros)}</td>
+      <td class="num">{whole(line.keys)}</td>
+      <td class="num">{bytes(line.bytes)}</td>
+      <td>{visible(line.outcome ?? '–')}</td>
+    </tr>
+  )
+}

@@ -1,0 +1,172 @@
+import '../support/steady-clock.ts'
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { Names } from '../../ops/views/names.ts'
+import { replicaNames } from '../../ops/views/replica-names.ts'
+import { tabTo } from '../support/dashboard/browser.ts'
+import { type DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
+import { serving, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { rigWithTraces, traceIdOf } from '../support/dashboard/simulated-traces.ts'
+
+const test = suite('pages of traces and moves')
+const [REPLAY, HANDOFF, TRACE] = [
+  '/groups/1/instances/7',
+  '/handoffs/2/1',
+  `/traces/${traceIdOf(1)}`,
+]
+let rig: DashboardRig
+let cookie = ''
+
+test.before.each(async () => {
+  rig = rigWithTraces()
+  cookie = (await rig.login(TOKEN.admin)).cookie
+  await rig.poll()
+})
+
+test.after.each(async () => {
+  await rig.stop()
+  assert.deepEqual(rig.faults, [])
+})
+
+async function textOf(path: string): Promise<string> {
+  const page = await (await rig.get(path, { cookie })).text()
+  return page
+    .slice(page.indexOf('<main'))
+    .replace(/<title>.*?<\/title>|<[^>]+>/g, ' ')
+    .replace(/\s+/g, ' ')
+}
+
+function reconfigure(cause: object, more: object = {}): void {
+  const { config, earlier } = rig.cluster
+  rig.cluster.earlier = [config, ...earlier]
+  rig.cluster.config = { ...config, num: config.num + 1, at: rig.nowMs, cause, ...more }
+}
+
+/** Sets the shards that group 1 reports, and polls after `ms`. */
+async function hold(shards: object[], ms = 1_000): Promise<void> {
+  for (const [id, url] of urlsOf(1).entries())
+    rig.cluster.statuses.set(url, statusOf(1, id, shards))
+  rig.nowMs += ms
+  await rig.poll()
+}
+
+const COPYING = { ...serving(0), config: 3, peer: 3 }
+const FROZEN = { ...serving(2), config: 3, peer: 3, phase: 'leaving' }
+
+async function moveToDeadGroup(): Promise<void> {
+  const { shards, groups } = rig.cluster.config
+  reconfigure(
+    { op: 'join', gid: 3 },
+    { shards: shards.with(0, 3).with(2, 3), groups: { ...groups, 3: urlsOf(3) } },
+  )
+  await hold([COPYING, FROZEN], 60_000)
+}
+
+test('the replay names nodes, and has an axis and a legend', async () => {
+  const text = await textOf(REPLAY)
+  assert.match(text, /Decided in 56.00 ms. kv1a proposed 1 command, and kv1b completed the quorum/)
+  assert.match(text, /0 ms 20 ms 40 ms 60 ms 80 ms kv1a leader .* kv1c acceptor .* syncing to disk/)
+  assert.doesNotMatch(text, /acceptor \d/i)
+})
+
+test('each page of a trace has one unit, and no plural after 1', async () => {
+  for (const path of [REPLAY, HANDOFF, TRACE, '/requests', '/traces?name=paxos.instance']) {
+    const text = await textOf(path)
+    assert.deepEqual([...new Set(text.match(/(?<=\d )(?:µs|ms|s)\b/g))], ['ms'], path)
+    assert.doesNotMatch(text, / 1 (?:command|key|span|request|acceptor|shard|step)s/, path)
+  }
+})
+
+test('a replica that has moved is named by where it was at the time', () => {
+  const at = (ms: number, url: string) => ({ ...rig.cluster.config, at: ms, groups: { 1: [url] } })
+  const recent = [at(20, 'http://new:1'), at(10, 'http://old:1')]
+  const namesOf = replicaNames({ recent, nodes: [] }, new Names([]))
+  assert.deepEqual(
+    [15_000, 25_000].map(micros => namesOf(1, micros).get(0)),
+    ['old:1', 'new:1'],
+  )
+})
+
+test('a handoff has labelled phases, and its configuration sums it up', async () => {
+  const text = await textOf(HANDOFF)
+  for (const phase of [
+    'clients wait 22.0 ms',
+    'serving and copying 240.0 ms',
+    'frozen, sending the rest 30.0 ms',
+    'receiving 247.0 ms',
+  ])
+    assert.ok(text.includes(phase), phase)
+  assert.match(await textOf('/configs'), /group 2 joins .* 1 shard 400 ms 22 ms .* 16 shards – –/)
+  assert.match(await textOf('/configs/2'), /Finished handoffs .* 400 ms 22 ms 9,000/)
+})
+
+test('requests are grouped by cause, failures first, with their tokens', async () => {
+  assert.match(
+    await textOf('/requests'),
+    /Its shard was moving 1 request · 1 failed .* Group 1 had no leader 6 requests · billing, checkout .* 2 more requests/,
+  )
+})
+
+test("a request's trace has its phases, and its Paxos instance even without a link", async () => {
+  const text = await textOf(TRACE)
+  assert.match(text, /210 of 290 ms: group 1 had no leader. Sent by billing to kv2a/)
+  assert.match(text, /no leader 210.0 ms waiting for the leader of group 1 80.0 ms Paxos slot 7/)
+  assert.match(text, /waiting for a quorum 44.0 ms .* syncing to disk kv1b 31.0 ms/)
+})
+
+test('merged pages redirect with their query, and keep their JSON forms', async () => {
+  for (const [path, target, list] of [
+    ['/instances', '/traces?name=paxos.instance', 'instances'],
+    ['/handoffs', '/configs?show=handoffs', 'handoffs'],
+  ]) {
+    assert.equal(
+      (await rig.get(`${path}?to=1h`, { cookie })).headers.get('location'),
+      `${target}&to=1h`,
+    )
+    const { said } = await (await rig.get(`${path}.json`, { cookie })).json()
+    assert.equal(said.value[list].length, 1)
+  }
+})
+
+test('a stuck move shows its age, and its cancellation shows the result', async () => {
+  await moveToDeadGroup()
+  assert.doesNotMatch(await textOf('/configs'), /stuck/i)
+  await hold([COPYING, FROZEN], 30_000)
+  assert.match(
+    await textOf('/configs'),
+    /2 shards to group 3 began 1 min 30 s ago Cancel this move… Stuck: group 3 has no leader/,
+  )
+  reconfigure({ op: 'cancel', gid: 3, shards: [], force: false })
+  await hold([COPYING, FROZEN])
+  assert.match(await textOf('/configs/4'), /Cancelling: waiting for the source of shard 0\./)
+  reconfigure({ op: 'cancelled', gid: 1, handoffs: [{ shard: 0, config: 3, to: 3 }] })
+  await hold([serving(0), FROZEN])
+  const text = await textOf('/configs/4')
+  assert.match(
+    text,
+    /Cancelled: group 1 kept shard 0, in configuration 5 .* Not cancelled: .* frozen shard 2\./,
+  )
+  assert.doesNotMatch(text, /Cancelling/)
+})
+
+test('the pages pass axe on a desktop and a dark phone, and work by keyboard', async () => {
+  await moveToDeadGroup()
+  await hold([COPYING, FROZEN], 30_000)
+  await checkPages(rig, [
+    REPLAY,
+    HANDOFF,
+    TRACE,
+    '/requests',
+    '/configs',
+    '/traces?name=paxos.instance',
+  ])
+  await inBrowser(rig, async open => {
+    await tabTo(await open('/configs'), 'a[href$="op=cancel&gid=3"]')
+    const page = await open(TRACE)
+    await tabTo(page, '.waterfall a')
+    await Promise.all([page.waitForURL(`**${REPLAY}`), page.keyboard.press('Enter')])
+  })
+})
+
+test.run()
