@@ -11,6 +11,7 @@ import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
 import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
 import { machinePage, machinesPage } from './pages/machines.tsx'
+import { networkPage } from './pages/network.tsx'
 import { nodesPage } from './pages/nodes.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
@@ -39,6 +40,7 @@ export const PAGES: readonly AnyPage[] = [
   machinePage,
   fleetPlanPage,
   nodesPage,
+  networkPage,
   shardsPage,
   shardPage,
   upgradePage,

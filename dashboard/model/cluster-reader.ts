@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { Names } from '../../ops/views/names.ts'
+import { type NodeReport, readLinks } from '../../ops/views/network.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import {
   type ConfigView,
@@ -21,6 +22,7 @@ import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { ClusterHealth } from './health.ts'
 import { MetricsReader } from './metrics-reader.ts'
+import { NetworkReader } from './network-reader.ts'
 import type { NodeView } from './node-status.ts'
 import { leaversIn } from './pending-removals.ts'
 
@@ -50,6 +52,7 @@ export type ClusterSource = {
   config(token: string): Promise<ConfigView>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
+  links(url: string, token: string): Promise<NodeReport>
   machines(token: string): Promise<FleetView>
   metrics(target: Target, token: string): Promise<ScrapeResult>
   status(url: string, token: string): Promise<{ status: NodeStatus } | { error: string }>
@@ -92,6 +95,7 @@ export class ClusterReader {
   /** Emits `poll` after each poll, and `verdict` after each health check. */
   readonly changes = new EventEmitter()
   readonly handoffs = new HandoffTracker()
+  readonly network = new NetworkReader((url, token) => this.source.links(url, token))
   readonly fleet: FleetReader
   readonly metrics: MetricsReader
   readonly health: ClusterHealth
@@ -130,6 +134,7 @@ export class ClusterReader {
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
       machines: token => this.master(token).machines(FLEET_HISTORY, { timeoutMs: 1_000 }),
       metrics: (target, token) => scrape(target, { token, connections: this.connections }),
+      links: (url, token) => readLinks(url, { token, connections: this.connections }),
       status: (url, token) => this.fetchStatus(url, token),
     }
   }

@@ -21,6 +21,7 @@ const AREAS: readonly Area[] = [
     tabs: [
       ['machines', '/machines', 'Machines'],
       ['nodes', '/nodes', 'Nodes'],
+      ['network', '/network', 'Network'],
       ['shards', '/shards', 'Shards', 'reader'],
       ['configs', '/configs', 'Configurations'],
     ],

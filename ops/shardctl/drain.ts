@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connectedSpare, cutsAmong, cutsText } from '../../server/shardmaster/connectivity.ts'
 import { spareOf } from '../../server/shardmaster/survival.ts'
 import { cutsIn } from '../views/group-cuts.ts'
+import { Names } from '../views/names.ts'
 import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
 import { CODE, type Session, show } from './session.ts'
 
@@ -107,8 +108,9 @@ export function quorumReasons(all: readonly Replica[], draining: readonly string
     const staying = leader.members.filter((_, at) => voters[at] === null).map(one => one.replica)
     const cuts = cutsAmong(staying, cutsIn(gid, group))
     if (connectedSpare(staying, voters.length, cuts) >= 0) return []
-    const causes = [...absent, cutsText(cuts, id => `${gid}/${id}`)]
-    return [`group ${gid} would have no directly connected majority: ${causes.join(', ')}`]
+    const names = new Names(group.map(({ url, status }) => ({ url, name: status?.name })))
+    const cause = cutsText(cuts, id => names.node(group.find(one => one.replica === id)?.url ?? ''))
+    return [`group ${gid} would have no directly connected majority: ${cause}`]
   })
 }
 

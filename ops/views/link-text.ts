@@ -22,10 +22,12 @@ const LISTED = 3
 
 export const naturally = new Intl.Collator('en', { numeric: true }).compare
 
-/** The links as pairs of names: of nodes if one node is part of them all, otherwise of machines. */
+/** The links as pairs of names: of machines, unless the fault follows one node. */
 export function namePairs(links: readonly DirectedLink[]): readonly (readonly string[])[] {
   const nodes = links.map(({ from, to }) => [from.name, to.name])
-  if (commonName(nodes) !== undefined) return nodes
+  const machines = new Set(links.flatMap(({ from, to }) => [from.machine, to.machine]))
+  const isOneLink = new Set(nodes.flat()).size === 2
+  if (isOneLink || (machines.size > 2 && commonName(nodes) !== undefined)) return nodes
   return links.map(({ from, to }) =>
     from.machine === to.machine ? [from.name, to.name] : [from.machine, to.machine],
   )

@@ -22,6 +22,7 @@ import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
 import { FORWARDING_MUTANTS } from './forwarding.ts'
 import { GROUP_RECOVERY_MUTANTS } from './group-recovery.ts'
 import { IDENTITY_MUTANTS } from './identity.ts'
+import { LINK_MUTANTS } from './links.ts'
 import { LIST_MUTANTS } from './lists.ts'
 import { LOCK_MUTANTS } from './locks.ts'
 import { LOG_MUTANTS } from './log.ts'
@@ -78,6 +79,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...ADMISSION_MUTANTS,
   ...FORWARDING_MUTANTS,
   ...PATH_MUTANTS,
+  ...LINK_MUTANTS,
   ...SHARD_MUTANTS,
   ...COPYING_MUTANTS,
   ...BULK_MUTANTS,

@@ -6,6 +6,7 @@
 import { formatBallot } from '../../paxos/ballot.ts'
 import type { AcceptorTiming, PromiseTiming, ProposalStats } from '../../paxos/event.ts'
 import { ATTR, EVENT, instanceIds, type LogName, SPAN, type TraceIds } from '../otlp/span-model.ts'
+import { CLOCK_OFFSET_ATTRIBUTE } from './clock-mark.ts'
 import {
   type Attributes,
   type PackedSpanWriter,
@@ -32,6 +33,8 @@ export type GroupInfo = {
   readonly voters: string
   /** Added to the core's µs to get µs since 1970. */
   readonly offset: number
+  /** The clock offset that `offset` corrects for; normally 0. */
+  readonly correctionMs: number
 }
 
 /** An instance that takes this long to decide is not ordinary, and is never thinned. */
@@ -198,6 +201,7 @@ export class InstanceRecord implements SpanSource {
     form.attribute(ATTR.voters, group.voters)
     form.attribute(ATTR.outcome, abandoned === null ? 'ok' : abandoned.reason)
     if (this.isLearned) form.attribute(ATTR.reason, 'learned')
+    if (group.correctionMs) form.attribute(CLOCK_OFFSET_ATTRIBUTE, group.correctionMs)
   }
 
   private answers(): readonly AcceptorTiming[] {

@@ -165,6 +165,7 @@ export class Instances {
       members: voters.length,
       voters: voters.map(({ replica }) => replica).join(', '),
       offset: time.offset,
+      correctionMs: time.correctionMs,
     }
     return this.group
   }

@@ -24,4 +24,17 @@ test('a clock that was set back is followed within two minutes', () => {
   assert.ok(Math.abs(time.of(130_000_000) - (130_001_700 - 5_000_000)) < 1_000)
 })
 
+test('a measured offset is subtracted, and ends when the clock is set right', () => {
+  const time = new WallTime()
+  const errorMs = () => Math.round(Math.abs(time.of(0) - 1_700) / 10_000) * 10
+  note(time, 0, 600e6)
+  assert.is(errorMs(), 600_000)
+  time.correct({ offsetMs: 600_001, uncertaintyMs: 2 })
+  time.correct({ offsetMs: 600_400, uncertaintyMs: 500 })
+  assert.is(errorMs(), 0, 'an imprecise measurement changes nothing')
+  note(time, 1e6, 0)
+  time.correct({ offsetMs: 40, uncertaintyMs: 2 })
+  assert.equal([errorMs(), time.correctionMs], [0, 0])
+})
+
 test.run()

@@ -99,6 +99,7 @@ function sourceOf(cluster: () => Simulated): ClusterSource {
     history: async () => [latest(), ...(cluster().earlier ?? [])],
     machines: async () => latest() && cluster().fleet,
     metrics: async target => simulatedScrape(cluster(), target),
+    links: async url => ({ url, report: null }),
     status: async url => {
       const status = cluster().statuses.get(url)
       return status === undefined ? { error: 'not reachable' } : { status }
