@@ -41,6 +41,8 @@ export type KeyOperation = {
 }
 
 export const TIMEOUT_MS = 5_000
+/** A read's deadline at the node. It ends first, so that the node can say which group is down. */
+export const NODE_TIMEOUT_MS = 0.8 * TIMEOUT_MS
 
 export type KeyAccess = {
   readonly connections: Connections
@@ -89,6 +91,7 @@ function nodeFor(view: ClusterView): string | null {
 function requestOf(operation: KeyOperation, token: string): Exchange {
   const { op, key, value, condition, ttl, keepTtl } = operation
   const headers: Record<string, string> = { authorization: `Bearer ${token}` }
+  if (op === 'get') headers['shardglass-timeout-ms'] = String(NODE_TIMEOUT_MS)
   if (condition === '*') headers['if-none-match'] = '*'
   else if (condition !== undefined && condition !== '') headers['if-match'] = `"${condition}"`
   let place = `?key=${encodeURIComponent(key)}`

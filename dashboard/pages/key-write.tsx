@@ -1,4 +1,4 @@
-// Writing and deleting a key from its page.
+// Handles the forms that write and delete a key.
 
 import { type KeyOperation, type KeyResult, runKeyOperation } from '../model/key-client.ts'
 import {
@@ -14,9 +14,9 @@ import type { Action, Outcome, PageContext } from '../page.ts'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { bytes } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
-import { askerOf, Keys, lookedUp, NOTHING, opened } from './keys.tsx'
+import { EMPTY_MODEL, Keys, keyAccessOf, loadKey, readKey } from './keys.tsx'
 
-/** A value of a mebibyte, three characters a byte. */
+/** Fits a value of 1 MiB, percent-encoded at three characters per byte. */
 const FORM_BYTES_MAX = 3.5 * 1024 * 1024
 
 export const writeAction: Action = {
@@ -27,25 +27,26 @@ export const writeAction: Action = {
   async run(context, form) {
     const { services, session } = context
     const key = keyOf(form)
-    if (key === null) return shown(context, null, { text: 'Enter a key.', status: 400 })
-    if (typeof key !== 'string') return shown(context, null, { text: key.problem, status: 400 })
+    if (key === null) return showRejection(context, null, { text: 'Enter a key.', status: 400 })
+    if (typeof key !== 'string')
+      return showRejection(context, null, { text: key.problem, status: 400 })
     const operation = operationOf(key, form)
     const draft = draftOf(form)
     if ('problem' in operation)
-      return shown(context, key, { text: operation.problem, status: 400, draft })
-    if (operation.op === 'delete' && !isConfirmed(form)) return asked(context, operation)
+      return showRejection(context, key, { text: operation.problem, status: 400, draft })
+    if (operation.op === 'delete' && !isConfirmed(form)) return confirmDelete(context, operation)
     const what = `${operation.op} of a key of ${sizeOf(key)}`
-    const work = async () => runKeyOperation(operation, await askerOf(context))
-    const answer = await services.audit.around(session.grant.name, what, work, resultOf)
-    if (answer.problem === null) {
-      services.written.note(key, operation.op === 'delete' ? null : answer.version, answer.place)
+    const work = async () => runKeyOperation(operation, await keyAccessOf(context))
+    const result = await services.audit.around(session.grant.name, what, work, resultOf)
+    if (result.problem === null) {
+      services.written.note(key, operation.op === 'delete' ? null : result.version, result.place)
       const to = keyUrl(key, form.get('as') === 'hex' ? 'hex' : 'text')
       return { type: 'go', to: `${to}&did=${operation.op}` }
     }
-    const open = answer.isUnknown
+    const advice = result.isUnknown
       ? ' It may still take effect: check before you retry.'
       : ' Nothing was changed.'
-    return shown(context, key, { text: answer.problem + open, status: 409, draft })
+    return showRejection(context, key, { text: result.problem + advice, status: 409, draft })
   },
 }
 
@@ -54,12 +55,12 @@ function draftOf(form: URLSearchParams): FieldValue | null {
   return form.get('op') === 'delete' || draft.text === '' ? null : draft
 }
 
-/** Names what would go: the value that is there now, by its size and version. */
-async function asked(context: PageContext, operation: KeyOperation): Promise<Outcome> {
+/** Asks for confirmation, and names the size and version of the value to be deleted. */
+async function confirmDelete(context: PageContext, operation: KeyOperation): Promise<Outcome> {
   const { key, condition = '' } = operation
-  const found = await lookedUp(context, key)
+  const found = await readKey(context, key)
   if (found.isAbsent)
-    return shown(context, key, { text: 'There is nothing to delete.', status: 409 })
+    return showRejection(context, key, { text: 'There is nothing to delete.', status: 409 })
   const value =
     found.value === null
       ? 'its value'
@@ -82,25 +83,25 @@ async function asked(context: PageContext, operation: KeyOperation): Promise<Out
   return { type: 'show', status: 200, section: 'keys', title: 'Delete a key', body }
 }
 
-/** Keys may be private: the log tells how long it was, and which shard had it. */
+/** The outcome for the audit log, which names the shard because keys may be private. */
 function resultOf({ problem, place, isUnknown }: KeyResult): string {
   const where = place.shard === null ? '' : ` in shard ${place.shard} of group ${place.group}`
   if (problem === null) return `done${where}`
   return isUnknown ? `no clear answer${where}: it may take effect yet` : `refused${where}`
 }
 
-type Refusal = {
+type Rejection = {
   readonly text: string
   readonly status: number
   readonly draft?: FieldValue | null
 }
 
-async function shown(
+async function showRejection(
   context: PageContext,
   key: string | null,
-  { text, status, draft = null }: Refusal,
+  { text, status, draft = null }: Rejection,
 ): Promise<Outcome> {
-  const model = key === null ? NOTHING : await opened(context, key)
+  const model = key === null ? EMPTY_MODEL : await loadKey(context, key)
   const notice = { level: 'bad', text } as const
   const body = <Keys model={{ ...model, notice, draft }} session={context.session} />
   return { type: 'show', status, section: 'keys', title: 'Keys', body }

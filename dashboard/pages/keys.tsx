@@ -1,12 +1,15 @@
-// Keys: what one holds, where it lives, and changing it, with a condition where one wants to be sure.
+// The Keys page: lists keys, and shows one key's value, location and history, with a form to edit it.
 
+import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import {
   type KeyAccess,
   type KeyLocation,
   type KeyResult,
+  nodesFor,
   runKeyOperation,
+  TIMEOUT_MS,
 } from '../model/key-client.ts'
 import {
   type FieldValue,
@@ -22,6 +25,7 @@ import { type PageContext, page } from '../page.ts'
 import { bytes, seconds } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { CounterForm, ExpiryFields } from '../views/key-fields.tsx'
+import { HistoryPanel, LastWrite } from '../views/key-history.tsx'
 import { KeyBrowser, type KeyList, listKeys } from '../views/key-list.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
@@ -30,13 +34,14 @@ type KeysModel = {
   readonly key: string | null
   readonly form: ValueForm
   readonly found: KeyResult | null
-  /** Where the value was decided, if this dashboard knows. */
+  readonly history: HistoryResult | null
+  /** The slot that wrote the value, if the history or this dashboard knows it. */
   readonly written: Pick<KeyLocation, 'group' | 'slot'> | null
-  /** What a form just did, or why not. */
+  /** The result of the submitted form. */
   readonly notice: { readonly level: 'ok' | 'warn' | 'bad'; readonly text: string } | null
-  /** What was typed into a form that was refused. */
+  /** The value from a rejected form, so that the user need not type it again. */
   readonly draft: FieldValue | null
-  /** Where no key is opened: which there are. */
+  /** The key list, shown while no key is selected. */
   readonly list: KeyList | null
 }
 
@@ -54,15 +59,16 @@ export const keysPage = page<KeysModel>({
     const form: ValueForm = query.get('as') === 'hex' ? 'hex' : 'text'
     const key = keyOf(query)
     if (key !== null && typeof key !== 'string')
-      return { ...NOTHING, form, notice: { level: 'bad', text: key.problem } }
+      return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem } }
     if (key === null) {
-      const list = await listKeys(query, await askerOf(context), prefixOf(context.session))
-      return { ...NOTHING, form, list }
+      const list = await listKeys(query, await keyAccessOf(context), prefixOf(context.session))
+      return { ...EMPTY_MODEL, form, list }
     }
-    return { ...(await opened(context, key)), form, notice: noticeOf(query.get('did')) }
+    return { ...(await loadKey(context, key)), form, notice: noticeOf(query.get('did')) }
   },
-  json: ({ key, found, written, notice, list }) => ({
+  json: ({ key, found, history, written, notice, list }) => ({
     key,
+    history,
     list,
     problem: notice?.level === 'bad' ? notice.text : null,
     found:
@@ -74,29 +80,45 @@ export const keysPage = page<KeysModel>({
   view: (model, { session }) => <Keys model={model} session={session} />,
 })
 
-export const NOTHING: KeysModel = {
+export const EMPTY_MODEL: KeysModel = {
   ...{ key: null, form: 'text', found: null, written: null, notice: null, draft: null, list: null },
+  history: null,
 }
 
-export async function opened(context: PageContext, key: string): Promise<KeysModel> {
-  const found = await lookedUp(context, key)
-  return { ...NOTHING, key, found, written: context.services.written.of(key, found.version) }
+export async function loadKey(context: PageContext, key: string): Promise<KeysModel> {
+  const [found, history] = await Promise.all([readKey(context, key), historyOf(context, key)])
+  const written = context.services.written.of(key, found.version) ?? slotOf(found.version, history)
+  return { ...EMPTY_MODEL, key, found, history, written }
+}
+
+async function historyOf(context: PageContext, key: string): Promise<HistoryResult> {
+  const access = await keyAccessOf(context)
+  const call = { connections: access.connections, token: access.token, timeoutMs: TIMEOUT_MS }
+  return readKeyHistory(nodesFor(access), { key, before: context.query.get('before') }, call)
+}
+
+function slotOf(version: string | null, history: HistoryResult): KeysModel['written'] {
+  for (const entry of 'problem' in history ? [] : history.entries) {
+    if (entry.type !== 'write' || String(entry.version) !== version) continue
+    return { group: String(entry.gid), slot: String(entry.slot) }
+  }
+  return null
 }
 
 function jsonValue(value: Buffer): string | { readonly base64: string } {
   return isUtf8(value) ? value.toString('utf8') : { base64: value.toString('base64') }
 }
 
-export async function askerOf({ services, session }: PageContext): Promise<KeyAccess> {
+export async function keyAccessOf({ services, session }: PageContext): Promise<KeyAccess> {
   const { connections, keyNodes, reader } = services
   return { connections, keyNodes, view: await reader.current(), token: session.token }
 }
 
-export async function lookedUp(context: PageContext, key: string): Promise<KeyResult> {
-  return runKeyOperation({ op: 'get', key }, await askerOf(context))
+export async function readKey(context: PageContext, key: string): Promise<KeyResult> {
+  return runKeyOperation({ op: 'get', key }, await keyAccessOf(context))
 }
 
-const DID: Readonly<Record<string, string>> = {
+const SUCCESS_TEXTS: Readonly<Record<string, string>> = {
   put: 'Written.',
   add: 'Added.',
   delete: 'Deleted.',
@@ -104,7 +126,7 @@ const DID: Readonly<Record<string, string>> = {
 }
 
 function noticeOf(did: string | null): KeysModel['notice'] {
-  const text = Object.hasOwn(DID, did ?? '') ? DID[did ?? ''] : undefined
+  const text = Object.hasOwn(SUCCESS_TEXTS, did ?? '') ? SUCCESS_TEXTS[did ?? ''] : undefined
   return text === undefined ? null : { level: 'ok', text }
 }
 
@@ -123,15 +145,18 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
         </>
       ) : (
         <div class="halves">
-          <Found model={{ ...model, key, found }} hasLinks={prefixOf(session) === ''} />
+          <ValuePanel model={{ ...model, key, found }} hasLinks={prefixOf(session) === ''} />
           {mayWrite ? <Write model={{ ...model, key, found }} session={session} /> : null}
         </div>
+      )}
+      {model.history === null ? null : (
+        <HistoryPanel history={model.history} hasLinks={prefixOf(session) === ''} />
       )}
     </>
   )
 }
 
-/** Of a token for some keys alone, what they begin with; '' for all. */
+/** The key prefix to which the session's token is restricted; '' for none. */
 function prefixOf({ grant }: Session): string {
   return Buffer.from(grant.keyPrefix, 'latin1').toString('utf8')
 }
@@ -185,22 +210,23 @@ function LookUp({ model, session }: { readonly model: KeysModel; readonly sessio
   )
 }
 
-/** With a key that was looked up. */
-type Opened = KeysModel & { readonly key: string; readonly found: KeyResult }
+/** The model once a key is selected. */
+type KeyModel = KeysModel & { readonly key: string; readonly found: KeyResult }
 
-/** `hasLinks`: the pages behind them are open to this token. */
-type Shown = { readonly model: Opened; readonly hasLinks: boolean }
+/** `hasLinks`: whether the token may open the cluster's pages. */
+type KeyProps = { readonly model: KeyModel; readonly hasLinks: boolean }
 
-function Found({ model, hasLinks }: Shown) {
+function ValuePanel({ model, hasLinks }: KeyProps) {
   const { key, found, form } = model
   return (
     <Panel title={cut(visible(key), 200)}>
       {found.isAbsent ? <p>Key not found.</p> : null}
+      {model.history === null ? null : <LastWrite history={model.history} />}
       {found.problem !== null && !found.isAbsent ? (
         <Notice level="bad">{visible(found.problem)}</Notice>
       ) : null}
       {found.value === null ? null : <ValueView value={found.value} form={form} />}
-      <Place model={model} hasLinks={hasLinks} />
+      <KeyFacts model={model} hasLinks={hasLinks} />
       {hasLinks ? (
         <p>
           <a href={`/requests?key=${encodeURIComponent(key)}`}>
@@ -212,7 +238,7 @@ function Found({ model, hasLinks }: Shown) {
   )
 }
 
-function Place({ model, hasLinks }: Shown) {
+function KeyFacts({ model, hasLinks }: KeyProps) {
   const { key, found, written } = model
   const { shard, group, config } = found.place
   const link = (text: string | null, href: string) => {
@@ -246,7 +272,7 @@ function Place({ model, hasLinks }: Shown) {
           <dt>Written in slot</dt>
           <dd>
             {written === null
-              ? 'not known: it was not written through this dashboard, and nodes do not record which slot wrote a value'
+              ? 'not known'
               : link(written.slot, `/groups/${written.group}/instances/${written.slot}`)}
           </dd>
         </>
@@ -255,17 +281,17 @@ function Place({ model, hasLinks }: Shown) {
   )
 }
 
-/** Why the text field does not begin with what is there; null: it does. */
-function unseenReason({ value, isAbsent }: KeyResult): string | null {
+/** Why the text field is not prefilled with the current value; null if it is. */
+function noPrefillReason({ value, isAbsent }: KeyResult): string | null {
   if (isAbsent) return null
   if (value === null) return 'The current value is not known; Put replaces the entire value.'
   if (value.length <= PREFILL_BYTES_MAX) return null
   return `The value, of ${bytes(value.length)}, is too large to be edited here; Put replaces the entire value.`
 }
 
-function Write({ model, session }: { readonly model: Opened; readonly session: Session }) {
+function Write({ model, session }: { readonly model: KeyModel; readonly session: Session }) {
   const { key, found, form, draft } = model
-  const reason = unseenReason(found)
+  const reason = noPrefillReason(found)
   const known = reason === null ? valueInField(found.value ?? Buffer.alloc(0), form) : null
   const field = draft ?? known ?? { text: '', form }
   return (
@@ -291,7 +317,7 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
           </select>
         </label>
         <ExpiryFields ttl={found.ttl} />
-        <Condition found={found} isOpen={reason !== null || draft !== null} />
+        <Condition found={found} mustChoose={reason !== null || draft !== null} />
         <div class="buttons">
           <button class="primary" type="submit" name="op" value="put">
             Put
@@ -309,21 +335,27 @@ function Write({ model, session }: { readonly model: Opened; readonly session: S
   )
 }
 
-/** `isOpen`: nothing is chosen yet, so that one click does not replace what one does not see. */
-function Condition({ found, isOpen }: { readonly found: KeyResult; readonly isOpen: boolean }) {
+/** With `mustChoose` no condition is preselected, so one click cannot overwrite an unseen value. */
+function Condition({
+  found,
+  mustChoose,
+}: {
+  readonly found: KeyResult
+  readonly mustChoose: boolean
+}) {
   const { version, isAbsent } = found
   return (
     <label>
       Condition
       <select name="condition" required>
-        {isOpen ? (
+        {mustChoose ? (
           <option value="" selected>
             choose one
           </option>
         ) : null}
         <option value="any">always</option>
         {version !== null && !isAbsent ? (
-          <option value={version} selected={!isOpen}>
+          <option value={version} selected={!mustChoose}>
             {`if still at version ${version}`}
           </option>
         ) : null}

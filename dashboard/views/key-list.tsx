@@ -2,7 +2,7 @@
 
 import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { type KeyAccess, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
+import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { seconds } from './format.ts'
 import { cut, visible } from './html.ts'
@@ -21,11 +21,6 @@ export type KeyList = ListView & {
 }
 
 const PAGE = 50
-/**
- * A node collects folders for half of its timeout, which must end before the dashboard's. The whole
- * is longer, so that a node that is cut off is given up for the next.
- */
-const NODE_TIMEOUT_MS = 1.2 * TIMEOUT_MS
 /** Each link repeats the folders before it, so a very deep prefix would make a large page. */
 const PARENTS_MAX = 32
 
@@ -58,12 +53,19 @@ async function readList(
     path: pagePath({ ...page, limit: PAGE }),
     headers,
   } as const
+  let timeout: string | null = null
   for (const url of nodesFor(access)) {
     const response = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
     if (response.type === 'failed') continue
     const { status, body } = response
     if (status !== 200) {
       const { code, detail } = readProblem(status, body)
+      // This node may be the one that is cut off, so a second one is tried.
+      if (code === 'timeout' && timeout === null) {
+        timeout = `Keys cannot be listed: ${detail}. Keys of other groups can still be looked up.`
+        continue
+      }
+      if (code === 'timeout') break
       if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
       const rest = await readList(access, { ...page, skipLost: true })
       return { ...rest, problem: rest.problem ?? detail }
@@ -72,7 +74,7 @@ async function readList(
     if (found === null) return { ...none, problem: 'the node sent an invalid response' }
     return { ...found, problem: null }
   }
-  return { ...none, problem: 'no shardkv node is responding' }
+  return { ...none, problem: timeout ?? 'no shardkv node is responding' }
 }
 
 export function KeyBrowser({ list }: { readonly list: KeyList }) {

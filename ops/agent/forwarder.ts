@@ -26,7 +26,7 @@ export type ForwarderOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
 const CLUSTER_PATHS = [
   ...['/healthz', '/readyz', '/docs', '/openapi.json', '/v1/members', '/v1/targets'],
   ...['/v1/kv', '/v1/keys', '/v1/puthash', '/v1/add', '/v1/touch', '/v1/key-hash'],
-  ...['/v1/batch', '/v1/atomic', '/v1/watch', '/v1/changes', '/v1/locks'],
+  ...['/v1/batch', '/v1/atomic', '/v1/watch', '/v1/changes', '/v1/locks', '/v1/history'],
   ...['/v1/config', '/v1/machines', '/v1/tokens', '/v1/upgrade', '/v1/rebuild'],
   ...['/v1/last-backup', '/v1/backup-jobs'],
 ]

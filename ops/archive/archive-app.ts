@@ -6,12 +6,18 @@ import { apiRoutes, healthRoutes } from '../../server/http/routes/status-routes.
 import { auditRoutes } from '../audit/routes.ts'
 import { archiveSchemas } from './archive-docs.ts'
 import { type ArchiveRoutesOptions, archiveRoutes } from './archive-routes.ts'
+import { historyRoutes } from './history/history-routes.ts'
 
 export type ArchiveAppOptions = GateOptions & ArchiveRoutesOptions & { readonly version: string }
 
 export function createArchiveApp(options: ArchiveAppOptions): HttpApp {
   const { archive, version, moreRoutes = [] } = options
-  const routes: Route[] = [...archiveRoutes(options), ...auditRoutes(archive.audit), ...moreRoutes]
+  const routes: Route[] = [
+    ...archiveRoutes(options),
+    ...historyRoutes(options),
+    ...auditRoutes(archive.audit),
+    ...moreRoutes,
+  ]
   const title = 'Shardglass trace archive'
   routes.push(
     ...healthRoutes({

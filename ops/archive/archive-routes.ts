@@ -11,6 +11,7 @@ import { EXPORT_DOC, itemDoc, listDoc, NUMBER, STATUS_DOC, TRACE_ID } from './ar
 import { listingOf, scanOf, slowRequestsOf, traceIdOf, twoNumbers } from './archive-query.ts'
 import { exportResponse, statusResponse } from './otlp-response.ts'
 import type { ArchiveQuery } from './query.ts'
+import type { ReaderQuery } from './thread.ts'
 
 export type ArchiveRoutesOptions = {
   readonly archive: Pick<Archive, 'store' | 'query' | 'status' | 'audit'>
@@ -110,6 +111,13 @@ function storeResponse(
   encoding: 'json' | 'protobuf',
   stamp: string,
 ): HttpResponse | Problem {
+  if (result.type !== 'stored') return storeProblem(result)
+  const rejected = result.rejected + result.expired
+  const body = exportResponse(encoding, { rejected, reason: result.reason })
+  return { status: 200, headers: [...headersOf(encoding), AUDIT_STAMP_HEADER, stamp], body }
+}
+
+export function storeProblem(result: Exclude<StoreResult, { type: 'stored' }>): Problem {
   switch (result.type) {
     case 'overloaded':
       return problem('overloaded', 'too many batches are waiting to be written')
@@ -117,11 +125,6 @@ function storeResponse(
       return problem('no-room', 'the disk of the archive is full; the batch may be sent again')
     case 'bad':
       return problem(result.isTooLarge ? 'too-large' : 'bad-request', result.reason)
-    case 'stored': {
-      const rejected = result.rejected + result.expired
-      const body = exportResponse(encoding, { rejected, reason: result.reason })
-      return { status: 200, headers: [...headersOf(encoding), AUDIT_STAMP_HEADER, stamp], body }
-    }
   }
 }
 
@@ -231,9 +234,9 @@ function wholeSpanRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   ]
 }
 
-async function respondTo(
+export async function respondTo(
   { archive }: ArchiveRoutesOptions,
-  query: ArchiveQuery | Problem,
+  query: ReaderQuery | Problem,
 ): Promise<HttpResponse | Problem> {
   if (query.type === 'problem') return query
   const found = await archive.query(query)

@@ -5,7 +5,7 @@ import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AuditService } from '../audit/service.ts'
-import type { ArchiveQuery } from './query.ts'
+import { NO_HISTORY } from './history/history-store.ts'
 import { retentionOf } from './retention.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
 import type { SegmentView } from './segment-store.ts'
@@ -15,6 +15,7 @@ import {
   type DeliveryResult,
   type FromReader,
   type FromWriter,
+  type ReaderQuery,
   startThread,
   type ToReader,
   type ToWriter,
@@ -61,6 +62,7 @@ export class Archive {
   /** Span counts by outcome. The status API calls them `fates`. */
   private readonly fates = { stored: 0, duplicate: 0, rejected: 0, expired: 0 }
   private segments: readonly SegmentView[] = []
+  private keyHistory = NO_HISTORY
   private waitingBytes = 0
   private nextId = 1
   private isFull = false
@@ -79,7 +81,7 @@ export class Archive {
     const { folder, sync, bytesMax, ageMsMax, bodyBytesMax } = options
     const bodyLimit = bodyBytesMax === undefined ? {} : { bodyBytesMax }
     this.writer = startThread('writer-thread', { folder, sync, bytesMax, ageMsMax, ...bodyLimit })
-    this.reader = startThread('reader-thread', null)
+    this.reader = startThread('reader-thread', { folder, ageMsMax })
   }
 
   async store(batch: Batch): Promise<StoreResult> {
@@ -96,11 +98,11 @@ export class Archive {
       this.postToWriter({ type: 'store', delivery: { ...batch, id, body } }, body)
     })
     this.waitingBytes -= length
-    this.countResult(result)
+    if (batch.encoding !== 'writes') this.countResult(result)
     return result
   }
 
-  async query(query: ArchiveQuery): Promise<QueryResult> {
+  async query(query: ReaderQuery): Promise<QueryResult> {
     if (this.pendingQueries.size >= QUERIES_MAX) return { type: 'overloaded' }
     const id = this.nextId++
     const found = await new Promise<FromReader>(resolve => {
@@ -119,7 +121,7 @@ export class Archive {
       version,
       schemaVersion: SCHEMA_VERSION,
       spans,
-      bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
+      bytes: segments.reduce((sum, { bytes }) => sum + bytes, this.keyHistory.bytes),
       oldestMicros: spans === 0 ? null : startMin,
       newestMicros: spans === 0 ? null : startMax,
       segments: segments.length,
@@ -127,6 +129,7 @@ export class Archive {
       bounds: { bytesMax, ageMsMax },
       refusing: this.isFull ? 'the disk is full' : null,
       retention: retentionOf(segments),
+      keyHistory: this.keyHistory,
     }
   }
 
@@ -182,6 +185,13 @@ export class Archive {
           this.pendingStores.get(id)?.(result)
           this.pendingStores.delete(id)
         }
+        return
+      case 'writesStored':
+        this.pendingStores.get(message.id)?.(message.result)
+        this.pendingStores.delete(message.id)
+        return
+      case 'history':
+        this.keyHistory = message.usage
         return
       case 'evidence':
         this.audit.observe(message.evidence)

@@ -51,7 +51,7 @@ export type ArchiveQuery =
 const LINKED_TRACES_MAX = 64
 
 /** A query's time budget over all its searches. It may overrun by one segment's search. */
-const QUERY_MS_MAX = 1_000
+export const QUERY_MS_MAX = 1_000
 
 /**
  * Runs a query. A lookup of one item returns null if the item does not exist; a list query returns

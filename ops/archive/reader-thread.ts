@@ -1,8 +1,9 @@
 // The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
-import { parentPort } from 'node:worker_threads'
-import { runQuery } from './query.ts'
-import { Search } from './search.ts'
+import { parentPort, workerData } from 'node:worker_threads'
+import { readHistory } from './history/history-store.ts'
+import { QUERY_MS_MAX, runQuery } from './query.ts'
+import { Search, timeUpAfter } from './search.ts'
 import type { FromReader, ToReader } from './thread.ts'
 
 const search = new Search()
@@ -24,7 +25,10 @@ parentPort?.on('message', (message: ToReader) => {
 /** Runs one query and catches its errors, so that a damaged segment file fails only that query. */
 function execute({ id, query }: Extract<ToReader, { readonly type: 'query' }>): FromReader {
   try {
-    const found = runQuery(search, query)
+    const found =
+      query.type === 'keyHistory'
+        ? readHistory(workerData, query, timeUpAfter(QUERY_MS_MAX))
+        : runQuery(search, query)
     return { type: 'answer', id, json: found === null ? null : JSON.stringify(found) }
   } catch (error) {
     return { type: 'failed', id, reason: error instanceof Error ? error.message : String(error) }

@@ -62,6 +62,8 @@ export type OpenOptions = {
   readonly sync: 'normal' | 'full'
   /** The size at which the segment is sealed, which means that it accepts no more spans. */
   readonly bytesMax: number
+  /** Whether the pages of deleted rows can be returned to the file system. */
+  readonly canShrink?: boolean
   readonly migrations?: readonly string[]
 }
 
@@ -79,6 +81,10 @@ export function openSegment(path: string, options: OpenOptions): Db {
   const db = new Database(path)
   try {
     db.pragma(`page_size = ${PAGE_BYTES}`)
+    if (options.canShrink) {
+      db.pragma('auto_vacuum = INCREMENTAL')
+      db.pragma(`journal_size_limit = ${Math.floor(options.bytesMax)}`)
+    }
     db.pragma('journal_mode = WAL')
     db.pragma(`synchronous = ${options.sync.toUpperCase()}`)
     const half = Math.floor(options.bytesMax / PAGE_BYTES / 2)

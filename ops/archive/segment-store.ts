@@ -25,6 +25,8 @@ export type SegmentStoreOptions = Bounds & {
   readonly folder: string
   readonly sync: 'normal' | 'full'
   readonly nowMs: () => number
+  /** The size of the archive's other files, which counts towards `bytesMax`. */
+  readonly otherBytes?: () => number
   /** Receives a message for the operator's log. */
   readonly onNote?: (text: string) => void
 }
@@ -192,8 +194,8 @@ export class SegmentStore {
    * loses a segment only if it exceeds its share, which happens after `bytesMax` was lowered.
    */
   private nextToEvict(): Sealed | null {
-    const { bytesMax } = this.options
-    if (bytesIn(this.segments()) <= bytesMax) return null
+    const { bytesMax, otherBytes } = this.options
+    if (bytesIn(this.segments()) + (otherBytes?.() ?? 0) <= bytesMax) return null
     for (const name of RESERVED_CLASSES) {
       const { sealed } = this.series[name]
       if (bytesIn(sealed) > bytesMax * SHARES[name]) return sealed[0] ?? null

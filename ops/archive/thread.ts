@@ -3,6 +3,8 @@
 
 import { Worker } from 'node:worker_threads'
 import type { Evidence } from '../audit/evidence.ts'
+import type { HistoryUsage } from './history/history-store.ts'
+import type { HistoryQuery } from './history/lookup.ts'
 import type { ArchiveQuery } from './query.ts'
 import type { ReadableSegment } from './search.ts'
 import type { Bounds, SegmentView, Stored } from './segment-store.ts'
@@ -14,10 +16,10 @@ import type { Sender } from './sender.ts'
  */
 export const HELD_SPANS_MAX = 20_000
 
-/** An undecoded body of POST /v1/traces. */
+/** An undecoded body of POST /v1/traces or, with the encoding `writes`, for the history of keys. */
 export type Delivery = {
   readonly id: number
-  readonly encoding: 'json' | 'protobuf'
+  readonly encoding: 'json' | 'protobuf' | 'writes'
   readonly isGzip: boolean
   /** Whether the batch came with the peer token. The audit trusts only such spans. */
   readonly isFromNode?: boolean
@@ -53,12 +55,16 @@ export type FromWriter =
       readonly seconds: number
     }
   | { readonly type: 'evidence'; readonly evidence: readonly Evidence[] }
+  | { readonly type: 'writesStored'; readonly id: number; readonly result: DeliveryResult }
+  | { readonly type: 'history'; readonly usage: HistoryUsage }
   | { readonly type: 'note'; readonly text: string }
   | { readonly type: 'closed' }
 
+export type ReaderQuery = ArchiveQuery | ({ readonly type: 'keyHistory' } & HistoryQuery)
+
 export type ToReader =
   | { readonly type: 'segments'; readonly segments: readonly ReadableSegment[] }
-  | { readonly type: 'query'; readonly id: number; readonly query: ArchiveQuery }
+  | { readonly type: 'query'; readonly id: number; readonly query: ReaderQuery }
   | { readonly type: 'close' }
 
 export type FromReader =

@@ -3,8 +3,10 @@
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
+import { DecodeError } from '../../server/base/bytes.ts'
 import { BadBody, BODY_BYTES_MAX, type Received } from '../../server/telemetry/otlp/otlp-span.ts'
 import { evidenceIn } from '../audit/evidence.ts'
+import { HistoryStore } from './history/history-store.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
 import { DiskFull, SegmentStore, type Stored } from './segment-store.ts'
@@ -34,6 +36,7 @@ type Result = { readonly id: number; readonly result: DeliveryResult }
 
 class Writer {
   private readonly store: SegmentStore
+  private readonly history: HistoryStore
   private readonly protobuf = new ProtobufDecoder()
   private waiting: Delivery[] = []
   private waitingBytes = 0
@@ -43,16 +46,24 @@ class Writer {
   constructor(data: WriterData) {
     this.bodyBytesMax = data.bodyBytesMax ?? BODY_BYTES_MAX
     const onNote = (text: string): void => post({ type: 'note', text })
-    this.store = new SegmentStore({ ...data, nowMs: Date.now, onNote })
+    const options = { ...data, nowMs: Date.now, onNote }
+    this.store = new SegmentStore({ ...options, otherBytes: () => this.history.usage.bytes })
+    this.history = new HistoryStore(options)
+    this.maintainHistory()
     this.maintain()
     post({ type: 'segments', segments: this.store.segments() })
     setInterval(() => {
+      this.maintainHistory()
       if (this.maintain()) post({ type: 'segments', segments: this.store.segments() })
     }, MAINTENANCE_MS)
   }
 
   onMessage(message: ToWriter): void {
     if (message.type === 'close') return this.close()
+    if (message.delivery.encoding === 'writes') {
+      const { id, body } = message.delivery
+      return post({ type: 'writesStored', id, result: this.storeWrites(body) })
+    }
     this.waiting.push(message.delivery)
     this.waitingBytes += message.delivery.body.length
     if (this.waitingBytes >= BATCH_BYTES) return this.flush()
@@ -137,8 +148,30 @@ class Writer {
     }
   }
 
+  private storeWrites(body: Uint8Array): DeliveryResult {
+    try {
+      this.history.append(body)
+      return { type: 'stored', reason: '', stored: 0, duplicate: 0, expired: 0, rejected: 0 }
+    } catch (error) {
+      if (error instanceof DiskFull) return { type: 'noRoom' }
+      if (!(error instanceof DecodeError)) throw error
+      return { type: 'bad', isTooLarge: false, reason: `not a batch of writes: ${error.message}` }
+    }
+  }
+
+  private maintainHistory(): void {
+    const before = this.history.usage
+    try {
+      this.history.maintain()
+    } catch (error) {
+      if (!(error instanceof DiskFull)) throw error
+    }
+    if (this.history.usage !== before) post({ type: 'history', usage: this.history.usage })
+  }
+
   private close(): void {
     this.flush()
+    this.history.close()
     this.store.close()
     post({ type: 'closed' })
     process.exit(0) // in a worker, this ends only the thread

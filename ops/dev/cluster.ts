@@ -34,11 +34,15 @@ export class DevCluster implements Running {
   /** Base URL → the node that listens there. */
   private readonly nodes = new Map<string, Running | ShardkvNode>()
 
-  /** Resolves once every shard is served by its final owner. */
-  static async start(options: ClusterOptions = {}, reporting = SILENT): Promise<DevCluster> {
+  /** Resolves once every shard is served by its final owner. `nodeFlags` override the defaults. */
+  static async start(
+    options: ClusterOptions = {},
+    reporting = SILENT,
+    nodeFlags: object = {},
+  ): Promise<DevCluster> {
     const cluster = new DevCluster(await chooseAccess(options), reporting)
     try {
-      await cluster.startNodes()
+      await cluster.startNodes(nodeFlags)
       return cluster
     } catch (error) {
       await cluster.stop()
@@ -66,12 +70,13 @@ export class DevCluster implements Running {
     this.credentials.remove()
   }
 
-  private async startNodes(): Promise<void> {
+  private async startNodes(nodeFlags: object): Promise<void> {
     const { shardmasters, groups, token } = this.access
-    await this.startGroup(0, shardmasters)
+    await this.startGroup(0, shardmasters, nodeFlags)
     const client = new ShardmasterClient({ shardmasters, token, timeoutMs: READY_MS_MAX })
     try {
-      for (const [gid, urls] of Object.entries(groups)) await this.startGroup(Number(gid), urls)
+      for (const [gid, urls] of Object.entries(groups))
+        await this.startGroup(Number(gid), urls, nodeFlags)
       for (const [gid, urls] of Object.entries(groups)) await client.join(Number(gid), urls)
       await this.untilSettledAt((await client.query()).num)
     } finally {
@@ -79,7 +84,7 @@ export class DevCluster implements Running {
     }
   }
 
-  private async startGroup(gid: number, urls: readonly string[]): Promise<void> {
+  private async startGroup(gid: number, urls: readonly string[], nodeFlags: object): Promise<void> {
     for (const [replica, url] of urls.entries()) {
       const name = gid === 0 ? `sm${replica + 1}` : `kv${gid}${'abcdefghi'[replica]}`
       const flags = Object.entries({
@@ -87,6 +92,7 @@ export class DevCluster implements Running {
         ...{ cluster: this.id, gid, replica, listen: new URL(url).host },
         ...{ storage: 'memory', traces: 'off', shardmasters: this.access.shardmasters },
         peers: urls.map((peer, id) => `${id}=${peer}`),
+        ...nodeFlags,
       }).map(([flag, value]) => [flag, { source: flagName(flag), text: String(value) }] as const)
       const setup = <Table extends FlagTable>(table: Table) => ({
         options: { ...checkFlags(table, new Map(flags)), name, advertise: url },

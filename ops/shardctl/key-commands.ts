@@ -6,6 +6,7 @@ import { addBackupCommand } from './backup-command.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
 import { exportDirectory } from './export-directory.ts'
 import { addImportCommand } from './import-command.ts'
+import { addKeyHistoryCommand } from './key-history.ts'
 import * as keys from './keys.ts'
 import * as lists from './lists.ts'
 import { lock, lockInfo } from './lock.ts'
@@ -15,6 +16,7 @@ import { watch } from './watch.ts'
 
 export function addKeyCommands(program: Command, run: Run): void {
   addSingleKeyCommands(program, run)
+  addKeyHistoryCommand(program, run)
   addCoordinationCommands(program, run)
   addListCommands(program, run)
   addImportCommand(program, run)

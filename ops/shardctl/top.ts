@@ -75,7 +75,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
  * The latest configuration, or null if the shardmasters are down. Groups keep serving without them,
  * so the known nodes are still worth querying.
  */
-async function configOrNull(session: Session): Promise<ConfigView | null> {
+export async function configOrNull(session: Session): Promise<ConfigView | null> {
   try {
     return await session.shardmasters.query()
   } catch (error) {

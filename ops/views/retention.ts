@@ -60,5 +60,13 @@ export function retentionText(status: ArchiveStatus, nowMs: number): string {
   ])
   const head = ['CLASS', 'REACHES BACK', 'TO (UTC)', 'SPANS', 'SIZE', 'CONTENTS']
   const refusal = status.refusing === null ? '' : `\nnew spans are rejected: ${status.refusing}`
-  return `${usageText(status)}${refusal}\n${columns([head, ...rows])}`
+  return `${usageText(status)}${refusal}\n${columns([head, ...rows, ...keyHistoryRows(status, nowMs)])}`
+}
+
+function keyHistoryRows({ keyHistory }: ArchiveStatus, nowMs: number): readonly string[][] {
+  if (keyHistory === undefined || keyHistory.oldestMs === null) return []
+  const { oldestMs, bytes } = keyHistory
+  const reach = durationText(Math.max(0, nowMs - oldestMs) * 1000)
+  const since = timeText(oldestMs * 1000).slice(0, 19)
+  return [['key history', reach, since, '-', bytesText(bytes), 'who wrote each key, and when']]
 }

@@ -43,6 +43,9 @@ export const GETS_BYTES_MAX = 8 * 1024 * 1024
 export const LIST_KEYS_MAX = 1_000
 /** Keys that one request deletes by prefix. Its response says where the next one goes on. */
 export const DELETE_KEYS_MAX = 10_000
+/** Writes in one page of a key's history: by default, and at most. */
+export const KEY_HISTORY_LIMIT = 20
+export const KEY_HISTORY_LIMIT_MAX = 1_000
 /** Bytes that one group returns per page. The last value may exceed it. */
 export const LIST_BYTES_MAX = 1024 * 1024
 /** Keys in one snapshot read, which a node assembles in memory. A backup has no such limit. */

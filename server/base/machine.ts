@@ -144,13 +144,14 @@ export interface Machine<Request, Reply> {
   /**
    * Applies one decided command; the reader `command` ends where the command does. The result must
    * depend only on the command, `applied` and the state. Returns the reply for the command's
-   * waiter, if there is one.
+   * waiter, if there is one. `waiter` is that request's id, for telemetry only.
    */
   apply(
     command: ByteReader,
     applied: Applied,
     transaction: StoreTransaction,
     context: MachineContext<Reply>,
+    waiter?: number | null,
   ): Reply | null
   /**
    * Whether a forced recovery omits this command if it is not known to be decided. `version` is the

@@ -101,7 +101,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.admission = options.admission
       ? new Admission({
           policy: options.admission,
-          start: (request, done) => this.start(request, done),
+          start: (request, done, tokenName) => this.start(request, done, tokenName),
           nowMicros: () => options.clock.now().micros,
         })
       : null
@@ -122,10 +122,15 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   submit(request: Request, done: (reply: Reply) => void, requester?: Requester): void {
-    if (this.admission === null || requester === undefined || this.isOver) this.start(request, done)
+    if (this.admission === null || requester === undefined || this.isOver)
+      this.start(request, done, requester?.tokenName)
     else this.admission.submit(request, done, requester)
     this.schedule()
     this.countRequest()
+  }
+
+  tokenOf(requestId: number): string | null {
+    return this.waiters.tokenOf(requestId)
   }
 
   private countRequest(): void {
@@ -138,13 +143,13 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   /** Passes a request to the core. */
-  private start(request: Request, done: (reply: Reply) => void): void {
+  private start(request: Request, done: (reply: Reply) => void, tokenName?: string): void {
     if (this.lifecycle === 'stopped' || this.waiters.size >= WAITERS_MAX) {
       queueMicrotask(() => done(this.stoppedReply ?? this.options.overloaded))
       return
     }
     this.counters.requests += 1
-    this.feed({ type: 'request', id: this.waiters.add(done), request })
+    this.feed({ type: 'request', id: this.waiters.add(done, tokenName), request })
   }
 
   redirect(request: Request): Reply | null {

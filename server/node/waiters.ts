@@ -15,6 +15,7 @@ export class Waiters<Reply> {
   private readonly waiting: (((reply: Reply) => void) | null)[] = []
   /** Index → its current or most recent id. */
   private readonly ids: number[] = []
+  private readonly tokenNames: (string | null)[] = []
   private readonly free: number[] = []
   private count = 0
 
@@ -26,14 +27,21 @@ export class Waiters<Reply> {
    * Stores the callback and returns the request's id. The id is positive, and differs from the last
    * 16,000 ids that used the same index.
    */
-  add(done: (reply: Reply) => void): number {
+  add(done: (reply: Reply) => void, tokenName: string | null = null): number {
     const index = this.free.pop() ?? this.waiting.length
     const next = (this.ids[index] ?? index + 1 - INDEXES) + INDEXES
     const id = next < IDS_END ? next : index + 1
     this.waiting[index] = done
     this.ids[index] = id
+    this.tokenNames[index] = tokenName
     this.count += 1
     return id
+  }
+
+  /** The name of the token that sent the request; null if it is not known. */
+  tokenOf(id: number): string | null {
+    const index = (id - 1) % INDEXES
+    return this.ids[index] === id ? (this.tokenNames[index] ?? null) : null
   }
 
   /** Removes and returns the callback, or undefined if the id is not pending. */

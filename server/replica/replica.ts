@@ -304,10 +304,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const waiters = peer.decidedWaiters.get(slot)
     let index = 0
     while (index < count) {
-      reader.enter()
-      const reply = this.machine.apply(reader, position, transaction, this.context)
-      reader.leave()
       const waiter = waiters?.[index] ?? null
+      reader.enter()
+      const reply = this.machine.apply(reader, position, transaction, this.context, waiter)
+      reader.leave()
       index += 1
       if (waiter === null) continue
       assert(reply !== null, 'a command with a waiter has a reply')

@@ -71,6 +71,7 @@ export class HostedReplica<Request, Reply> {
     const { gid, options, machine } = parts
     const { store, onDisk, records, incarnation, isForcedRecovery } = storage
     const { replica, cluster } = options
+    this.recordWrites()
     const core = createReplica<Request, Reply>({
       gid,
       self: { replica, incarnation },
@@ -142,6 +143,14 @@ export class HostedReplica<Request, Reply> {
     this.deadlines.expireAll()
     this.disk?.close()
     await this.storage.release()
+  }
+
+  /** Runs before the log is replayed, which may hold writes that a crash kept from the archive. */
+  private recordWrites(): void {
+    const recorder = this.process.tracing?.history?.recorder
+    if (recorder === undefined) return
+    const onWrite = recorder.onWrite.bind(recorder)
+    this.parts.observeWrites?.({ onWrite, tokenOf: id => this.host.tokenOf(id) })
   }
 
   private createDisk(): ReplicaDisk | null {
@@ -301,6 +310,7 @@ export class HostedReplica<Request, Reply> {
       traffic: telemetry.traffic,
       counted: telemetry,
       trace: tracing?.requests,
+      archive: tracing?.history?.archive ?? null,
       moreRoutes: [
         ...leaderRoutes({
           status: () => host.status(),

@@ -10,6 +10,8 @@ import type { RequestTrace } from '../http/request-trace.ts'
 import type { Route } from '../http/route.ts'
 import type { StatusRoutesOptions } from '../http/routes/status-routes.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
+import type { WriteObserver } from '../shardkv/kv/write-feed.ts'
+import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
 import type { EventSink } from '../telemetry/telemetry.ts'
@@ -25,6 +27,8 @@ export type AppParts<Request, Reply> = AppOptions &
     /** The node's counters, for routes that report them. */
     readonly counted: Counted
     readonly trace: RequestTrace | undefined
+    /** Looks up the history of keys; null without an archive. */
+    readonly archive: ArchiveLink | null
   }
 
 export type NodeParts<Request, Reply> = {
@@ -47,6 +51,8 @@ export type NodeParts<Request, Reply> = {
   readonly moreRoutes?: readonly Route[]
   /** Why the flags contradict the stored data, or null. Checked once the data is loaded. */
   readonly flagConflict?: () => string | null
+  /** Connects the recorder of key history, if the node has one, to the state machine. */
+  readonly observeWrites?: (observer: WriteObserver) => void
   /** An additional receiver of the core's events. */
   readonly onEvents?: EventSink
 }

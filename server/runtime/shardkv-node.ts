@@ -16,6 +16,7 @@ import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
 import { shardkvCalls } from '../shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../shardkv/wire/reply.ts'
+import { historyRoute } from '../telemetry/history/history-route.ts'
 import { topRoute } from '../telemetry/keys/top-route.ts'
 import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
@@ -60,6 +61,7 @@ export async function startShardkv(
       calls: shardkvCalls,
       overloaded: { type: 'overloaded' },
       admission: SHARDKV_ADMISSION,
+      observeWrites: observer => machine.observeWrites(observer),
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
           status: cachedFor(READING_MS, () => machine.status()),
@@ -80,28 +82,33 @@ export async function startShardkv(
       ],
       addresses,
       found,
-      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], ...parts }) =>
-        createShardkvApp({
-          ...parts,
-          moreRoutes: [
-            ...moreRoutes,
-            topRoute({
-              shardCount,
-              report: query => events.shards.byKey.activity.report(query, nowMicros()),
-            }),
-          ],
+      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], archive, ...parts }) => {
+        const routing = {
           gateway: createGateway({
             ...parts.gatewayOptions,
             groups: () => machine.config()?.groups ?? {},
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
-          describe: key => locations.of(key),
+          describe: (key: string) => locations.of(key),
           cluster: () => ({
             ...locations.cluster(),
             identity: addresses.identity,
-            sourceOf: shard => machine.sourceOf(shard),
+            sourceOf: (shard: number) => machine.sourceOf(shard),
           }),
-        }),
+        }
+        return createShardkvApp({
+          ...parts,
+          ...routing,
+          moreRoutes: [
+            ...moreRoutes,
+            historyRoute({ ...routing, archive, identity: () => config()?.identity?.id ?? '' }),
+            topRoute({
+              shardCount,
+              report: query => events.shards.byKey.activity.report(query, nowMicros()),
+            }),
+          ],
+        })
+      },
     },
     lifecycle,
   )

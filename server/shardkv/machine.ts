@@ -30,6 +30,7 @@ import { HandoffSource } from './handoff/source.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
 import type { ShardkvRequest } from './kv/operation.ts'
+import type { WriteObserver } from './kv/write-feed.ts'
 import { Writes } from './kv/writes.ts'
 import { Loads } from './load/loads.ts'
 import { ownershipOf } from './ownership.ts'
@@ -194,6 +195,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         onAppliedAsLeader: context => destination.onApplied(context),
       },
       { reset: () => arrivals.clear() },
+      { reset: () => state.writeFeed.clear() },
       // `loader` and `configs` are listed twice: after an apply the order is loader, handoffs,
       // configs; on a tick it is the reverse.
       { onAppliedAsLeader: context => loader.tick(context) },
@@ -250,6 +252,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.components.load(store)
   }
 
+  observeWrites(observer: WriteObserver): void {
+    this.state.writeFeed.observer = observer
+  }
+
   /** The adopted configuration; null before the first. */
   config(): Config | null {
     return this.state.config
@@ -293,8 +299,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     applied: Applied,
     transaction: StoreTransaction,
     context: Context,
+    waiter: number | null = null,
   ): ShardkvReply | null {
     this.state.slot = applied.slot
+    this.state.writeFeed.beginCommand(applied, waiter)
     const command = readCommand(bytes)
     if (command.type === 'backup') return this.backups.apply(command, transaction, context)
     this.backups.changedAt = applied.slot
@@ -429,6 +437,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.source.onReply(from, message, context)
         return this.requests.respondToHeld(context)
       case 'task':
+        if (isLeader) this.state.writeFeed.onTask(message.task, message.tokenName)
         return this.tasks.onTask(from, message.task, context)
       case 'taskDone':
         if (isLeader) this.tasks.onDone(from, message, context)

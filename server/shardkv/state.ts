@@ -21,6 +21,7 @@ import {
 } from './keyspace.ts'
 import { GroupTime } from './kv/group-time.ts'
 import { OutcomeChecksum } from './kv/outcomes.ts'
+import { WriteFeed } from './kv/write-feed.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import { RestorePosition } from './restore/position.ts'
 import { SessionCounts } from './sessions/session-counts.ts'
@@ -59,6 +60,8 @@ export class GroupState {
   readonly restored = new RestorePosition()
   /** The changes for a running backup. Not replicated. */
   readonly journal: Journal
+  /** Reports writes for the history of keys. Not replicated. */
+  readonly writeFeed: WriteFeed = new WriteFeed(this)
   readonly rebase: Rebase
   /** The last applied slot. */
   slot = 0

@@ -34,7 +34,7 @@ export type AdmissionPolicy<Request, Reply> = {
 export type AdmissionOptions<Request, Reply> = {
   readonly policy: AdmissionPolicy<Request, Reply>
   /** Passes a request to the core's next step. */
-  start(request: Request, done: (reply: Reply) => void): void
+  start(request: Request, done: (reply: Reply) => void, tokenName: string): void
   nowMicros(): number
 }
 
@@ -108,13 +108,13 @@ export class Admission<Request, Reply> {
   submit(request: Request, done: (reply: Reply) => void, requester: Requester): void {
     const { policy, start, nowMicros } = this.options
     const kind = policy.kindOf(request)
-    if (kind === null) return start(request, done)
+    if (kind === null) return start(request, done, requester.tokenName)
     const stage = kind === 'read' ? this.reads : this.writes
     const cost = policy.costOf(request)
     const isFree = stage.queue.length === 0 && stage.window.hasRoom
     if (isFree && kind !== 'transaction') {
       stage.window.add(cost)
-      return start(request, done)
+      return start(request, done, requester.tokenName)
     }
     const { tokenName, timeoutMs } = requester
     const keys = policy.keysOf(request)
@@ -209,12 +209,13 @@ export class Admission<Request, Reply> {
     const isTransaction = policy.kindOf(request) === 'transaction'
     if (isTransaction && !this.transactions.hasRoom(tokenName, keys)) return this.refuseAsFull(item)
     window.add(cost)
-    if (!isTransaction) return start(request, done)
+    if (!isTransaction) return start(request, done, tokenName)
     this.transactions.count(tokenName, keys, 1)
-    start(request, reply => {
+    const onReply = (reply: Reply): void => {
       this.transactions.count(tokenName, keys, -1)
       done(reply)
-    })
+    }
+    start(request, onReply, tokenName)
   }
 
   private refuseAsFull(item: Waiting<Request, Reply>): void {

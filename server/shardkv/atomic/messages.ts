@@ -60,9 +60,12 @@ const NAME_LENGTH_MAX = 200
 /** A transaction waits in one shard at a time. */
 const names = list(text(NAME_LENGTH_MAX), ATOMICS_MAX)
 
+/** The token that began the transaction, for the history of keys. From cluster version 4 on. */
+const tokenName = optional(text(64))
+
 export const ATOMIC_MESSAGES = {
   /** Asks another group's leader to run a task. A duplicate has the same outcome. */
-  task: message({ task }, ['taskDone']),
+  task: message<{ task: AnyTask; tokenName?: string }>({ task, tokenName }, ['taskDone']),
   taskDone: message({ name: text(NAME_LENGTH_MAX), result }),
   /** Keeps the sender's `queued` tasks in their queues, without sending their values again. */
   renewWaits: message({ names }, ['waitsRenewed']),

@@ -108,6 +108,7 @@ export class TaskApplier {
     if (!this.isServed(task.shard)) return ELSEWHERE
     if (this.dependencies.state.isRestoring) return ELSEWHERE
     if (time > 0) this.dependencies.state.time.advance(time, context)
+    this.dependencies.state.writeFeed.beginTask(task.txn)
     switch (task.type) {
       case 'hold':
         return this.hold(task, applying, context)
@@ -425,11 +426,13 @@ export class TaskApplier {
     if (write.op === 'touch') {
       if (current !== null) setExpiry(target, key, current, dueAt)
       this.trackChange(shard, changed)
+      if (current !== null) state.writeFeed.add('touch', shard, key)
       return { version: current?.version ?? 0, sum: EMPTY }
     }
     replace(target, record, key, { current, next, version })
     state.countChanged(shard)
     this.trackChange(shard, changed)
+    state.writeFeed.add(write.op, shard, key)
     if (write.op !== 'add' || next === null) return { version, sum: EMPTY }
     if (next.dueAt === 0 || !applied.rules.resultsHaveTtl) return { version, sum: next.value }
     return { version, sum: next.value, ttlMs: Math.max(0, next.dueAt - state.timeOf(shard)) }

@@ -169,6 +169,7 @@ export class TaskDispatcher {
     context.send([{ gid, replica }, ...(isUnreachable ? possibleReplicas(gid).slice(count) : [])], {
       type: 'task',
       task,
+      ...this.tokenFor(task, context),
     })
     this.retryAfter(pending, pending.timeout, context)
     pending.timeout = Math.min(TIMEOUT_MICROS_MAX, pending.timeout * 2)
@@ -185,7 +186,13 @@ export class TaskDispatcher {
     pending.source = isDue ? previousOwners.of(task.shard, [own, owner]) : null
     if (pending.source === null) return
     const replicas = possibleReplicas(pending.source).slice(0, servers.get(pending.source)?.length)
-    context.send(replicas, { type: 'task', task })
+    context.send(replicas, { type: 'task', task, ...this.tokenFor(task, context) })
+  }
+
+  /** Older releases do not know the field. */
+  private tokenFor({ txn }: AnyTask, { rules }: Context): { readonly tokenName?: string } {
+    const tokenName = rules.current.number < 4 ? null : this.state.writeFeed.tokenOf(txn)
+    return tokenName === null ? {} : { tokenName }
   }
 
   private runHere(name: string, pending: PendingTask, context: Context): void {

@@ -150,6 +150,7 @@ export class Transactions {
     const parts = partsOf(request.items, this.state)
     const home = parts.at(-1)?.shard ?? 0
     const txn = { ...request.session, fingerprint, home }
+    this.state.writeFeed.onTransaction(txn, id)
     const until = context.now.micros + ATOMIC_MS * MS
     const endsAt = context.now.micros + ATOMIC_TOTAL_MS * MS
     const prepare = new Prepare(txn, this.tasks)

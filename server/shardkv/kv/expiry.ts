@@ -215,6 +215,7 @@ export class DueKeys {
       if (current?.dueAt === dueAt) {
         const version = state.version + 1
         replace(target, state, key, { current, next: null, version, isExpired: true })
+        this.state.writeFeed.add('expire', shard, key)
         continue
       }
       // The index entry is stale: a put has replaced the value without reading the old expiry.

@@ -76,6 +76,8 @@ export class Writes {
     else if (result.reply.type === 'conditionFailed') {
       loads.onUnmet(shard, write, result.reply.version, context)
     }
+    if (result.reply.type === 'ok' && !result.isRepeated)
+      state.writeFeed.add(write.op, shard, write.key)
     if (result.isNewSession) state.sessions.add(shard, 1)
     if (result.isChanged) state.countChanged(shard)
     if (changed !== null) changes.note(shard, changed)

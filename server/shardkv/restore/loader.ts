@@ -95,13 +95,26 @@ export class RestoreLoader {
     return after > 0 || (this.isSettled() && this.isEmpty())
   }
 
-  private load({ key, value, ttlMs }: RestoreEntry, elapsedMs: number, at: ApplyScope): void {
+  private load(entry: RestoreEntry, elapsedMs: number, at: ApplyScope): void {
+    const shard = this.state.shardOfKey(entry.key) ?? 0
+    const { version } = this.state.shard(shard)
+    this.store(shard, entry, elapsedMs, at)
+    if (this.state.shard(shard).version === version) return
+    const isGone = entry.value === null || hasExpired(entry.ttlMs, elapsedMs)
+    this.state.writeFeed.add(isGone ? 'restore-delete' : 'restore', shard, entry.key)
+  }
+
+  private store(
+    shard: number,
+    { key, value, ttlMs }: RestoreEntry,
+    elapsedMs: number,
+    at: ApplyScope,
+  ): void {
     const { state } = this
-    const shard = state.shardOfKey(key) ?? 0
     const record = state.shard(shard)
     const place = { shard, applied: at.applied, transaction: at.transaction }
     const version = record.version + 1
-    const isGone = value === null || (ttlMs > 0 && ttlMs <= elapsedMs)
+    const isGone = value === null || hasExpired(ttlMs, elapsedMs)
     const dueAt = isGone || ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs - elapsedMs
     const next = isGone ? null : new Versioned(version, value, 0, value.length, dueAt)
     state.countChanged(shard)
@@ -179,4 +192,8 @@ export class RestoreLoader {
       lost: lost.map(([shard, { keys }]) => ({ shard, isEmpty: keys === 0 })),
     }
   }
+}
+
+function hasExpired(ttlMs: number, elapsedMs: number): boolean {
+  return ttlMs > 0 && ttlMs <= elapsedMs
 }

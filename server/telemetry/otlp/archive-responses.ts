@@ -200,6 +200,8 @@ export const archiveStatus = z.object({
   refusing: text,
   /** What each retention class holds. Archives of earlier releases omit it. */
   retention: z.array(classRetention).optional(),
+  /** The history of keys, whose size is part of `bytes`. Archives of earlier releases omit it. */
+  keyHistory: z.object({ bytes: whole, oldestMs: nullableInt }).optional(),
 })
 
 export type AttributeValue = z.infer<typeof attributes>[string]

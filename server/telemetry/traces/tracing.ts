@@ -10,11 +10,14 @@ import type { PeerTokens } from '../../network/transport.ts'
 import { monotonicMicros } from '../../process/clock.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { ArchiveLink } from '../history/archive-link.ts'
+import { WriteRecorder } from '../history/write-recorder.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
 import type { ArchiveUrl } from './archive-sender.ts'
 import { markCorrected } from './clock-mark.ts'
 import { EventSpans } from './event-spans.ts'
+import { isDisabled } from './otel-environment.ts'
 import { OWNERSHIP_TICK_MS } from './ownership-reports.ts'
 import { openExports } from './receivers.ts'
 import { keySecretOf, RequestSpans } from './request-spans.ts'
@@ -55,6 +58,8 @@ export type Tracing = {
   readonly routes: readonly Route[]
   /** Shifts later spans to the cluster's time. */
   correctClock(offset: ClockOffset): void
+  /** The history of keys; null on a shardmaster, and without an archive. */
+  readonly history: { readonly recorder: WriteRecorder; readonly archive: ArchiveLink } | null
   counters(): TraceCounters
   /** Starts the periodic reports for the audit, if there is an archive. */
   reportOwnership(attest: () => Attestation | null): void
@@ -92,9 +97,14 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     if (seconds > 0) options.log('warn', 'paused tracing of instances and requests', { seconds })
     else options.log('info', 'resumed tracing of instances and requests')
   }
+  const history = startHistory(options, context)
   let reporting: NodeJS.Timeout | undefined
   return {
-    onEvents: (stepEvents, now) => events.onEvents(stepEvents, now),
+    onEvents: (stepEvents, now) => {
+      events.onEvents(stepEvents, now)
+      history?.recorder.setLeading(context.leading !== null)
+    },
+    history,
     requests,
     routes: traceRoutes({
       events,
@@ -112,9 +122,27 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     stop: async graceMs => {
       clearInterval(reporting)
       events.stop()
-      await Promise.all(exports.map(one => one.stop(graceMs)))
+      history?.recorder.flush()
+      await Promise.all([...exports, history?.archive].map(one => one?.stop(graceMs)))
     },
   }
+}
+
+function startHistory(options: TracingOptions, { time, clock }: SpanContext): Tracing['history'] {
+  const { archive: url, resource, peerTokens, log, env = process.env } = options
+  if (url === null || resource.gid === 0 || isDisabled(env, () => undefined)) return null
+  const archive = new ArchiveLink({
+    url: typeof url === 'string' ? () => url : url,
+    peerTokens,
+    log,
+  })
+  const recorder = new WriteRecorder({
+    gid: resource.gid,
+    peerToken: () => peerTokens()[0],
+    nowMs: () => time.of(clock()) / 1000,
+    send: batch => archive.send(batch),
+  })
+  return { recorder, archive }
 }
 
 /**

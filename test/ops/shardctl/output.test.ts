@@ -46,7 +46,7 @@ const FILES = [
   { line: 'shardctl targets out' },
 ]
 /** They print a result for people, or its JSON, as `config` and `init` do. */
-const SUMMARIES = `put, touch, add, del, atomic, lock-info, import, restore, join, leave, move, balance, cancel, plan, plan join,
+const SUMMARIES = `put, touch, add, del, atomic, lock-info, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
   plan leave, plan move, plan cancel, plan balance, history, status, upgrade, upgrade finish, members, members scheme,
   members add, members remove, members replace, members address, recover, reopen, abandon, top, health, drain, leader,
   machines, machine, machine drain, machine decommission, repair, repair status, repair pause, repair resume,

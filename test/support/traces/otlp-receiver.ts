@@ -83,6 +83,7 @@ export class OtlpReceiver {
   }
 
   private take(request: IncomingMessage, body: Buffer): void {
+    if (request.url === '/v1/archive/writes') return
     if (request.method !== 'POST' || request.url !== '/v1/traces') throw new Error('not OTLP')
     this.headers.push(request.headers)
     const isJson = request.headers['content-type'] === 'application/json'

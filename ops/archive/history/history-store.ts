@@ -1,0 +1,199 @@
+// Stores the history of keys in one SQLite file beside the spans. Bodies are appended to `batches`
+// as they arrive, and compacted into `runs` (runs.ts) once there are enough for long runs. A lookup
+// reads the runs of one shard, and the bodies that are not compacted yet.
+
+import { existsSync, renameSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { DecodeError } from '../../../server/base/bytes.ts'
+import type { ArchivedHistory } from '../../../server/telemetry/history/history-model.ts'
+import {
+  checkRecords,
+  decodeBatches,
+  type WriteBatch,
+} from '../../../server/telemetry/history/write-batch.ts'
+import { attemptWrite, isDamage } from '../segment-folder.ts'
+import {
+  bytesOf,
+  type Db,
+  NewerSegment,
+  openForReading,
+  openSegment,
+  versionOf,
+} from '../segment-schema.ts'
+import type { SegmentStoreOptions } from '../segment-store.ts'
+import { type HistoryQuery, lookUp } from './lookup.ts'
+import { type RunBounds, runsOf } from './runs.ts'
+
+export type HistoryUsage = { readonly bytes: number; readonly oldestMs: number | null }
+
+export const NO_HISTORY: HistoryUsage = { bytes: 0, oldestMs: null }
+/** The most of the archive's space that the history takes. Ordinary spans use what it leaves. */
+export const HISTORY_SHARE = 0.4
+
+const FILE = 'key-history.db'
+const SUFFIXES = ['', '-wal', '-shm']
+/** A lookup parses all uncompacted bodies, which these bounds keep to a few milliseconds. */
+const UNCOMPACTED = { bytes: 8 * 1024 * 1024, bodies: 4_096, ms: 600_000 }
+
+/** `storedMs` is the archive's time. All runs of one compaction share it, and are evicted together. */
+const MIGRATIONS = [
+  `CREATE TABLE batches (id INTEGER PRIMARY KEY, storedMs INTEGER NOT NULL, data BLOB NOT NULL) STRICT;
+   CREATE TABLE runs (
+     id INTEGER PRIMARY KEY, storedMs INTEGER NOT NULL, shard INTEGER NOT NULL,
+     gid INTEGER NOT NULL, secretId INTEGER NOT NULL, epoch INTEGER NOT NULL,
+     base INTEGER NOT NULL, last INTEGER NOT NULL,
+     firstMs INTEGER NOT NULL, lastMs INTEGER NOT NULL, data BLOB NOT NULL
+   ) STRICT;
+   CREATE INDEX runs_by_shard ON runs (shard);
+   CREATE INDEX runs_by_age ON runs (storedMs);`,
+]
+const BOUNDS = ['shard', 'gid', 'secretId', 'epoch', 'base', 'last', 'firstMs', 'lastMs'] as const
+const OLDEST_RUN = 'SELECT min(storedMs) FROM runs'
+const OLDEST_BATCH = 'SELECT storedMs FROM batches ORDER BY id LIMIT 1'
+
+export class HistoryStore {
+  /** As of the last `maintain`. */
+  usage = NO_HISTORY
+  private readonly options: SegmentStoreOptions
+  private readonly path: string
+  private readonly bytesMax: number
+  private readonly uncompactedBytesMax: number
+  /** Null until there is something to store. */
+  private db: Db | null = null
+  private uncompacted = { bytes: 0, bodies: 0 }
+
+  /** The caller must hold the folder's lock, as a SegmentStore does. */
+  constructor(options: SegmentStoreOptions) {
+    this.options = options
+    this.path = join(options.folder, FILE)
+    this.bytesMax = options.bytesMax * HISTORY_SHARE
+    this.uncompactedBytesMax = Math.min(UNCOMPACTED.bytes, this.bytesMax / 8)
+  }
+
+  /** Stores a node's body. Throws DecodeError or DiskFull. */
+  append(body: Uint8Array): void {
+    for (const batch of decodeBatches(body)) checkRecords(batch)
+    if (this.isCompactionDue) this.maintain()
+    this.write(db => {
+      db.prepare('INSERT INTO batches VALUES (NULL, ?, ?)').run(this.options.nowMs(), body)
+      this.uncompacted.bytes += body.length
+      this.uncompacted.bodies += 1
+    })
+  }
+
+  /** Evicts and compacts as needed. Throws DiskFull. */
+  maintain(): void {
+    if (this.db === null && !existsSync(this.path)) return
+    this.write(db => {
+      this.evict(db)
+      const { nowMs, ageMsMax } = this.options
+      const since = numberOf(db, OLDEST_BATCH)
+      const dueMs = nowMs() - Math.min(UNCOMPACTED.ms, ageMsMax)
+      if (since !== null && (this.isCompactionDue || since < dueMs)) this.compact(db, since)
+      const sizes = SUFFIXES.map(
+        end => statSync(this.path + end, { throwIfNoEntry: false })?.size ?? 0,
+      )
+      this.usage = { bytes: sizes.reduce((sum, size) => sum + size), oldestMs: oldestMs(db) }
+    })
+  }
+
+  close(): void {
+    this.db?.close()
+    this.db = null
+  }
+
+  private get isCompactionDue(): boolean {
+    const { bytes, bodies } = this.uncompacted
+    return bytes >= this.uncompactedBytesMax || bodies >= UNCOMPACTED.bodies
+  }
+
+  private compact(db: Db, storedMs: number): void {
+    const insert = db.prepare(`INSERT INTO runs VALUES (NULL, ?, ${BOUNDS.map(() => '?')}, ?)`)
+    const runs = runsOf(batchesIn(db))
+    db.transaction(() => {
+      db.exec('DELETE FROM batches')
+      for (const run of runs) insert.run(storedMs, ...BOUNDS.map(name => run[name]), run.data())
+    })()
+    this.uncompacted = { bytes: 0, bodies: 0 }
+  }
+
+  private evict(db: Db): void {
+    const expiredMs = this.options.nowMs() - this.options.ageMsMax
+    for (let ms = numberOf(db, OLDEST_RUN); ms !== null; ms = numberOf(db, OLDEST_RUN)) {
+      if (ms >= expiredMs && bytesOf(db) <= this.bytesMax) return
+      db.prepare('DELETE FROM runs WHERE storedMs = ?').run(ms)
+      db.exec('PRAGMA incremental_vacuum')
+    }
+  }
+
+  /** Sets aside a file that is damaged or from a later release, and continues with an empty one. */
+  private write(work: (db: Db) => void): void {
+    attemptWrite(() => {
+      try {
+        work(this.db ?? this.open())
+      } catch (error) {
+        const isNewer = error instanceof NewerSegment
+        if (!(isNewer || error instanceof DecodeError || isDamage(error))) throw error
+        this.close()
+        const suffix = isNewer ? 'newer' : 'damaged'
+        for (const file of SUFFIXES.map(end => this.path + end)) {
+          if (existsSync(file)) renameSync(file, `${file}.${suffix}`)
+        }
+        this.options.onNote?.(
+          `quarantined the key history as ${this.path}.${suffix}: ${error.message}`,
+        )
+        work(this.open())
+      }
+    })
+  }
+
+  private open(): Db {
+    const options = { sync: this.options.sync, bytesMax: this.uncompactedBytesMax }
+    const db = openSegment(this.path, { ...options, migrations: MIGRATIONS, canShrink: true })
+    this.db = db
+    this.uncompacted = {
+      bytes: numberOf(db, 'SELECT sum(length(data)) FROM batches') ?? 0,
+      bodies: numberOf(db, 'SELECT count(*) FROM batches') ?? 0,
+    }
+    return db
+  }
+}
+
+/** Looks a key up. It may run in another thread than the store, and sees one commit of the file. */
+export function readHistory(
+  { folder, ageMsMax }: Pick<SegmentStoreOptions, 'folder' | 'ageMsMax'>,
+  query: HistoryQuery,
+  isTimeUp: () => boolean,
+): ArchivedHistory {
+  const path = join(folder, FILE)
+  const retention = { oldestMs: null, ageMsMax: Math.round(ageMsMax) }
+  const db = existsSync(path) ? openForReading(path) : null
+  try {
+    db?.exec('BEGIN')
+    if (db === null || versionOf(db) === 0) return { ...lookUp([], query, isTimeUp), retention }
+    const dataOf = db.prepare<[number], Buffer>('SELECT data FROM runs WHERE id = ?').pluck()
+    const stored = db
+      .prepare<[number], RunBounds & { id: number }>(
+        `SELECT id, ${BOUNDS} FROM runs WHERE shard = ?`,
+      )
+      .all(query.shard)
+      .map(row => ({ ...row, data: () => dataOf.get(row.id) ?? Buffer.alloc(0) }))
+    const page = lookUp([...stored, ...runsOf(batchesIn(db), query.shard)], query, isTimeUp)
+    return { ...page, retention: { ...retention, oldestMs: oldestMs(db) } }
+  } finally {
+    db?.close()
+  }
+}
+
+function batchesIn(db: Db): readonly WriteBatch[] {
+  const bodies = db.prepare<[], Buffer>('SELECT data FROM batches ORDER BY id').pluck().all()
+  return bodies.flatMap(decodeBatches)
+}
+
+function oldestMs(db: Db): number | null {
+  return numberOf(db, OLDEST_RUN) ?? numberOf(db, OLDEST_BATCH)
+}
+
+function numberOf(db: Db, sql: string): number | null {
+  return db.prepare<[], number | null>(sql).pluck().get() ?? null
+}

@@ -1,0 +1,116 @@
+// Fetches the history of a key from a node, and words it for shardctl and the dashboard.
+
+import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import {
+  type HistoryGap,
+  type HistoryWrite,
+  type KeyHistory,
+  keyHistory,
+} from '../../server/telemetry/history/history-model.ts'
+import { durationText, plural, timeText } from './format.ts'
+
+export type HistoryPage = KeyHistory & { readonly isNewest: boolean }
+type Failure = Pick<ReturnType<typeof readProblem>, 'code' | 'detail'> & {
+  readonly status: number | null
+}
+export type HistoryResult = HistoryPage | { readonly problem: Failure }
+
+type Query = { readonly key: string; readonly before: string | null; readonly limit?: string }
+
+const OLD_NODE = 'the node runs a release without key history'
+/** Every node queries the same archive, so after this many such failures the rest are not tried. */
+const UNAVAILABLE_MAX = 2
+
+/** Tries the nodes in order, for `call.timeoutMs` each. */
+export async function readKeyHistory(
+  urls: readonly string[],
+  query: Query,
+  call: Omit<NodeCall, 'path'>,
+): Promise<HistoryResult> {
+  const parameters = Object.entries(query).flatMap(([name, value]) =>
+    value === null ? [] : `${name}=${encodeURIComponent(value)}`,
+  )
+  const path = `/v1/history?${parameters.join('&')}`
+  let problem: Failure = { code: 'timeout', status: null, detail: 'no node responded in time' }
+  let unavailable = 0
+  for (const url of urls) {
+    const response = await callNode(url, { ...call, path })
+    if (response.type === 'failed') continue
+    const { status, body } = response
+    const { data } = keyHistory.safeParse(jsonOf(body))
+    if (data !== undefined) return { ...data, isNewest: query.before === null }
+    const { code, detail } = readProblem(status, body)
+    if (status !== 404) problem = { code, status, detail }
+    else if (problem.status === null) problem = { code, status, detail: OLD_NODE }
+    if (code === 'not-ready') unavailable += 1
+    if ((status < 500 && status !== 404) || unavailable === UNAVAILABLE_MAX) break
+  }
+  return { problem }
+}
+
+const VERBS: Readonly<Record<string, string>> = {
+  delete: 'Deleted',
+  expire: 'Expired',
+  restore: 'Restored from a backup',
+  'restore-delete': 'Deleted in a restore',
+}
+
+/** The latest change in one sentence, with a warning if a gap may hide a later one. */
+export function summaryText({ entries, next }: KeyHistory): string {
+  const at = entries.findIndex(entry => entry.type === 'write' && entry.op !== 'touch')
+  const write = entries[at]
+  if (write?.type !== 'write') {
+    if (next !== null) return 'No change of this key is among the newest records.'
+    if (entries.length === 0) return 'This key has never been written.'
+    return 'No change of this key is on record, but the history has gaps.'
+  }
+  const by = write.op === 'expire' ? '' : ` by ${write.token ?? 'an unknown token'}`
+  const text = `${VERBS[write.op] ?? 'Last written'}${by} at ${secondText(write.atMs)} UTC.`
+  const hasGap = entries.slice(0, at).some(({ type }) => type === 'gap')
+  return hasGap ? `${text} A gap in the history may hide a later change.` : text
+}
+
+export function operationText({ op, count, isTransaction }: HistoryWrite): string {
+  if (count > 1) return `${op}, ${count} times`
+  return isTransaction ? `${op} in a transaction` : op
+}
+
+/** The brackets cannot be part of a token's name. */
+export function tokenText({ op, token }: HistoryWrite): string {
+  return token ?? (op === 'expire' ? '(TTL)' : '(unknown)')
+}
+
+export function gapText({ reason, writes, fromMs, toMs }: HistoryGap): string {
+  const ends = [fromMs && `after ${secondText(fromMs)}`, toMs && `before ${secondText(toMs)}`]
+  const when = ` ${ends.filter(Boolean).join(' and ')}`.trimEnd()
+  const lacking = `${plural(writes ?? 0, 'write')} to this key's shard${when}`
+  switch (reason) {
+    case 'unconfirmed':
+      return `The key's group does not respond, so writes${when} may be missing.`
+    case 'pending':
+      return `The archive has no record of the latest ${lacking}.`
+    case 'missing':
+      return `The archive has no record of ${lacking}.`
+    case 'secret':
+      return `${lacking} cannot be searched: the peer token has changed since.`
+    case 'recovery':
+      return `A forced recovery or a restore${when} may have undone or hidden earlier writes.`
+    case 'earlier':
+      return `The archive does not reach back to ${lacking}.`
+  }
+}
+
+export function reachText({ retention }: KeyHistory): string {
+  const limit = `kept for up to ${durationText(retention.ageMsMax * 1000)}`
+  if (retention.oldestMs === null) return limit
+  return `reaches back to ${secondText(retention.oldestMs)} UTC, ${limit}`
+}
+
+export function millisecondText(ms: number): string {
+  return timeText(ms * 1000).slice(0, 23)
+}
+
+function secondText(ms: number): string {
+  return timeText(ms * 1000).slice(0, 19)
+}

@@ -1,0 +1,124 @@
+// A node's calls to the archive for the history of keys: it sends batches of writes, and looks keys
+// up. Writes have a queue of their own, so that a flood of spans cannot displace them.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { ByteString } from '../../base/bytes.ts'
+import { jsonOf } from '../../client/call-node.ts'
+import { type Answer, Connections } from '../../client/connections.ts'
+import { readProblem } from '../../client/problem.ts'
+import type { PeerTokens } from '../../network/transport.ts'
+import type { Log } from '../../process/log.ts'
+import { type ArchivedHistory, archivedHistory, type HistoryRange } from './history-model.ts'
+import { KeyHasher } from './key-hasher.ts'
+import { WRITES_BODY_BYTES_MAX, WRITES_PATH } from './write-batch.ts'
+
+export type ArchiveLinkOptions = {
+  /** The archive's current base URL; null while there is none. */
+  readonly url: () => string | null
+  readonly peerTokens: PeerTokens
+  readonly log: Log
+}
+
+/** About 460,000 writes. Beyond it the oldest are dropped, which lookups then report as a gap. */
+const QUEUE_BYTES_MAX = 16 * 1024 * 1024
+const CALL_MS = 3_000
+const RETRY_MS = 1_000
+
+export class ArchiveLink {
+  private readonly options: ArchiveLinkOptions
+  private readonly connections = new Connections({ perNode: 4 })
+  private readonly queue: Buffer[] = []
+  private queuedBytes = 0
+  private sending: Promise<void> | null = null
+  private isDropping = false
+  private isStopped = false
+
+  constructor(options: ArchiveLinkOptions) {
+    this.options = options
+  }
+
+  send(batch: Buffer): void {
+    if (this.isStopped) return
+    this.queue.push(batch)
+    this.queuedBytes += batch.length
+    if (this.queuedBytes > QUEUE_BYTES_MAX) {
+      this.take()
+      if (!this.isDropping) this.options.log('warn', 'key history queue is full: dropping records')
+      this.isDropping = true
+    }
+    this.sending ??= this.sendQueued()
+  }
+
+  /** Returns the key's history, or why the archive did not supply it. */
+  async lookUp(
+    key: ByteString,
+    identity: string,
+    range: HistoryRange,
+  ): Promise<ArchivedHistory | string> {
+    // Earlier writes may predate the cluster's identity, or a rotation of the peer token.
+    const hashes = this.options
+      .peerTokens()
+      .flatMap(token => [KeyHasher.of(token, identity), KeyHasher.of(token, '')])
+      .map(hasher => `${hasher.secretId}-${hasher.hex(key)}`)
+    const numbers = Object.entries(range).filter(([, value]) => value !== null)
+    const query = [['hashes', hashes.join()], ...numbers].map(pair => pair.join('=')).join('&')
+    const response = await this.call({ method: 'GET', path: `${WRITES_PATH}?${query}` })
+    if (response === null) return 'no machine runs the trace archive'
+    if (response.type === 'failed') return 'the trace archive does not respond'
+    if (response.status === 404) return 'the trace archive runs a release without key history'
+    if (response.status !== 200) {
+      return `the trace archive refused: ${readProblem(response.status, response.body).detail}`
+    }
+    const { data } = archivedHistory.safeParse(jsonOf(response.body))
+    return data ?? "the trace archive's response is malformed"
+  }
+
+  /** Sends the queued batches, for at most `graceMs`. */
+  async stop(graceMs: number): Promise<void> {
+    if (this.sending !== null) await Promise.race([this.sending, pause(graceMs)])
+    this.isStopped = true
+    void this.connections.close()
+  }
+
+  private async sendQueued(): Promise<void> {
+    while (this.queue.length > 0 && !this.isStopped) await this.deliver(Buffer.concat(this.take()))
+    this.sending = null
+    this.isDropping = false
+  }
+
+  /** Retries until the body is stored or found malformed. Lookups ignore duplicates. */
+  private async deliver(body: Buffer): Promise<void> {
+    while (!this.isStopped) {
+      const response = await this.call({ method: 'POST', path: WRITES_PATH, body })
+      if (response?.type === 'answer' && [200, 400].includes(response.status)) return
+      await pause(RETRY_MS, undefined, { ref: false })
+    }
+  }
+
+  /** Removes the oldest batches. With the one that crosses the mark, they still fit one request. */
+  private take(): readonly Buffer[] {
+    let bytes = 0
+    let count = 0
+    for (const batch of this.queue) {
+      if (bytes >= WRITES_BODY_BYTES_MAX / 4) break
+      bytes += batch.length
+      count += 1
+    }
+    this.queuedBytes -= bytes
+    return this.queue.splice(0, count)
+  }
+
+  private async call(request: {
+    readonly method: 'GET' | 'POST'
+    readonly path: string
+    readonly body?: Buffer
+  }): Promise<Answer | null> {
+    const url = this.options.url()?.replace(/\/+$/, '')
+    if (url === undefined) return null
+    const headers = {
+      authorization: `Bearer ${this.options.peerTokens()[0]}`,
+      ...(request.body && { 'content-type': 'application/octet-stream' }),
+    }
+    return this.connections.exchange(url, { ...request, headers }, { timeoutMs: CALL_MS })
+  }
+}

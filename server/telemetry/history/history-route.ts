@@ -1,0 +1,129 @@
+// `GET /v1/history`: who wrote a key, and when. The archive knows only hashes, so the node checks
+// the token's prefix and hashes the key. It also fetches the shard's current version, against which
+// the archive proves that no recent write is missing.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { textOf } from '../../base/bytes.ts'
+import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
+import type { Exchange, HttpResponse } from '../../http/exchange.ts'
+import { keyProblem } from '../../http/gate/auth.ts'
+import { isProblem, type Problem, problem } from '../../http/gate/problem.ts'
+import { checkedKey } from '../../http/gate/target.ts'
+import { jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
+import type { KvRoutesOptions } from '../../http/routes/kv-replies.ts'
+import type { ArchiveLink } from './archive-link.ts'
+import { type HistoryRange, jsonDoc, keyHistory } from './history-model.ts'
+import { BATCH_MS } from './write-recorder.ts'
+
+export type HistoryRouteOptions = Pick<KvRoutesOptions, 'gateway' | 'describe' | 'cluster'> & {
+  /** Null on a node without an archive. */
+  readonly archive: Pick<ArchiveLink, 'lookUp'> | null
+  readonly identity: () => string
+}
+
+const HEAD_MS = 1_000
+/** How long a lookup waits for the shard's latest writes to reach the archive. */
+const CATCH_UP_MS = 2 * BATCH_MS
+const POLL_MS = 200
+const NO_ARCHIVE =
+  'key history needs a trace archive: start the nodes with --archive, and with traces on'
+
+const DOC: OperationDoc = {
+  operationId: 'history',
+  summary: 'The recent writes of a key, also of a deleted one: time, operation, token and slot',
+  description:
+    'Values are not recorded. Wherever a write may be missing, the list has a gap entry.',
+  parameters: [
+    { name: 'key', in: 'query', required: true, schema: { type: 'string' }, example: 'greeting' },
+    {
+      name: 'limit',
+      in: 'query',
+      description: 'the most writes, not counting touches',
+      schema: {
+        type: 'integer',
+        minimum: 1,
+        maximum: KEY_HISTORY_LIMIT_MAX,
+        default: KEY_HISTORY_LIMIT,
+      },
+    },
+    {
+      name: 'before',
+      in: 'query',
+      description: 'only versions below this one: `next` of the previous page',
+      schema: { type: 'integer', minimum: 1 },
+    },
+  ],
+  get responses() {
+    return {
+      200: { description: 'writes and gaps', ...jsonDoc(keyHistory) },
+      409: { description: 'conflict: the node has no trace archive' },
+      503: { description: 'not-ready: the trace archive is unavailable' },
+    }
+  },
+}
+
+export function historyRoute(options: HistoryRouteOptions): Route {
+  return {
+    method: 'GET',
+    path: '/v1/history',
+    role: 'reader',
+    scope: 'key',
+    query: ['key', 'limit', 'before'],
+    doc: DOC,
+    handle: exchange => handleHistory(options, exchange),
+  }
+}
+
+async function handleHistory(
+  options: HistoryRouteOptions,
+  { query, grant }: Exchange,
+): Promise<HttpResponse | Problem> {
+  const key = checkedKey(query.get('key') ?? '')
+  if (typeof key !== 'string') return key
+  const page = (grant && keyProblem(grant, key)) ?? pageOf(query)
+  if (isProblem(page)) return page
+  if (options.archive === null) return problem('conflict', NO_ARCHIVE)
+  const { shards, epoch = 0 } = options.cluster()
+  if (shards === 0) return problem('no-group', 'this node has no configuration yet')
+  const { shard, group } = options.describe(key)
+  const range = { ...page, shard, epoch, head: await versionOf(shard, group, options) }
+  for (const until = performance.now() + CATCH_UP_MS; ; await pause(POLL_MS)) {
+    const found = await options.archive.lookUp(key, options.identity(), range)
+    if (typeof found === 'string') return problem('not-ready', found)
+    const isBehind = found.entries.some(entry => entry.type === 'gap' && entry.reason === 'pending')
+    if (!isBehind || performance.now() > until)
+      return jsonResponse({ key: textOf(key), shard, ...found })
+  }
+}
+
+export function pageOf(query: Exchange['query']): Pick<HistoryRange, 'limit' | 'before'> | Problem {
+  const limit = wholeOf(query.get('limit')) ?? KEY_HISTORY_LIMIT
+  if (limit < 1 || limit > KEY_HISTORY_LIMIT_MAX) {
+    return problem('bad-request', `limit must be 1 to ${KEY_HISTORY_LIMIT_MAX}`)
+  }
+  const before = wholeOf(query.get('before'))
+  if (before === null || before >= 1) return { limit, before }
+  return problem('bad-request', 'before must be a version, such as next of the previous page')
+}
+
+/** Parses a query parameter. Returns null if it is absent, and −1 if it is not a whole number. */
+export function wholeOf(text: string | undefined): number | null {
+  if (text === undefined) return null
+  return /^\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : -1
+}
+
+/** The shard's version at its owner or, during a move, at its source; null if neither serves it. */
+async function versionOf(
+  shard: number,
+  owner: number,
+  { gateway, cluster }: HistoryRouteOptions,
+): Promise<number | null> {
+  for (const gid of [owner, cluster().sourceOf?.(shard)]) {
+    if (!gid) continue
+    const request = { type: 'changes', gid, after: [], isPatient: false } as const
+    const { reply } = await gateway.call(request, { deadlineMs: HEAD_MS, isDirect: false })
+    const served = reply?.type === 'changes' && reply.served.find(one => one.shard === shard)
+    if (served) return served.version
+  }
+  return null
+}
