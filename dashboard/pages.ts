@@ -3,6 +3,7 @@
 import type { Action, AnyPage } from './page.ts'
 import { acknowledgeAction, auditPage } from './pages/audit.tsx'
 import { charts } from './pages/charts.tsx'
+import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
 import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
@@ -27,6 +28,7 @@ import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 
 export const PAGES: readonly AnyPage[] = [
   overview,
+  clientsPage,
   timeline,
   requestsPage,
   reconfigure,

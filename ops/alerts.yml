@@ -447,6 +447,56 @@ groups:
           action: "Run shardctl balance --by load, or add a group."
           panel: "overview: Errors by code"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassoverloaded"
+  - name: shardglass-tokens
+    rules:
+      - alert: ShardglassClientRefused
+        expr: |
+          sum by (cluster, token, reason) ((shardglass_client_refusals_per_second{reason!="unknown"} unless on (cluster, role, group, replica, instance) up == 0)) > 0.28
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Requests of the client {{ $labels.token }} are refused: {{ $labels.reason }}"
+          description: "{{ $value | humanize }} requests per second get 401 or 403. Other clients are not affected."
+          action: "Give it a new token with shardctl token create, or stop it; shardctl clients {{ $labels.token }} shows its address."
+          panel: "overview: Refused clients"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientrefused"
+      - alert: ShardglassUnknownTokens
+        expr: |
+          sum by (cluster) ((shardglass_client_refusals_per_second{reason="unknown"} unless on (cluster, role, group, replica, instance) up == 0)) >= 2
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanize }} requests/s to {{ $labels.cluster }} are refused, because their token is unknown or missing"
+          description: "An application has a wrong secret or calls the wrong cluster, or somebody guesses."
+          action: "Find the sender's address with shardctl clients, and correct its token or block it."
+          panel: "overview: Refused clients"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassunknowntokens"
+      - alert: ShardglassTokenExpiring
+        expr: |
+          min by (cluster, token) ((shardglass_token_expiry_timestamp_seconds unless on (cluster, role, group, replica, instance) up == 0)) - time() > 0
+        for: 300s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The token {{ $labels.token }} expires in {{ $value | humanizeDuration }}"
+          description: "From then on, all requests with this token are refused."
+          action: "Give its clients a new one from shardctl token create, then run shardctl token revoke {{ $labels.token }}."
+          panel: "overview: Tokens that expire soon"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasstokenexpiring"
+      - alert: ShardglassLockStuck
+        expr: |
+          max by (cluster, role, group, token) ((shardglass_stuck_lock_waiters unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 300s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} has a lock that {{ $labels.token }} does not release, and {{ $value }} clients wait for it"
+          description: "The waiters cannot continue until the holder releases the lock or stops renewing it."
+          action: "Find it with shardctl clients; if its holder hangs, stop that process or delete the lock's key."
+          panel: "overview: Waiters for locks"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasslockstuck"
   - name: shardglass-processes
     rules:
       - alert: ShardglassProcessFrozen

@@ -1,6 +1,7 @@
 // Scrapes the metrics of the cluster's processes, evaluates the alert rules of ops/health/, and
 // keeps the verdict: the overall status with its findings.
 
+import type { TopClient } from '../../ops/health/client-findings.ts'
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import {
   roleOf,
@@ -87,6 +88,11 @@ export class ClusterHealth {
   /** One replica's recent measurements, such as its fsync latency. */
   figures(gid: number, replica: number): NodeFigures {
     return this.monitor.figures(gid, replica)
+  }
+
+  /** The busiest and the refused clients, as of the last scrape. */
+  clients(): readonly TopClient[] {
+    return this.monitor.clients()
   }
 
   /** Starts a scrape if one is due. */

@@ -1,28 +1,37 @@
-// Tokens: who may do what. And the log of what was changed, by whom, with which result.
+// The Settings page: lists, creates and revokes tokens, and shows the audit log of changes.
 
+import { memoryText } from '../../ops/views/client-text.ts'
 import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/token-calls.ts'
 import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
+import { usageOf } from '../model/client-reader.ts'
 import { causeText } from '../model/observations.ts'
 import { tokenStore } from '../model/token-store.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
+import { ClientLink, LastUsed } from '../views/client-table.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 
 type SettingsModel = {
-  readonly tokens: readonly ListedToken[]
-  /** Why they cannot be listed. */
+  readonly at: number
+  /** The valid tokens whose name contains `search`. */
+  readonly tokens: readonly (ListedToken & { readonly lastUsedAt: number | null })[]
+  readonly search: string
+  /** Which uses of a token the nodes may have missed. */
+  readonly usageNote: string
+  /** Why the tokens cannot be listed. */
   readonly tokensError: string | null
   readonly isFile: boolean
   readonly audit: readonly AuditEntry[]
-  /** Of the configurations themselves, who changed them from elsewhere too. */
+  /** Recent configuration changes, including those made outside this dashboard. */
   readonly configs: readonly { readonly num: number; readonly at: number; readonly text: string }[]
 }
 
+const TOKENS_SHOWN = 50
 const AUDIT_SHOWN = 100
 const DAY_MS = 86_400_000
 const FILE_ONLY = "before cluster version 3, changes apply only to this machine's tokens file"
@@ -44,15 +53,25 @@ export const settings = page<SettingsModel>({
   view: (model, { session }) => <Settings model={model} session={session} />,
 })
 
-async function modelOf({ services, session }: PageContext): Promise<SettingsModel> {
+async function modelOf({ services, session, query }: PageContext): Promise<SettingsModel> {
   const view = await services.reader.current()
   const store = await tokenStore(services, session)
   const tokens = await store.list().catch(error => {
     if (!(error instanceof ShardglassError)) throw error
     return errorText(error)
   })
+  const usage = await usageOf({ ...services, view, token: session.token })
+  const search = query.get('search')?.trim() ?? ''
+  const at = services.nowMs()
   return {
-    tokens: typeof tokens === 'string' ? [] : tokens.filter(({ state }) => state === 'valid'),
+    at,
+    tokens: (typeof tokens === 'string' ? [] : tokens)
+      .filter(
+        ({ state, name }) => state === 'valid' && name.toLowerCase().includes(search.toLowerCase()),
+      )
+      .map(token => ({ ...token, lastUsedAt: usage.lastUsedAt.get(token.name) ?? null })),
+    search,
+    usageNote: memoryText(usage, at),
     tokensError: typeof tokens === 'string' ? tokens : null,
     isFile: store.isFile,
     audit: services.audit.newest(AUDIT_SHOWN),
@@ -64,22 +83,22 @@ async function modelOf({ services, session }: PageContext): Promise<SettingsMode
   }
 }
 
-type Made = Delivery & { readonly name: string; readonly token: string }
-type Shown = {
+type CreatedToken = Delivery & { readonly name: string; readonly token: string }
+type SettingsProps = {
   readonly model: SettingsModel
   readonly session: Session
-  readonly made?: Made
+  readonly created?: CreatedToken
   readonly problem?: string
   /** The rejected form for a new token, to be corrected. */
   readonly draft?: URLSearchParams | undefined
 }
 
-function Settings({ model, session, made, problem, draft }: Shown) {
+function Settings({ model, session, created, problem, draft }: SettingsProps) {
   return (
     <>
       <h1>Settings</h1>
       {problem === undefined ? null : <Notice level="bad">{visible(problem)}</Notice>}
-      {made === undefined ? null : <NewToken {...made} />}
+      {created === undefined ? null : <NewToken {...created} />}
       <div class="halves">
         <Tokens model={model} session={session} />
         <CreateToken model={model} session={session} draft={draft} />
@@ -104,7 +123,7 @@ function Settings({ model, session, made, problem, draft }: Shown) {
   )
 }
 
-function NewToken({ name, token, unconfirmed }: Made) {
+function NewToken({ name, token, unconfirmed }: CreatedToken) {
   return (
     <Notice level="ok">
       <p>{`The token ${name} was created. It is shown only once; only its hash is stored:`}</p>
@@ -114,7 +133,7 @@ function NewToken({ name, token, unconfirmed }: Made) {
   )
 }
 
-function Tokens({ model, session }: Shown) {
+function Tokens({ model, session }: SettingsProps) {
   return (
     <Panel
       title="Tokens"
@@ -122,36 +141,57 @@ function Tokens({ model, session }: Shown) {
       note={model.isFile ? FILE_ONLY : 'changes apply to the whole cluster'}
     >
       {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
-      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires (UTC)', '']}>
-        {model.tokens.map(({ name, role, prefix, expiresAt }) => (
-          <tr>
-            <th scope="row">{name}</th>
-            <td>{role}</td>
-            <td>{prefix === undefined ? 'all' : <code>{`${visible(prefix)}…`}</code>}</td>
-            <td>
-              {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
-            </td>
-            <td>
-              {name === session.grant.name ? (
-                <span class="dim">in use by you</span>
-              ) : (
-                <form method="post" action="/settings/revoke">
-                  <Csrf session={session} />
-                  <input type="hidden" name="name" value={name} />
-                  <button class="quiet" type="submit" aria-label={`Revoke ${name}`}>
-                    Revoke
-                  </button>
-                </form>
-              )}
-            </td>
-          </tr>
-        ))}
+      {(model.search !== '' || model.tokens.length > TOKENS_SHOWN) && <TokenSearch {...model} />}
+      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires (UTC)', 'Last used', '']}>
+        {model.tokens
+          .slice(0, TOKENS_SHOWN)
+          .map(({ name, role, prefix, expiresAt, lastUsedAt }) => (
+            <tr>
+              <th scope="row">
+                <ClientLink name={name} />
+              </th>
+              <td>{role}</td>
+              <td>{prefix === undefined ? 'all' : <code>{`${visible(prefix)}…`}</code>}</td>
+              <td>
+                {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
+              </td>
+              <td>
+                <LastUsed at={lastUsedAt} nowMs={model.at} />
+              </td>
+              <td>
+                {name === session.grant.name ? (
+                  <span class="dim">in use by you</span>
+                ) : (
+                  <form method="post" action="/settings/revoke">
+                    <Csrf session={session} />
+                    <input type="hidden" name="name" value={name} />
+                    <button class="quiet" type="submit" aria-label={`Revoke ${name}`}>
+                      Revoke
+                    </button>
+                  </form>
+                )}
+              </td>
+            </tr>
+          ))}
       </Table>
+      <p class="dim">{model.usageNote}</p>
     </Panel>
   )
 }
 
-function CreateToken({ model, session, draft }: Shown) {
+function TokenSearch({ search, tokens }: SettingsModel) {
+  return (
+    <form class="row" method="get" action="/settings">
+      <label>
+        {`Name contains (${Math.min(tokens.length, TOKENS_SHOWN)} of ${tokens.length} shown)`}
+        <input name="search" type="search" value={search} maxlength={64} spellcheck={false} />
+      </label>
+      <button type="submit">Search</button>
+    </form>
+  )
+}
+
+function CreateToken({ model, session, draft }: SettingsProps) {
   const typed = (name: string): string => draft?.get(name) ?? ''
   return (
     <Panel title="Create a token">
@@ -230,7 +270,7 @@ function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
 export const createTokenAction = tokenAction('/settings/tokens', async (context, form) => {
   const { services, session } = context
   const refuse = (problem: string): Promise<Outcome> =>
-    shown(context, 400, { problem, draft: form })
+    settingsOutcome(context, 400, { problem, draft: form })
   const name = (form.get('name') ?? '').trim()
   const role = ROLES.find(one => one === form.get('role'))
   const prefix = form.get('prefix') || undefined
@@ -247,7 +287,7 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
   const created = await services.audit.around(session.grant.name, what, () =>
     store.create({ name, role, prefix, ttlMs }),
   )
-  return shown(context, 200, { made: { name, ...created } })
+  return settingsOutcome(context, 200, { created: { name, ...created } })
 })
 
 export const revokeTokenAction = tokenAction('/settings/revoke', async (context, form) => {
@@ -257,12 +297,12 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
   const named = (await store.list()).filter(token => token.name === name)
   const token = named.find(({ state }) => state === 'valid') ?? named[0]
   if (token === undefined)
-    return shown(context, 404, { problem: 'There is no token of that name.' })
+    return settingsOutcome(context, 404, { problem: 'There is no token of that name.' })
   if (name === session.grant.name) {
     const problem = 'You are logged in with this token: revoke it from another session.'
-    return shown(context, 409, { problem })
+    return settingsOutcome(context, 409, { problem })
   }
-  if (!isConfirmed(form)) return asked(token, session, store.isFile)
+  if (!isConfirmed(form)) return revokeConfirmation(token, session, store.isFile)
   const { unconfirmed } = await services.audit.around(
     session.grant.name,
     `revoke the token ${name}`,
@@ -270,7 +310,7 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
   )
   if (unconfirmed.length === 0 || store.isFile) return { type: 'go', to: '/settings' }
   const problem = `${name} is revoked, but these processes may accept it until they reach a shardmaster: ${unconfirmed.join(', ')}.`
-  return shown(context, 200, { problem })
+  return settingsOutcome(context, 200, { problem })
 })
 
 function tokenAction(path: string, work: Action['run']): Action {
@@ -278,7 +318,7 @@ function tokenAction(path: string, work: Action['run']): Action {
     work(context, form).catch(error => {
       if (!(error instanceof ShardglassError)) throw error
       const problem = `The request failed: ${errorText(error)}`
-      return shown(context, error.status ?? 503, {
+      return settingsOutcome(context, error.status ?? 503, {
         problem,
         draft: form.has('role') ? form : undefined,
       })
@@ -286,7 +326,11 @@ function tokenAction(path: string, work: Action['run']): Action {
   return { path, role: 'admin', run }
 }
 
-function asked({ name, role, prefix }: ListedToken, session: Session, isFile: boolean): Outcome {
+function revokeConfirmation(
+  { name, role, prefix }: ListedToken,
+  session: Session,
+  isFile: boolean,
+): Outcome {
   const keys = prefix === undefined ? '' : `, for keys that begin with ${visible(prefix)}`
   const body = (
     <Confirmation
@@ -307,10 +351,10 @@ function asked({ name, role, prefix }: ListedToken, session: Session, isFile: bo
   return { type: 'show', status: 200, section: 'settings', title: 'Revoke a token', body }
 }
 
-async function shown(
+async function settingsOutcome(
   context: PageContext,
   status: number,
-  more: Pick<Shown, 'made' | 'problem' | 'draft'>,
+  more: Pick<SettingsProps, 'created' | 'problem' | 'draft'>,
 ): Promise<Outcome> {
   const body = <Settings model={await modelOf(context)} session={context.session} {...more} />
   return { type: 'show', status, section: 'settings', title: 'Settings', body }

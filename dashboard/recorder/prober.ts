@@ -38,6 +38,7 @@ const RESPONSE_MS = 500
 /** No further replica is tried after this time. */
 const FAILOVER_MS = 3_000
 const STALE_MS = 30_000
+const FORBIDDEN_RETRY_MS = 600_000
 const TOKEN_REJECTED = new Set([401, 403, 429])
 
 export class Prober {
@@ -46,6 +47,7 @@ export class Prober {
   private readonly latest = new Map<number, Probe>()
   private readonly keys = new Map<number, string>()
   private readonly running = new Set<number>()
+  private forbidden: { readonly token: string; readonly at: number } | null = null
   private startedAt = Number.NEGATIVE_INFINITY
 
   constructor(connections: Pick<Connections, 'exchange'>, nowMs: () => number) {
@@ -74,7 +76,7 @@ export class Prober {
         const { gid } = group
         if (gid === 0) return this.note(gid, at, shardmasterResult(view))
         const key = view.config === null ? null : this.keyFor(group, view.config)
-        if (key === null) return this.note(gid, at, null)
+        if (key === null || this.isForbidden(token)) return this.note(gid, at, null)
         this.running.add(gid)
         this.note(
           gid,
@@ -130,10 +132,16 @@ export class Prober {
       }
       const problem = response.status === 200 ? null : readProblem(response.status, response.body)
       if (problem === null || problem.code === 'no-such-key') return { ms: elapsed(), error: null }
+      if (response.status === 403) this.forbidden = { token, at: this.nowMs() }
       isRejected ||= TOKEN_REJECTED.has(response.status)
       error = problem.detail
     }
     return isRejected ? null : { ms: elapsed(), error }
+  }
+
+  /** A token that may not read keys is rarely tried again: it would show as a refused client. */
+  private isForbidden(token: string): boolean {
+    return this.forbidden?.token === token && this.nowMs() - this.forbidden.at < FORBIDDEN_RETRY_MS
   }
 
   private note(gid: number, at: number, result: Result): void {

@@ -9,6 +9,7 @@ type Area = { readonly name: string; readonly tabs: readonly [Tab, ...Tab[]] }
 
 const AREAS: readonly Area[] = [
   { name: 'Overview', tabs: [['overview', '/', 'Overview']] },
+  { name: 'Clients', tabs: [['clients', '/clients', 'Clients']] },
   {
     name: 'Timeline',
     tabs: [

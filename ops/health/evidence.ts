@@ -30,6 +30,13 @@ export const DETAIL_QUERIES = {
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',
   standstill: 'shardglass_controller_is_at_standstill == 1',
   paused: 'shardglass_controller_is_paused == 1',
+  clientRequests: 'sum by (token) (shardglass_client_requests_per_second)',
+  clientRefusals: 'sum by (token) (shardglass_client_refusals_per_second)',
+  clientErrors: 'sum by (token) (shardglass_client_errors_per_second)',
+  clientLatency: 'max by (token) (shardglass_client_latency_p99_seconds)',
+  tokenEnds: 'max by (token) (shardglass_token_ended_timestamp_seconds)',
+  stuckLockAges: 'shardglass_stuck_lock_age_seconds > 0',
+  stuckLockShards: 'shardglass_stuck_lock_shard >= 0',
 } as const
 
 export type Detail = keyof typeof DETAIL_QUERIES

@@ -4,6 +4,7 @@
 import { NODE_FIGURES } from '../observe/node-figures.ts'
 import { plural } from '../views/format.ts'
 import { Names } from '../views/names.ts'
+import { namingTopClient, type TopClient, topClients, withTopClient } from './client-findings.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { DETAIL_QUERIES, type Observation } from './evidence.ts'
@@ -53,7 +54,16 @@ export class HealthMonitor {
       const text = suspect ? `Checking whether this lasts: ${suspect.text}` : 'Measuring rates.'
       all.push(unknown({ condition: 'Checking', text, since: at }))
     }
-    return verdictOf(at, all, allWellText(observation))
+    return verdictOf(
+      at,
+      all.map(one => namingTopClient(one, observation)),
+      withTopClient(allWellText(observation), observation),
+    )
+  }
+
+  /** The busiest and the refused clients, as of the last scrape. */
+  clients(): readonly TopClient[] {
+    return topClients(detail => this.results.get(detail) ?? [])
   }
 
   /** Returns a replica's values that the rules compare with thresholds, as of the last scrape. */

@@ -4,6 +4,7 @@ import type { Alert, AlertGroup } from './alert.ts'
 import { BACKUP_ALERTS } from './alerts-backups.ts'
 import { CERTIFICATE_ALERTS } from './alerts-certificates.ts'
 import { CHECK_ALERTS } from './alerts-checks.ts'
+import { TOKEN_ALERTS } from './alerts-clients.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { KEY_ALERTS } from './alerts-keys.ts'
 import { MACHINE_ALERTS } from './alerts-machines.ts'
@@ -17,6 +18,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-machines', alerts: MACHINE_ALERTS },
   { name: 'shardglass-releases', alerts: RELEASE_ALERTS },
   { name: 'shardglass-clients', alerts: CLIENT_ALERTS },
+  { name: 'shardglass-tokens', alerts: TOKEN_ALERTS },
   { name: 'shardglass-processes', alerts: PROCESS_ALERTS },
   { name: 'shardglass-disks', alerts: DISK_ALERTS },
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },

@@ -2,9 +2,11 @@
 
 import { callNode } from '../../server/client/call-node.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import { CLIENT_LIMIT_MAX } from '../../server/http/clients/client-report.ts'
 import { FLEET_HISTORY_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { ArchiveClient } from '../archive/client.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
+import { readClients } from '../views/clients.ts'
 import { readStatus, statusTable } from '../views/cluster-view.ts'
 import { retentionText } from '../views/retention.ts'
 import type { Bundle } from './bundle.ts'
@@ -46,6 +48,11 @@ export async function addNodes(
     }),
   )
   await bundle.addText('status.txt', statusTable(views))
+  const live = urls.filter((_, at) => views[at]?.status)
+  await bundle.addJson(
+    'clients.json',
+    await readClients(live, { sort: 'requests', limit: CLIENT_LIMIT_MAX }, access),
+  )
 }
 
 /** Adds the view of the fleet, unless the cluster has no agents. */

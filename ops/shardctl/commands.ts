@@ -8,6 +8,7 @@ import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { addAuditCommands } from './audit-commands.ts'
 import { type CancelFlags, cancel, cancelOf } from './cancel.ts'
+import { addClientsCommand } from './clients.ts'
 import * as configs from './config.ts'
 import { addDefragCommand } from './defrag.ts'
 import { addKeyCommands } from './key-commands.ts'
@@ -223,6 +224,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   addRecoveryCommands(program, run)
 
   addTopCommand(program, run)
+  addClientsCommand(program, run)
   addMaintenanceCommands(program, run)
   addTokenCommands(program, run)
   addDefragCommand(program, run)

@@ -24,12 +24,13 @@ const CONTENTS = `health.txt, health.json  findings: causes, symptoms and what t
 status.txt               one line per node
 configurations.json      the latest ${CONFIGURATIONS_MAX} configurations
 machines.json            with agents: the machines, the controller's work and its history
+clients.json             requests, refusals and last use by the name of each token
 nodes/                   each node's status and Prometheus metrics
 archive/                 the trace archive's status, metrics and audit
 traces.db                SQLite; docs/on-call/trace-archive.md has its tables and example queries
 
-It contains no keys, values or tokens. It does contain addresses, node names, paths and keyed
-hashes of keys.`
+It contains no keys, values or tokens. It does contain addresses, the names of nodes and tokens,
+paths and keyed hashes of keys.`
 
 export async function report(
   session: Session,

@@ -6,7 +6,9 @@ import { ROLES, type Role } from '../../server/base/tokens.ts'
 import type { ListedToken } from '../../server/client/token-calls.ts'
 import { escaped } from '../../server/process/log.ts'
 import { requireWholeOutput } from '../../server/process/standard-output.ts'
+import { memoryText } from '../views/client-text.ts'
 import { columns } from '../views/cluster-view.ts'
+import { usageIn } from './clients.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from './session.ts'
 
 type CreateFlags = { readonly role: Role; readonly prefix?: string; readonly ttl?: string }
@@ -52,19 +54,26 @@ async function create(session: Session, name: string, flags: CreateFlags): Promi
 
 async function list(session: Session, flags: { readonly all?: boolean }): Promise<number> {
   const all = await session.shardmasters.tokens.list()
-  const tokens = all.filter(({ state }) => flags.all === true || state === 'valid')
-  const head = ['NAME', 'ROLE', 'PREFIX', 'STATE', 'EXPIRES', 'SOURCE']
-  show(session, { tokens }, columns([head, ...tokens.map(rowOf)]))
+  const usage = await usageIn(session)
+  const tokens = all
+    .filter(({ state }) => flags.all === true || state === 'valid')
+    .map(token => ({ ...token, lastUsedAt: usage.lastUsedAt.get(token.name) ?? null }))
+  const head = ['NAME', 'ROLE', 'PREFIX', 'STATE', 'EXPIRES', 'SOURCE', 'LAST USED']
+  const known = { since: usage.since, missing: usage.missing }
+  show(session, { tokens, usage: known }, columns([head, ...tokens.map(rowOf)]))
+  if (!session.isJson) say(memoryText(usage, Date.now()))
   return CODE.ok
 }
 
-function rowOf({ name, role, prefix, state, expiresAt, created, revoked }: ListedToken): string[] {
+function rowOf(token: ListedToken & { readonly lastUsedAt: number | null }): string[] {
+  const { name, role, prefix, state, expiresAt, created, revoked, lastUsedAt } = token
   const time = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
   return [
     ...[name, role, escaped(prefix ?? '-')],
     revoked ? `revoked ${time(revoked.at)} by ${revoked.by}` : state,
     expiresAt === undefined ? 'never' : time(expiresAt),
     created ? `created ${time(created.at)} by ${created.by}` : 'tokens file',
+    lastUsedAt === null ? 'not seen' : time(lastUsedAt),
   ]
 }
 

@@ -3,9 +3,7 @@
 // moves.
 
 import * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
-import { failure } from '../../server/client/connections.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import type { NodeCall } from '../../server/client/call-node.ts'
 import {
   addStats,
   contentionOf,
@@ -17,13 +15,9 @@ import {
   TOP_LIMIT_MAX,
   topBy,
 } from '../../server/telemetry/keys/key-report.ts'
+import { type Coverage, readReports } from './node-reports.ts'
 
-export type Top = KeyReport & {
-  /** How many nodes reported. */
-  readonly nodes: number
-  /** Nodes that did not report; their operations are missing from the totals. */
-  readonly missing: readonly { readonly url: string; readonly error: string }[]
-}
+export type Top = KeyReport & Coverage
 
 export type TopQuery = { readonly limit: number; readonly shard?: number | undefined }
 
@@ -52,13 +46,7 @@ export async function readTop(
   // Ask for extra rows: a key that just misses each node's top list may make the summed list.
   const rows = Math.min(2 * limit, TOP_LIMIT_MAX)
   const path = `/v1/top?limit=${rows}${shard === undefined ? '' : `&shard=${shard}`}`
-  const results = await Promise.all(
-    urls.map(async url => ({ url, found: await readReport(url, { ...call, path }) })),
-  )
-  const reports = results.flatMap(({ found }) => (typeof found === 'string' ? [] : [found]))
-  const missing = results.flatMap(({ url, found }) =>
-    typeof found === 'string' ? [{ url, error: found }] : [],
-  )
+  const { reports, missing } = await readReports(urls, { ...call, path }, report, 'sample keys')
   const shards = sumBy(
     reports.flatMap(one => one.shards),
     row => row.shard,
@@ -72,15 +60,6 @@ export async function readTop(
     nodes: reports.length,
     missing,
   }
-}
-
-/** Returns the node's report, or an error message. */
-async function readReport(url: string, call: NodeCall): Promise<KeyReport | string> {
-  const response = await callNode(url, call)
-  if (response.type === 'failed') return failure(response, false, url).detail
-  if (response.status === 404) return 'it runs a release that does not sample keys'
-  if (response.status !== 200) return readProblem(response.status, response.body).detail
-  return report.safeParse(jsonOf(response.body)).data ?? 'its response is invalid'
 }
 
 /** The report's keys without duplicates, since a key may be in both lists. */

@@ -43,6 +43,11 @@ export function requestTag(requestId: string): string {
   return ` #request-${createHash('sha256').update(requestId).digest('base64url').slice(0, 22)}`
 }
 
+/** Whether a client gave no label of its own. */
+export function isGeneratedLabel(label: string): boolean {
+  return label === '' || UUID.test(label)
+}
+
 export async function lockInfo(
   clerk: { get(key: string, options: CallOptions): Promise<Entry | null> },
   store: RoutedLockStore,

@@ -13,7 +13,7 @@ import { keyBytes } from './operation.ts'
  * The most bytes of a lock's name that an entry's key contains. The rest of the key is reserved for
  * what `queuePrefix` and `newEntryKey` append.
  */
-const NAME_BYTES_MAX = KEY_BYTES_MAX - 64
+export const NAME_BYTES_MAX = KEY_BYTES_MAX - 64
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const PAIRS = [...DIGITS].flatMap(first => [...DIGITS].map(second => first + second))
 /** The inverse of the FNV prime modulo 2³². */

@@ -79,6 +79,10 @@ export abstract class Exchange implements Caller {
   grant: Grant | null = null
   /** The operation under which metrics count the request. */
   op: RequestOp = 'other'
+  /** How many requests this one counts as for its client: a batch counts by operation. */
+  operations = 1
+  /** How many operations the cluster failed, if they have results of their own. */
+  failedOperations: number | null = null
   /** When the request began, in ms of `performance.now()`. */
   startedAt = 0
   /** When the request's body was complete, on the same clock. */
@@ -160,6 +164,8 @@ export abstract class Exchange implements Caller {
       if (!this.isStillGranted()) control.abort(REVOKED)
     })
     traffic.waits.add(control)
+    const watcher = this.op === 'lock' ? null : traffic.clients.of(this.grant)
+    if (watcher !== null) watcher.watches += 1
     this.onDisconnect(() => control.abort())
     if (isClosing) control.abort()
     try {
@@ -174,6 +180,7 @@ export abstract class Exchange implements Caller {
     } finally {
       unsubscribe()
       traffic.waits.delete(control)
+      watcher?.onWatchEnded()
     }
   }
 
@@ -225,6 +232,7 @@ export abstract class Exchange implements Caller {
           traceParent: incomingParent,
           traceState: traceStateOf(this),
           isFailed,
+          tokenName: this.grant?.name,
         }
         traceParent = trace.keep({ ...summarize(), ...request, retried })
       }

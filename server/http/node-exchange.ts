@@ -1,6 +1,7 @@
 // The exchange on Node's request and response objects. Serves whatever the fast path does not.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ClientCounters } from './clients/client-counters.ts'
 import {
   byteLength,
   EMPTY,
@@ -109,6 +110,8 @@ export class NodeExchange extends Exchange {
     const control = new AbortController()
     shared.traffic.streams.add(control)
     if (stream.isInternal) shared.traffic.internalStreams.add(control)
+    const watcher = this.op === 'watch' ? shared.traffic.clients.of(this.grant) : null
+    if (watcher !== null) watcher.watches += 1
     const unsubscribe = shared.auth.onChange(() => {
       if (!this.isStillGranted()) outgoing.destroy()
     })
@@ -116,12 +119,13 @@ export class NodeExchange extends Exchange {
     outgoing.writeHead(response.status, headersOf(response))
     outgoing.flushHeaders()
     if (this.method === 'HEAD' || shared.isClosing) control.abort()
-    pump(outgoing, stream.events(control.signal), shared.responseTimeoutMs, () =>
+    pump(outgoing, stream.events(control.signal), shared.responseTimeoutMs, watcher, () =>
       this.isStillGranted(),
     )
       .catch(error => outgoing.destroy(error))
       .finally(() => {
         unsubscribe()
+        watcher?.onWatchEnded()
         shared.traffic.streams.delete(control)
         shared.traffic.internalStreams.delete(control)
         outgoing.end()
@@ -164,11 +168,13 @@ async function pump(
   outgoing: ServerResponse,
   events: AsyncIterable<string>,
   unreadMs: number,
+  watcher: ClientCounters | null,
   isGranted: () => boolean,
 ): Promise<void> {
   for await (const event of events) {
     if (outgoing.destroyed) return
     if (!isGranted()) throw new Error('its token has expired, or was revoked or changed')
+    watcher?.onStreamed(Buffer.byteLength(event))
     if (outgoing.write(event)) continue
     await new Promise<void>(resolve => {
       const stopTimer = closeIfUnread(outgoing, unreadMs)

@@ -25,6 +25,7 @@ export type CompletedRequest = RequestSummary & {
   /** The request's W3C tracestate, unchanged. */
   readonly traceState?: string | null
   readonly isFailed: boolean
+  readonly tokenName?: string | undefined
   /** The client's report of its earlier attempts. */
   readonly retried?: Retried | null
 }

@@ -4,7 +4,9 @@
 import { assert } from '../base/assert.ts'
 import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import { OPERATION_NAMES } from '../base/operations.ts'
+import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
 import type { HttpResponse } from './exchange.ts'
+import type { Grant } from './gate/auth.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
 
 /** The requests that a shardkv group serves. */
@@ -38,7 +40,7 @@ export type RequestOp = (typeof REQUEST_OPS)[number]
  * clients want, and `other` mixes unrelated requests.
  */
 export function isTimed(op: string): boolean {
-  return !['watch', 'wait', 'lock', 'other'].includes(op)
+  return op !== 'watch' && op !== 'wait' && op !== 'lock' && op !== 'other'
 }
 
 /** The operations of a batch. JSON batches also have `cas`: a put with an expected version. */
@@ -63,6 +65,9 @@ export const FAILURES: readonly ProblemCode[] = [
   'disk-full',
 ]
 
+/** Problems that refuse a request because of its token. */
+export const REFUSALS: readonly ProblemCode[] = ['unauthorized', 'forbidden', 'too-many-requests']
+
 /** Problems that result from running the operation, and so count towards its latency. */
 const RESULT_CODES = new Set(['no-such-key', 'condition-failed'])
 
@@ -70,7 +75,10 @@ const RESULT_CODES = new Set(['no-such-key', 'condition-failed'])
 type Codes = Float64Array
 
 /** The fields of an exchange that are counted when it ends. */
-type EndedRequest = {
+type EndedRequest = RefusedRequest & {
+  readonly grant: Grant | null
+  readonly operations: number
+  readonly failedOperations: number | null
   readonly op: RequestOp
   /** ms of `performance.now()`. */
   readonly startedAt: number
@@ -117,6 +125,7 @@ export class Traffic {
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
+  readonly clients = new ClientTable()
   bytesIn = 0
   bytesOut = 0
   /** The number of key reads that were run for this node's clients. */
@@ -147,12 +156,37 @@ export class Traffic {
     this.bytesIn += heldBytes
     this.bytesOut += bytesOut
     count(this.codes.get(op), problem)
+    if (problem === undefined || !REFUSALS.includes(problem))
+      this.countClient(request, problem, bytesOut, nowMs)
+    else this.clients.refuse(request, problem === 'forbidden', nowMs)
     if (problem !== undefined && !RESULT_CODES.has(problem)) return
     const durations = this.durations.get(op)
     assert(durations !== undefined, 'all operations are counted')
     const seconds = (nowMs - startedAt) / 1000
     if (slot === undefined || group !== this.gid) durations.add(seconds)
     else durations.addMarked(seconds, slot, nowMs)
+  }
+
+  private countClient(
+    request: EndedRequest,
+    problem: ProblemCode | undefined,
+    bytesOut: number,
+    nowMs: number,
+  ): void {
+    const client = this.clients.of(request.grant)
+    if (client === null) return
+    client.advance(nowMs)
+    client.usedAt = nowMs
+    // Status requests and scrapes are no load, and a redirected request is counted where it ends.
+    if (request.op === 'other' || problem === 'wrong-group') return
+    const { totals } = client
+    totals.requests += request.operations
+    totals.bytesIn += request.heldBytes
+    totals.bytesOut += bytesOut
+    if (problem === undefined || RESULT_CODES.has(problem)) {
+      if (isTimed(request.op)) client.latency.add((nowMs - request.startedAt) / 1000)
+    } else if (FAILURES.includes(problem))
+      totals.errors += request.failedOperations ?? request.operations
   }
 
   /** Counts a request that Node's parser rejected. */

@@ -1,6 +1,6 @@
 // The dependencies that a host (host.ts) gets from its process.
 
-import type { NodeStatus } from '../base/backend.ts'
+import type { NodeStatus, Requester } from '../base/backend.ts'
 import type { Event, Now, Replica } from '../base/contract.ts'
 import type { Transport } from '../network/transport.ts'
 import type { Slot } from '../paxos/message.ts'
@@ -30,6 +30,12 @@ export type HostStore = {
   close?(): Promise<void> | void
 }
 
+/** Sees each request as it arrives. Returns a listener for its reply, or null. */
+export type RequestObserver<Request, Reply> = (
+  request: Request,
+  requester?: Requester,
+) => ((reply: Reply) => void) | null
+
 export type HostOptions<Request, Reply> = {
   readonly replica: Replica<Request, Reply>
   /** The write-ahead log. Null with `--storage memory`, where every record is durable at once. */
@@ -41,6 +47,7 @@ export type HostOptions<Request, Reply> = {
   readonly overloaded: Reply
   /** Without a policy, all requests enter the core at once. */
   readonly admission?: AdmissionPolicy<Request, Reply> | undefined
+  readonly observe?: RequestObserver<Request, Reply> | undefined
   /** The reply to a request after the replica has stopped. */
   notLeader(leader: number | null): Reply
   /** The process's part of `/v1/status`. */

@@ -121,7 +121,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     return this.succession.awaited
   }
 
-  submit(request: Request, done: (reply: Reply) => void, requester?: Requester): void {
+  submit(request: Request, respond: (reply: Reply) => void, requester?: Requester): void {
+    const observer = this.options.observe?.(request, requester)
+    const done = observer ? inTurn(observer, respond) : respond
     if (this.admission === null || requester === undefined || this.isOver)
       this.start(request, done, requester?.tokenName)
     else this.admission.submit(request, done, requester)
@@ -476,5 +478,11 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.alarm.clear()
     this.waiters.clear()
     this.inputs = []
+  }
+}
+
+function inTurn<Reply>(...listeners: readonly ((reply: Reply) => void)[]): (reply: Reply) => void {
+  return reply => {
+    for (const listener of listeners) listener(reply)
   }
 }

@@ -19,6 +19,7 @@ import { systemClock } from '../process/clock.ts'
 import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
+import { clientRoutes } from '../telemetry/clients/client-routes.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
@@ -239,6 +240,7 @@ export class HostedReplica<Request, Reply> {
       clock: systemClock,
       overloaded,
       admission,
+      observe: this.parts.observe,
       notLeader: leader => ({ type: 'notLeader', leader }),
       node: { kind, cluster: options.cluster, version, commit },
       appliedSlot: () => core.applied,
@@ -319,6 +321,7 @@ export class HostedReplica<Request, Reply> {
         }),
         ...(tracing?.routes ?? []),
         metricsRoute(registry),
+        ...clientRoutes(telemetry.traffic.clients),
         linksRoute(() => transport.links.report()),
         defragRoute(this.disk?.defrag ?? null),
         this.parts.addresses.route(),

@@ -10,6 +10,7 @@ import type { RequestTrace } from '../http/request-trace.ts'
 import type { Route } from '../http/route.ts'
 import type { StatusRoutesOptions } from '../http/routes/status-routes.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
+import type { RequestObserver } from '../node/host-options.ts'
 import type { WriteObserver } from '../shardkv/kv/write-feed.ts'
 import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
@@ -41,6 +42,7 @@ export type NodeParts<Request, Reply> = {
   /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
   readonly admission?: AdmissionPolicy<Request, Reply>
+  readonly observe?: RequestObserver<Request, Reply | GroupReply>
   readonly addresses: Addresses
   /** What --join discovered; null without that flag. */
   readonly found: JoinResult | null

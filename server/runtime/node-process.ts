@@ -11,6 +11,7 @@ import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import type { Lifecycle } from '../process/lifecycle.ts'
 import { version } from '../process/version.ts'
 import { trySockets } from '../sockets/trial.ts'
+import { refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
@@ -58,6 +59,8 @@ export class NodeProcess {
     this.auth = this.tokens.auth
     this.peerLines = peerLines(lifecycle.log)
     this.telemetry = new NodeTelemetry(parts.gid)
+    this.telemetry.traffic.clients.tokens = this.tokens
+    this.telemetry.traffic.clients.onRefusal = refusalLines(lifecycle.log)
   }
 
   /**

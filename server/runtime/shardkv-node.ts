@@ -16,6 +16,8 @@ import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
 import { shardkvCalls } from '../shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../shardkv/wire/reply.ts'
+import { clientLocksRoute } from '../telemetry/clients/client-routes.ts'
+import { LockActivity } from '../telemetry/clients/lock-activity.ts'
 import { historyRoute } from '../telemetry/history/history-route.ts'
 import { topRoute } from '../telemetry/keys/top-route.ts'
 import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
@@ -51,6 +53,10 @@ export async function startShardkv(
   const config = () => machine.config()
   const shardCount = () => config()?.shards.length ?? 0
   const locations = new KeyLocations(config)
+  const locks = new LockActivity(key => {
+    const { shard, group } = locations.of(key)
+    return group === gid ? shard : null
+  })
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
@@ -62,6 +68,8 @@ export async function startShardkv(
       overloaded: { type: 'overloaded' },
       admission: SHARDKV_ADMISSION,
       observeWrites: observer => machine.observeWrites(observer),
+      observe: (request, requester) => locks.observe(request, requester),
+      onEvents: events => locks.onEvents(events),
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
           status: cachedFor(READING_MS, () => machine.status()),
@@ -69,9 +77,11 @@ export async function startShardkv(
           expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
           shards: events.shards,
           traffic,
+          locks,
           nowMicros,
         }),
       moreRoutes: [
+        clientLocksRoute(locks),
         targetsRoute({
           cluster,
           shardmasters: () => addresses.of(0) ?? [],

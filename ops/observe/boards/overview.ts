@@ -2,6 +2,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
+import { TOKENS } from './clients.ts'
 import { ALERT_PANELS, HEALTH } from './health.ts'
 import { MACHINES } from './machines.ts'
 import { PROBES } from './probes.ts'
@@ -155,6 +156,7 @@ export const OVERVIEW: Board = {
   description: 'Cluster health, request rates, errors and latency.',
   rows: [
     { title: 'Clients', panels: requests },
+    TOKENS,
     { title: 'Health', panels: HEALTH },
     { title: 'Alerts', panels: ALERT_PANELS },
     PROBES,

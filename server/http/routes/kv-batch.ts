@@ -28,7 +28,7 @@ import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { contentHeaders, type Route } from '../route.ts'
-import { type BatchOpName, codeOfBatch } from '../traffic.ts'
+import { type BatchOpName, codeOfBatch, FAILURES } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
   BATCH_OPERATION,
@@ -70,6 +70,7 @@ async function handleBatch(
   if (isProblem(ops)) return ops
   const rejection = batchProblem(exchange.grant, ops, given)
   if (rejection !== null) return rejection
+  exchange.operations = ops.length
   const hasWrites = ops.some(op => op.write !== null)
   const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
   const session = assigned === null ? null : boundTo(assigned.session, ops)
@@ -90,8 +91,7 @@ async function handleBatch(
     return { op: 'batch', outcome, ...batch.trace.summary(ops, options.describe) }
   })
   const headers = withReplayHeader(exchange, batch.isReplayed, trace)
-  const code = codeOfBatch(batch.codes)
-  const counted = code === undefined ? {} : { problem: code }
+  const counted = countOutcomes(exchange, batch)
   if (!isCompact) {
     const jsonOf = (result: BatchResult, index: number): unknown =>
       resultJson(result, ops[index]?.write === null)
@@ -105,6 +105,18 @@ async function handleBatch(
     body: encodeBatchResults(results, hasTtls),
     ...counted,
   }
+}
+
+/** Notes the outcomes for the client's counters, and returns the code under which the batch counts. */
+function countOutcomes(exchange: Exchange, batch: BatchRun): Pick<HttpResponse, 'problem'> {
+  exchange.failedOperations = 0
+  for (const { code } of batch.problems) {
+    // The client sends a redirected operation again, to a node that counts it.
+    if (code === 'wrong-group') exchange.operations -= 1
+    else if (FAILURES.includes(code)) exchange.failedOperations += 1
+  }
+  const code = codeOfBatch(batch.codes)
+  return code === undefined ? {} : { problem: code }
 }
 
 function batchProblem(

@@ -7,6 +7,7 @@ import * as z from 'zod'
 import {
   mergeTokens,
   NO_TOKENS,
+  type TokenEntry,
   type TokenList,
   type TokenRecord,
   tokenState,
@@ -16,7 +17,7 @@ import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
 import { writeFileAtomically } from '../../storage/atomic-file.ts'
-import { type Auth, createAuth } from '../gate/auth.ts'
+import { type Auth, bearerToken, type Caller, createAuth, hashToken } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
 const COPY = z.object({ format: z.literal(1), cluster: z.string(), tokens: TOKEN_LIST })
@@ -27,6 +28,8 @@ export class AcceptedTokens {
   readonly auth: Auth
   fromFile: readonly TokenRecord[]
   fromCluster: TokenList = NO_TOKENS
+  /** The tokens of both sources, including the expired and revoked ones. */
+  byHash: ReadonlyMap<string, TokenEntry> = new Map()
   /** The cluster that the copy came from; null without a copy. */
   cluster: string | null = null
   /** False while the latest copy could not be written to disk. */
@@ -46,6 +49,7 @@ export class AcceptedTokens {
     this.log = lifecycle.log
     this.fromFile = readTokens(tokensFile)
     this.auth = createAuth({ tokens: this.fromFile, peerTokens })
+    this.apply()
     const replaceTokens = (records: readonly TokenRecord[]): void => {
       this.fromFile = records
       this.apply()
@@ -76,6 +80,12 @@ export class AcceptedTokens {
     this.save()
   }
 
+  /** The token whose secret the caller presents, whether it is still valid or not. */
+  entryOf({ authorization }: Pick<Caller, 'authorization'>): TokenEntry | undefined {
+    const secret = bearerToken(authorization)
+    return secret === null ? undefined : this.byHash.get(hashToken(secret))
+  }
+
   stop(): void {
     this.fileWatch.stop()
     clearInterval(this.expiryTimer)
@@ -84,6 +94,7 @@ export class AcceptedTokens {
   private apply(): void {
     const now = Date.now()
     const all = withFileTokens(this.fromCluster.entries, this.fromFile)
+    this.byHash = new Map(all.map(entry => [entry.hash, entry]))
     const valid = all.filter(entry => tokenState(entry, now) === 'valid')
     const reasons = new Map<string, string>()
     for (const entry of all) {

@@ -2,6 +2,7 @@
 // are checked against it. A family without a source in each process that exports it does not
 // compile (metric-sources.ts).
 
+import { CLIENT_FAMILIES, LOCK_FAMILIES } from './families-clients.ts'
 import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { FLEET_FAMILIES } from './families-fleet.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'
@@ -17,6 +18,8 @@ import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
 /** All metric families, by name without the `shardglass_` prefix. */
 export const FAMILIES = {
   ...REQUEST_FAMILIES,
+  ...CLIENT_FAMILIES,
+  ...LOCK_FAMILIES,
   ...PAXOS_FAMILIES,
   ...STORAGE_FAMILIES,
   ...HEALTH_FAMILIES,

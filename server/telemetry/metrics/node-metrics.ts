@@ -12,6 +12,7 @@ import type { DurableStore } from '../../storage/durable-store.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import type { WalStats } from '../../storage/log/log-writer.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
+import { clientSources } from './client-metrics.ts'
 import type { EventMetrics } from './event-metrics.ts'
 import { healthSources } from './health-signals.ts'
 import { linkSources } from './link-sources.ts'
@@ -65,6 +66,7 @@ export type NodeNumbers = {
 export function nodeRegistry(numbers: NodeNumbers, own: OwnSources): MetricRegistry {
   const common: SourcesOf<CommonName> = {
     ...requestSources(numbers),
+    ...clientSources(numbers.traffic.clients),
     ...paxosSources(numbers),
     ...instanceSources(numbers),
     ...storageSources(numbers),

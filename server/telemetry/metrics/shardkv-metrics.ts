@@ -3,6 +3,8 @@
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
+import type { LockActivity } from '../clients/lock-activity.ts'
+import { lockSources } from './client-metrics.ts'
 import { type KeyNumbers, keySources } from './key-metrics.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
 import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
@@ -15,6 +17,7 @@ export type ShardkvNumbers = KeyNumbers & {
   /** Returns the cluster's number of shards, or 0 before the first configuration. */
   readonly shardCount: () => number
   readonly shards: ShardMetrics
+  readonly locks?: LockActivity
 }
 
 export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
@@ -23,6 +26,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     ...byShard(numbers),
     ...handoffSources(numbers),
     ...keySources(shards.byKey, numbers),
+    ...lockSources(numbers.locks),
     batch_operations_total: () => outcomes(traffic.batchOps()),
     operations_total: () =>
       by('kind', [

@@ -179,6 +179,7 @@ export class RequestSpans implements RequestTrace {
       [ATTR.outcome]: outcome,
       [ATTR.attempts]: tries,
     }
+    if (request.tokenName !== undefined) attributes[ATTR.token] = request.tokenName
     if (key !== null) attributes[ATTR.keyHash] = this.hash(key)
     if (shard !== null) attributes[ATTR.shard] = shard
     if (config !== null) attributes[ATTR.config] = config

@@ -167,6 +167,28 @@ const INCIDENTS = {
     make: it => it.set('kv1c', { store_quarantine_age_seconds: 7200 }),
     line: /^Critical: Group 1: kv1c had a corrupt store/,
   },
+  'an expired token': {
+    make: it =>
+      it.set('kv1a', {
+        'client_refusals_per_second{token="billing",reason="expired"}': 80,
+        'token_ended_timestamp_seconds{token="billing"}': 1,
+      }),
+    line: /^Warning: billing: 80 requests\/s refused, its token expired at 00:00 UTC\. .*token create/,
+  },
+  'a flood of unknown secrets': {
+    make: it =>
+      it.set('kv1', { 'client_refusals_per_second{token="(unknown)",reason="unknown"}': 9 }),
+    line: /^Warning: 27 requests\/s .* unknown or missing/,
+  },
+  'a stuck lock': {
+    make: it =>
+      it.set('kv1a', {
+        'stuck_lock_waiters{token="worker"}': 5,
+        stuck_lock_age_seconds: 21,
+        stuck_lock_shard: 7,
+      }),
+    line: /^Warning: A lock in shard 7 has been held by worker for at least 21.0 s, and 5 clients wait/,
+  },
   'a hot key': {
     make: it => it.set('kv1a', HOT),
     line: /^Warning: Group 1 has a hot key in shard 4.* shardctl top --shard 4/,
@@ -317,6 +339,20 @@ test('independent causes are both named, keep their key, and end with their reme
   assert.deepEqual(second.findings, first.findings)
   it.set('kv', { event_loop_frozen_ratio: 0, disk_is_full: 0 })
   assert.match(verdictText(it.scrape()), /^Good: .*\nNote: Shard counts per group differ by 3/)
+})
+
+test('a busy client is no finding, but the first line names it, also under load', () => {
+  const it = new Watched()
+  it.set('kv', {
+    'client_requests_per_second{token="batch"}': 170,
+    'client_requests_per_second{token="(other)"}': 30,
+  })
+  const named = 'batch sends 85 % of the 1200 requests/s'
+  assert.match(verdictText(it.restart().at(-1)), new RegExp(`^Good: .*${named}`))
+  it.isBusy = true
+  assert.match(verdictText(it.restart().at(-1)), new RegExp(`^Warning: .*${named}`))
+  it.set('kv', { 'client_requests_per_second{token="(other)"}': 900 })
+  assert.doesNotMatch(it.scrape().headline, / sends /)
 })
 
 test.run()

@@ -148,6 +148,7 @@ test('a report has status, findings, metrics and traces, but no keys, values or 
   for (const text of [...metrics, read('archive/metrics.txt')]) assert.match(text, /^shardglass_/m)
   for (const { url } of cluster.nodes) assert.match(read('status.txt'), url)
   assert.instance(JSON.parse(read('health.json')).findings, Array)
+  assert.ok(JSON.parse(read('clients.json')).clients.some(({ lastUsedAt }) => lastUsedAt > 0))
   assert.is(JSON.parse(read('configurations.json'))[0].cause.op, 'move')
   const [leaders, slowest, disks, , moves] = runDocumentedQueries(db)
   assert.equal(new Set(leaders.map(({ gid }) => gid)), new Set([0, 1, 2]))

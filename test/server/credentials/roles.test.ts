@@ -23,10 +23,11 @@ const ACCESS = {
     ...['/metrics', '/v1/targets', '/v1/upgrade', '/v1/archive/status', '/v1/audit'],
     ...['/v1/config/{num}', '/v1/config/history', '/v1/config/watch', '/v1/config/handoffs'],
     'GET /v1/machines',
+    ...['/v1/clients', '/v1/clients/usage'],
   ],
   'reader writer': [
     ...['GET /v1/kv', 'GET /v1/kv/{key}', 'GET /v1/keys', '/v1/watch', '/v1/batch', '/v1/atomic'],
-    ...['/v1/changes', 'GET /v1/locks', 'GET /v1/locks/{key}'],
+    ...['/v1/changes', '/v1/clients/locks', 'GET /v1/locks', 'GET /v1/locks/{key}'],
     ...['/v1/top', '/v1/key-hash', '/v1/history', '/v1/instances', '/v1/instances/{slot}'],
     ...['/v1/traces/{traceId}', '/v1/requests/{traceId}', '/v1/instances/{gid}/{slot}'],
     ...['/v1/handoffs', '/v1/handoffs/{config}/{shard}', '/v1/timeline', '/v1/spans'],
@@ -40,7 +41,7 @@ const ACCESS = {
   backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs', '/v1/tokens/export'],
 }
 const MONITOR_PAGES =
-  /^\/(overview|timeline|charts|machines.*|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
+  /^\/(overview|clients|timeline|charts|machines.*|nodes|upgrade|runbook.*|configs.*|groups(\/\{gid\})?)$/
 const KEY = 'confidential-key'
 const VALUE = 'confidential-value'
 

@@ -1,5 +1,6 @@
 // The cases of all alerts.
 
+import { TOKEN_CASES } from './alert-cases-clients.ts'
 import { QUORUM_CASES, RELEASE_CASES, REPLICA_CASES } from './alert-cases-groups.ts'
 import { MACHINE_CASES } from './alert-cases-machines.ts'
 import { SERVICE_CASES } from './alert-cases-service.ts'
@@ -11,6 +12,7 @@ export const CASES = [
   ...MACHINE_CASES,
   ...RELEASE_CASES,
   ...SERVICE_CASES,
+  ...TOKEN_CASES,
   ...SHARD_CASES,
   ...TRACE_CASES,
 ]

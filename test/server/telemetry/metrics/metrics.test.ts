@@ -149,8 +149,10 @@ test('every family is exported where the catalog says, with its type, and has a 
   const nodes = CATALOG.filter(
     ({ name, on }) => on.some(kind => kind.startsWith('shard')) && !fleet.includes(name),
   )
+  // These name tokens only for 10 s after a request, or before an expiry: clients.test.ts has them.
+  const transient = /_(client_(refusals|bytes|latency)|token_(ended|expiry))_/
   assert.equal(
-    nodes.map(({ name }) => name).filter(name => !seen.has(name)),
+    nodes.map(({ name }) => name).filter(name => !seen.has(name) && !transient.test(name)),
     [
       'snapshot_duration_seconds',
       'link_is_failing',

@@ -1,0 +1,174 @@
+// The clients of the cluster by the name of their token: load, refusals, watches and locks. With
+// `?token=NAME`, the details of one client.
+
+import type { Finding } from '../../ops/health/verdict.ts'
+import { loadText, memoryText, percentText, refusalText } from '../../ops/views/client-text.ts'
+import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/clients.ts'
+import { CLIENT_ORDERS } from '../../server/http/clients/client-report.ts'
+import { hasRole } from '../auth/gate.ts'
+import { clientsOf, locksOf } from '../model/client-reader.ts'
+import { Missing, type PageContext, page } from '../page.ts'
+import { ClientTable, LastUsed } from '../views/client-table.tsx'
+import { Findings } from '../views/findings.tsx'
+import { ago, bytes, plural, short, whole } from '../views/format.ts'
+import { visible } from '../views/html.ts'
+import { Empty, Notice, Panel } from '../views/layout.tsx'
+import { Locks } from '../views/lock-panel.tsx'
+
+type ClientsModel = ClientList & {
+  readonly at: number
+  readonly query: ClientQuery
+  readonly findings: readonly Finding[]
+  /** Null if the viewer may not read keys. */
+  readonly locks: LockList | null
+}
+
+const CLIENTS_SHOWN = 25
+const NAME_LENGTH_MAX = 64
+
+export const clientsPage = page<ClientsModel>({
+  path: '/clients',
+  role: 'monitor',
+  section: 'clients',
+  title: titleOf,
+  load,
+  view: (model, { session }, part) => (
+    <>
+      <h1>{titleOf(model)}</h1>
+      {part('findings')}
+      {model.query.name === undefined && <Search {...model.query} />}
+      {part('clients')}
+      <div id="locks">{part('locks')}</div>
+      <p class="dim">
+        {memoryText(model, model.at)}{' '}
+        {hasRole(session, 'admin') && <a href="/settings">Manage tokens</a>}
+      </p>
+    </>
+  ),
+  parts: {
+    findings: (model, { services }) => (
+      <>
+        <Findings findings={model.findings} notes={[]} />
+        {model.missing.slice(0, 1).map(({ url, error }) => (
+          <Notice level="note">
+            {visible(
+              `These figures leave out ${plural(model.missing.length, 'node')}. ${services.reader.names.node(url)}: ${error}.`,
+            )}
+          </Notice>
+        ))}
+      </>
+    ),
+    locks: model => <Locks list={model.locks} />,
+    clients: model => <Traffic {...model} />,
+  },
+})
+
+async function load({
+  services,
+  session,
+  query: given,
+}: PageContext): Promise<ClientsModel | Missing> {
+  const sort = CLIENT_ORDERS.find(order => order === (given.get('sort') || 'requests'))
+  if (sort === undefined) return new Missing(400, `Sort by one of: ${CLIENT_ORDERS.join(', ')}.`)
+  const [name, search] = ['token', 'search'].map(field => given.get(field)?.trim() || undefined)
+  if ([name, search].some(text => text !== undefined && text.length > NAME_LENGTH_MAX)) {
+    return new Missing(400, `The name of a token has at most ${NAME_LENGTH_MAX} characters.`)
+  }
+  const query = { name, search, sort, limit: CLIENTS_SHOWN }
+  const access = { ...services, view: await services.reader.current(), token: session.token }
+  const [list, locks, verdict] = await Promise.all([
+    clientsOf(access, query),
+    hasRole(session, 'reader') ? locksOf(access, name) : null,
+    services.reader.health.current(),
+  ])
+  const findings = verdict.findings.filter(({ href }) =>
+    name === undefined ? href?.startsWith('/clients') : href === `/clients?token=${name}`,
+  )
+  return { ...list, at: services.nowMs(), query, findings, locks }
+}
+
+function titleOf({ query: { name } }: ClientsModel): string {
+  return name === undefined ? 'Clients' : `Client ${visible(name)}`
+}
+
+function Search({ search, sort }: ClientQuery) {
+  return (
+    <form class="row client-search" method="get" action="/clients">
+      <label>
+        Token name contains
+        <input
+          name="search"
+          type="search"
+          value={search ?? ''}
+          maxlength={NAME_LENGTH_MAX}
+          spellcheck={false}
+        />
+      </label>
+      <input type="hidden" name="sort" value={sort} />
+      <button type="submit">Search</button>
+    </form>
+  )
+}
+
+function Traffic(model: ClientsModel) {
+  const { clients, query, at, seconds, nodes } = model
+  const [first] = clients
+  if (first === undefined) {
+    return (
+      <Panel title="Requests">
+        <Empty>
+          {nodes === 0 ? 'Unknown: no node reported.' : 'No node has seen such a token.'}
+        </Empty>
+      </Panel>
+    )
+  }
+  const note = `last ${seconds} s; each operation of a batch counts`
+  if (query.name !== undefined)
+    return (
+      <Panel title="Requests" note={note}>
+        <Details client={first} nowMs={at} />
+      </Panel>
+    )
+  return (
+    <Panel title={loadText(model).slice(0, -1)} note={note}>
+      <ClientTable clients={clients} query={query} nowMs={at} />
+      {model.hasMore && (
+        <p class="dim">{`The first ${clients.length}. Search or sort to see others.`}</p>
+      )}
+    </Panel>
+  )
+}
+
+function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: number }) {
+  const { requests, share, refused, errors, p50, p99, lastRefusal: last } = client
+  return (
+    <dl class="facts">
+      <dt>Sent</dt>
+      <dd>{`${short(requests)}/s, ${percentText(share)} of all`}</dd>
+      <dt>Refused</dt>
+      <dd class={refused > 0 ? 'bad' : ''}>{`${short(refused)}/s`}</dd>
+      <dt>Last refusals</dt>
+      <dd>
+        {last === null
+          ? 'none seen'
+          : `${last.op} from ${last.address}, ${ago(last.at, nowMs)}: ${refusalText(last, nowMs)}`}
+      </dd>
+      <dt>Errors</dt>
+      <dd class={errors > 0 ? 'bad' : ''}>{`${short(errors)}/s`}</dd>
+      <dt>Latency</dt>
+      <dd>
+        {p50 === null || p99 === null
+          ? '–'
+          : `median ${short(1000 * p50)} ms, p99 ${short(1000 * p99)} ms`}
+      </dd>
+      <dt>Data</dt>
+      <dd>{`${bytes(client.bytesIn)}/s in, ${bytes(client.bytesOut)}/s out`}</dd>
+      <dt>Watches</dt>
+      <dd>{whole(client.watches)}</dd>
+      <dt>Last used</dt>
+      <dd>
+        <LastUsed at={client.lastUsedAt} nowMs={nowMs} />
+      </dd>
+    </dl>
+  )
+}

@@ -1,0 +1,90 @@
+// The list of locks on the Clients page, and one lock on the page of its key.
+
+import { heldText } from '../../ops/views/client-text.ts'
+import type { LockList } from '../../ops/views/clients.ts'
+import { isGeneratedLabel } from '../../server/client/lock-info.ts'
+import type { KeyLock } from '../model/client-reader.ts'
+import { keyUrl } from '../model/key-form.ts'
+import { ClientLink } from './client-table.tsx'
+import { plural, whole } from './format.ts'
+import { cut, visible } from './html.ts'
+import { Empty, Notice, Panel, Table } from './layout.tsx'
+
+const LABELS_SHOWN = 10
+
+/** `list` is null if the viewer may not read keys. */
+export function Locks({ list }: { readonly list: LockList | null }) {
+  if (list === null || list.count === 0) {
+    const none =
+      list?.nodes === 0 ? 'Unknown: no node reported.' : 'No lock is renewed or waited for.'
+    return (
+      <Panel title="Locks">
+        <Empty>
+          {list === null ? 'The names of locks are keys, and need the role reader.' : none}
+        </Empty>
+      </Panel>
+    )
+  }
+  const { locks, count } = list
+  const part = count > locks.length ? `${locks.length} of ${whole(count)}, ` : ''
+  return (
+    <Panel title="Locks" note={`${part}longest queue first`}>
+      <Table
+        label="Locks"
+        head={['Lock', 'Holder', ['Held for', 'num'], ['Waiting', 'num'], 'Waiters']}
+      >
+        {locks.map(lock => (
+          <tr>
+            <td class="lock-name">
+              <a href={keyUrl(lock.key)}>
+                <code class="key">{visible(cut(lock.key, 200))}</code>
+              </a>
+            </td>
+            <td>{lock.holder === null ? 'unknown' : <ClientLink name={lock.holder} />}</td>
+            <td class="num">{heldText(lock)}</td>
+            <td class={lock.isStuck ? 'num warn' : 'num'}>
+              {lock.isStuck && <small>stuck </small>}
+              {whole(lock.waiting)}
+            </td>
+            <td>{lock.waiters.join(', ')}</td>
+          </tr>
+        ))}
+      </Table>
+    </Panel>
+  )
+}
+
+/** `hasLinks`: the viewer may open the Clients page. */
+export function LockFacts({
+  lock,
+  hasLinks,
+}: {
+  readonly lock: KeyLock
+  readonly hasLinks: boolean
+}) {
+  const { seen, waiters, waiting } = lock
+  const name = seen?.holder ?? null
+  const labels = waiters.map(({ value }) => value).filter(value => !isGeneratedLabel(value))
+  const shown = labels.slice(0, LABELS_SHOWN).map(label => visible(cut(label, 80)))
+  const tokens = seen?.waiters.length ? ` (${seen.waiters.join(', ')})` : ''
+  return (
+    <>
+      {seen?.isStuck && (
+        <Notice level="warn">
+          This lock does not move. If its holder hangs, stop that process or delete the key.
+        </Notice>
+      )}
+      <dl class="facts">
+        <dt>Lock held by</dt>
+        <dd>{name !== null && hasLinks ? <ClientLink name={name} /> : (name ?? 'unknown')}</dd>
+        <dt>Held for</dt>
+        <dd>{seen === null ? 'unknown' : heldText(seen)}</dd>
+        <dt>Queue</dt>
+        <dd>
+          {waiting === 0 ? 'empty' : `${plural(waiting, 'waiter')}${tokens}`}
+          {shown.length > 0 && `: ${shown.join(', ')}${waiting > shown.length ? ', …' : ''}`}
+        </dd>
+      </dl>
+    </>
+  )
+}

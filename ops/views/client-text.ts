@@ -1,0 +1,70 @@
+// Sentences about clients and locks, shared by findings, `shardctl` and the dashboard.
+
+import type { ClientRefusal } from '../../server/http/clients/client-report.ts'
+import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'
+import { figureText } from '../../server/telemetry/keys/key-report.ts'
+import type { ClientList, Usage } from './clients.ts'
+import { durationText, plural } from './format.ts'
+
+/** `04:20 UTC`, with the date unless that is today's. */
+function momentText(ms: number, nowMs: number): string {
+  const [then = '', now = ''] = [ms, nowMs].map(one => new Date(one).toISOString())
+  const date = then.slice(0, 10)
+  return `${now.startsWith(date) ? '' : `${date} `}${then.slice(11, 16)} UTC`
+}
+
+/** Why a client is refused, as a clause. */
+export function refusalText(
+  { reason, endedAt }: Pick<ClientRefusal, 'reason' | 'endedAt'>,
+  nowMs: number,
+): string {
+  const when = endedAt === null ? '' : ` at ${momentText(endedAt, nowMs)}`
+  return {
+    expired: `its token expired${when}`,
+    revoked: `its token was revoked${when}`,
+    forbidden: 'the role or prefix of its token does not allow them',
+    unknown: 'their token is unknown or missing',
+  }[reason]
+}
+
+/** The answer to "which client causes this load?", as far as the listed clients give it. */
+export function loadText({ clients, requests, seconds }: ClientList): string {
+  if (requests === 0) return `No requests in the last ${seconds} s.`
+  const top = clients.find(({ share }) => share > 0.5)
+  return top === undefined
+    ? `All clients together send ${figureText(requests)} requests/s.`
+    : shareText(top)
+}
+
+export function shareText({
+  name,
+  share,
+  requests,
+}: {
+  readonly name: string
+  readonly share: number
+  readonly requests: number
+}): string {
+  return `${name} sends ${percentText(share)} of the ${figureText(requests / share)} requests/s.`
+}
+
+export function percentText(share: number): string {
+  return `${share > 0 && share < 0.005 ? '<1' : Math.round(100 * share)} %`
+}
+
+export function heldText({ heldSeconds, isAgeExact }: LockRow): string {
+  return `${isAgeExact ? '' : 'at least '}${durationText(heldSeconds * 1e6)}`
+}
+
+/** What a token without a recorded use may have done nevertheless. */
+export function memoryText(
+  { since, missing }: Pick<Usage, 'since' | 'missing'>,
+  nowMs: number,
+): string {
+  if (since === null) return 'No node reported when tokens were last used.'
+  const gap =
+    missing.length === 0
+      ? ''
+      : `, as may any at ${plural(missing.length, 'node')} that did not report`
+  return `Nodes forget uses when they restart: a use before ${momentText(since, nowMs)} may be missing${gap}.`
+}

@@ -1,0 +1,142 @@
+// The clients and locks of a cluster, summed over the nodes' reports below `/v1/clients`.
+
+import type { NodeCall } from '../../server/client/call-node.ts'
+import {
+  CLIENT_LIMIT,
+  CLIENT_LIMIT_MAX,
+  CLIENT_WINDOW_SECONDS,
+  type ClientOrder,
+  type ClientRow,
+  latencyOf,
+  sortClients,
+  sumClients,
+} from '../../server/http/clients/client-report.ts'
+import {
+  CLIENTS_BODY,
+  LOCKS_BODY,
+  USAGE_BODY,
+} from '../../server/telemetry/clients/client-schemas.ts'
+import {
+  byUrgency,
+  LOCKS_LISTED_MAX,
+  type LockRow,
+} from '../../server/telemetry/clients/lock-report.ts'
+import { groupBy } from '../health/promql/series.ts'
+import { type Coverage, readReports } from './node-reports.ts'
+
+type Call = Omit<NodeCall, 'path'>
+
+export type ClientQuery = {
+  readonly name?: string | undefined
+  readonly search?: string | undefined
+  readonly sort: ClientOrder
+  readonly limit: number
+}
+
+export type Client = Omit<ClientRow, 'latency'> & {
+  /** Of all requests to the cluster, 0 to 1. */
+  readonly share: number
+  /** In seconds; null without a timed request. */
+  readonly p50: number | null
+  readonly p99: number | null
+}
+
+/** `since` is the latest start of a node, from which on every use is known; null if none reported. */
+type Memory = Coverage & { readonly since: number | null }
+
+export type ClientList = Memory & {
+  readonly seconds: number
+  /** Per second, of all clients. */
+  readonly requests: number
+  readonly hasMore: boolean
+  readonly clients: readonly Client[]
+}
+
+/** `lastUsedAt` maps a token's name to ms since 1970. */
+export type Usage = Memory & { readonly lastUsedAt: ReadonlyMap<string, number> }
+export type LockList = Coverage & { readonly count: number; readonly locks: readonly LockRow[] }
+
+export async function readClients(
+  urls: readonly string[],
+  query: ClientQuery,
+  call: Call,
+): Promise<ClientList> {
+  // Ask for extra rows: a client that just misses each node's list may make the summed list.
+  const limit = Math.min(query.limit + CLIENT_LIMIT, CLIENT_LIMIT_MAX)
+  const path = pathOf('/v1/clients', { ...query, limit })
+  const { reports, ...coverage } = await readReports(
+    urls,
+    { ...call, path },
+    CLIENTS_BODY,
+    'count clients',
+  )
+  const requests = reports.reduce((sum, report) => sum + report.requests, 0)
+  const byName = groupBy(
+    reports.flatMap(report => report.clients),
+    row => row.name,
+  )
+  const rows = sortClients(
+    byName.map(group => sumClients(group[0].name, group)),
+    query.sort,
+  )
+  return {
+    ...coverage,
+    since: latestStart(reports),
+    seconds: CLIENT_WINDOW_SECONDS,
+    requests,
+    hasMore: rows.length > query.limit || reports.some(report => report.hasMore),
+    clients: rows.slice(0, query.limit).map(({ latency, ...row }) => ({
+      ...row,
+      share: row.requests / (requests || 1),
+      p50: latencyOf({ latency }, 0.5),
+      p99: latencyOf({ latency }, 0.99),
+    })),
+  }
+}
+
+export async function readUsage(urls: readonly string[], call: Call): Promise<Usage> {
+  const path = '/v1/clients/usage'
+  const { reports, ...coverage } = await readReports(
+    urls,
+    { ...call, path },
+    USAGE_BODY,
+    'count clients',
+  )
+  const lastUsedAt = new Map<string, number>()
+  for (const { name, lastUsedAt: at } of reports.flatMap(report => report.clients)) {
+    lastUsedAt.set(name, Math.max(at, lastUsedAt.get(name) ?? 0))
+  }
+  return { ...coverage, since: latestStart(reports), lastUsedAt }
+}
+
+/** `urls` are those of shardkv nodes. `name` selects the locks of one token, and `key` one lock. */
+export async function readLocks(
+  urls: readonly string[],
+  query: { readonly name?: string | undefined; readonly key?: string },
+  call: Call,
+): Promise<LockList> {
+  const path = pathOf('/v1/clients/locks', query)
+  const { reports, ...coverage } = await readReports(
+    urls,
+    { ...call, path },
+    LOCKS_BODY,
+    'list locks',
+  )
+  const locks = reports.flatMap(report => report.locks).sort(byUrgency)
+  const count = reports.reduce((sum, report) => sum + report.count, 0)
+  return { ...coverage, count, locks: locks.slice(0, LOCKS_LISTED_MAX) }
+}
+
+function latestStart(reports: readonly { readonly since: number }[]): number | null {
+  return reports.length === 0 ? null : Math.max(...reports.map(({ since }) => since))
+}
+
+function pathOf(
+  path: string,
+  query: Readonly<Record<string, string | number | undefined>>,
+): string {
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value ? `${name}=${encodeURIComponent(value)}` : [],
+  )
+  return pairs.length === 0 ? path : `${path}?${pairs.join('&')}`
+}

@@ -1,0 +1,128 @@
+// The routes below `/v1/clients`: this node's clients, and the locks that it knows as a leader. The
+// names of tokens are open to whoever may read metrics. The names of locks are keys, and need a
+// token that may read those keys.
+
+import * as z from 'zod'
+import { textOf } from '../../base/bytes.ts'
+import {
+  CLIENT_LIMIT,
+  CLIENT_LIMIT_MAX,
+  CLIENT_ORDERS,
+  CLIENT_WINDOW_SECONDS,
+  sortClients,
+} from '../../http/clients/client-report.ts'
+import type { ClientTable } from '../../http/clients/client-table.ts'
+import type { Exchange, HttpResponse } from '../../http/exchange.ts'
+import { type Problem, problem } from '../../http/gate/problem.ts'
+import { jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
+import { CLIENTS_BODY, LOCKS_BODY, USAGE_BODY } from './client-schemas.ts'
+import type { LockActivity } from './lock-activity.ts'
+import { LOCKS_LISTED_MAX } from './lock-report.ts'
+
+export function clientRoutes(table: ClientTable): readonly Route[] {
+  const limit = { type: 'integer', minimum: 1, maximum: CLIENT_LIMIT_MAX, default: CLIENT_LIMIT }
+  return [
+    {
+      method: 'GET',
+      path: '/v1/clients',
+      role: 'monitor',
+      query: ['name', 'search', 'sort', 'limit'],
+      doc: {
+        operationId: 'clients',
+        summary: `This node's requests in the last ${CLIENT_WINDOW_SECONDS} seconds, by the name of their token`,
+        parameters: [
+          parameter('name', 'only the token with this name'),
+          parameter('search', 'only names that contain this text, in any case'),
+          parameter('sort', 'highest first', {
+            type: 'string',
+            enum: CLIENT_ORDERS,
+            default: 'requests',
+          }),
+          parameter('limit', 'the most rows', limit),
+        ],
+        responses: responsesOf(CLIENTS_BODY),
+      },
+      handle: exchange => listClients(table, exchange),
+    },
+    {
+      method: 'GET',
+      path: '/v1/clients/usage',
+      role: 'monitor',
+      doc: {
+        operationId: 'clientUsage',
+        summary: 'When this node last accepted each token',
+        responses: responsesOf(USAGE_BODY),
+      },
+      handle: () => {
+        const clients = table
+          .rows()
+          .flatMap(({ name, lastUsedAt }) => (lastUsedAt === null ? [] : { name, lastUsedAt }))
+        return jsonResponse({ since: table.since, clients })
+      },
+    },
+  ]
+}
+
+export function clientLocksRoute(activity: LockActivity): Route {
+  return {
+    method: 'GET',
+    path: '/v1/clients/locks',
+    role: 'reader',
+    scope: 'key',
+    query: ['name', 'key'],
+    doc: {
+      operationId: 'clientLocks',
+      summary: `Up to ${LOCKS_LISTED_MAX} locks of the group that this node leads, the longest queue first`,
+      description:
+        'A follower lists none. A token with a prefix gets only the locks with that prefix.',
+      parameters: [
+        parameter('name', 'only locks that the token with this name holds or waits for'),
+        parameter('key', 'only this lock'),
+      ],
+      responses: responsesOf(LOCKS_BODY),
+    },
+    handle: ({ query, grant }) => {
+      const name = query.get('name')
+      const rows = activity
+        .all(query.get('key'))
+        .filter(({ key }) => key.startsWith(grant?.keyPrefix ?? ''))
+        .filter(row => name === undefined || row.holder === name || row.waiters.includes(name))
+      const locks = rows.slice(0, LOCKS_LISTED_MAX).map(row => ({ ...row, key: textOf(row.key) }))
+      return jsonResponse({ count: rows.length, locks })
+    },
+  }
+}
+
+function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Problem {
+  const order = CLIENT_ORDERS.find(one => one === (query.get('sort') ?? 'requests'))
+  if (order === undefined)
+    return problem('bad-request', `sort must be one of ${CLIENT_ORDERS.join(', ')}`)
+  const limit = Number(query.get('limit') ?? CLIENT_LIMIT)
+  if (!Number.isInteger(limit) || limit < 1 || limit > CLIENT_LIMIT_MAX) {
+    return problem('bad-request', `limit must be 1 to ${CLIENT_LIMIT_MAX}`)
+  }
+  const [only, search] = [query.get('name'), query.get('search')?.toLowerCase() ?? '']
+  const all = table.rows()
+  const rows = all.filter(
+    ({ name }) => name === (only ?? name) && name.toLowerCase().includes(search),
+  )
+  return jsonResponse({
+    since: table.since,
+    requests: all.reduce((sum, row) => sum + row.requests, 0),
+    hasMore: rows.length > limit,
+    clients: sortClients(rows, order).slice(0, limit),
+  })
+}
+
+function parameter(
+  name: string,
+  description: string,
+  schema: object = { type: 'string' },
+): NonNullable<OperationDoc['parameters']>[number] {
+  return { name, in: 'query', description, schema }
+}
+
+function responsesOf(body: z.ZodType): NonNullable<OperationDoc['responses']> {
+  const { $schema: _, ...schema } = z.toJSONSchema(body, { io: 'input' })
+  return { 200: { description: "this node's report", content: { 'application/json': { schema } } } }
+}

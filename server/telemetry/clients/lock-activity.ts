@@ -1,0 +1,180 @@
+// Follows the clients' locks from the writes that succeed at this leader. A lock is only a key, and
+// the store records neither its age nor its writer. But Clerks and the HTTP routes use the same
+// writes: a put-if-absent with a TTL takes a lock or joins its queue, a conditional touch renews,
+// and a delete releases. A new leader starts empty, and learns from the next renewals.
+
+import type { Requester } from '../../base/backend.ts'
+import { type ByteString, textOf } from '../../base/bytes.ts'
+import type { Event } from '../../base/contract.ts'
+import { isHiddenEntry, QUEUE_INFIX } from '../../base/lock-entries.ts'
+import { NAME_BYTES_MAX, queuePrefix } from '../../client/lock-keys.ts'
+import { keyBytes } from '../../client/operation.ts'
+import { type ShardkvRequest, ttlOf, type WriteRequest } from '../../shardkv/kv/operation.ts'
+import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
+import { byUrgency, ELECTION_NAME, type LockRow, STUCK_LOCK } from './lock-report.ts'
+
+/** The bound on holders, and that on waiters. At the bound, the half renewed longest ago is dropped. */
+export const LEASES_MAX = 10_000
+const WAITERS_NAMED_MAX = 10
+
+type KeyWrite = Pick<WriteRequest, 'key' | 'write' | 'condition'>
+
+/** A lock's key, or an entry of its queue. Times are ms on the monotonic clock. */
+type Lease = {
+  readonly key: ByteString
+  readonly token: string | null
+  readonly version: number
+  readonly since: number
+  readonly isAgeExact: boolean
+  renewedAt: number | null
+  expiresAt: number
+}
+
+export class LockActivity {
+  /** A released lock stays as an expired lease, which tells when its queue last moved. */
+  private readonly holders = new Map<ByteString, Lease>()
+  private readonly waiters = new Map<ByteString, Lease>()
+  private readonly shardOf: (key: ByteString) => number | null
+  private readonly nowMs: () => number
+
+  /** `shardOf` returns null for a key that this group does not serve. */
+  constructor(shardOf: LockActivity['shardOf'], nowMs = () => performance.now()) {
+    this.shardOf = shardOf
+    this.nowMs = nowMs
+  }
+
+  /** Returns the listener for the request's reply, or null if the request concerns no lock. */
+  observe(request: ShardkvRequest, requester?: Requester): ((reply: ShardkvReply) => void) | null {
+    if (request.type === 'write' && this.isRelevant(request)) {
+      return reply => this.onReply(request, reply, requester)
+    }
+    if (request.type !== 'writes' || !request.writes.some(this.isRelevant)) return null
+    return reply => {
+      if (reply.type !== 'each') return
+      for (const [at, write] of request.writes.entries()) {
+        if (this.isRelevant(write)) this.onReply(write, reply.replies[at], requester)
+      }
+    }
+  }
+
+  /** Forgets the locks whose writes another replica sees from now on. */
+  onEvents(events: readonly Event[]): void {
+    for (const { type } of events) {
+      if (type !== 'leaderChanged' && type !== 'configSettled') continue
+      for (const leases of [this.holders, this.waiters]) {
+        for (const [id, { key }] of leases) {
+          if (type === 'leaderChanged' || this.shardOf(key) === null) leases.delete(id)
+        }
+      }
+    }
+  }
+
+  /** The locks that have waiters, the most urgent first. Their keys are byte strings. */
+  awaited(): readonly LockRow[] {
+    return this.rows(this.queues())
+  }
+
+  /**
+   * Also lists the locks that were renewed, and the one named `key`. Other keys that were created
+   * with a TTL need not be locks.
+   */
+  all(key?: ByteString): readonly LockRow[] {
+    const queues = this.queues()
+    const now = this.nowMs()
+    for (const [id, holder] of this.holders) {
+      const isWanted = key === undefined ? holder.renewedAt !== null : holder.key === key
+      if (isWanted && holder.expiresAt > now && !queues.has(id)) queues.set(id, [])
+    }
+    return this.rows(queues).filter(row => key === undefined || row.key === key)
+  }
+
+  private readonly isRelevant = ({ key, write, condition }: KeyWrite): boolean => {
+    if (write.op === 'put') return condition.type === 'ifAbsent' && ttlOf(write) > 0
+    if (write.op === 'touch') return condition.type === 'ifVersion'
+    return write.op === 'delete' && (this.waiters.has(key) || this.holders.has(idOf(key)))
+  }
+
+  private onReply(
+    { key, write }: KeyWrite,
+    reply: ShardkvReply | null | undefined,
+    requester?: Requester,
+  ): void {
+    // A replayed reply describes the past.
+    if (reply?.type !== 'ok' || reply.isReplayed === true) return
+    const now = this.nowMs()
+    const isWaiter = isHiddenEntry(key, '')
+    const leases = isWaiter ? this.waiters : this.holders
+    const known = leases.get(isWaiter ? key : idOf(key))
+    const expiresAt = now + ttlOf(write)
+    if (write.op === 'delete' || known?.version === reply.version) {
+      if (known !== undefined) Object.assign(known, { renewedAt: now, expiresAt })
+      return
+    }
+    if (leases.size >= LEASES_MAX) dropHalf(leases, now)
+    // Copy the key: it may be a slice of its request, and would keep the whole request alive.
+    const copy = Buffer.from(key, 'latin1').toString('latin1')
+    const isNew = write.op === 'put'
+    leases.set(isWaiter ? copy : idOf(copy), {
+      key: copy,
+      token: requester?.tokenName || null,
+      version: reply.version,
+      since: now,
+      isAgeExact: isNew,
+      renewedAt: isNew ? null : now,
+      expiresAt,
+    })
+  }
+
+  /** A lock's id → its waiters, the longest waiting first. Drops the entries that have ended. */
+  private queues(): Map<ByteString, Lease[]> {
+    const now = this.nowMs()
+    const queues = new Map<ByteString, Lease[]>()
+    for (const [key, waiter] of this.waiters) {
+      const id = key.slice(0, key.lastIndexOf(QUEUE_INFIX))
+      if (waiter.expiresAt <= now) this.waiters.delete(key)
+      else if (queues.has(id)) queues.get(id)?.push(waiter)
+      else queues.set(id, [waiter])
+    }
+    return queues
+  }
+
+  private rows(queues: ReadonlyMap<ByteString, readonly Lease[]>): readonly LockRow[] {
+    return [...queues].flatMap(([id, queue]) => this.rowOf(id, queue) ?? []).sort(byUrgency)
+  }
+
+  private rowOf(id: ByteString, queue: readonly Lease[]): LockRow | null {
+    const now = this.nowMs()
+    const last = this.holders.get(id)
+    const key = last?.key ?? id
+    const shard = this.shardOf(queue[0]?.key ?? key)
+    if (shard === null) return null
+    const holder = last !== undefined && last.expiresAt > now ? last : null
+    const since = holder?.since ?? Math.max(queue[0]?.since ?? now, last?.expiresAt ?? 0)
+    const blockedSince = Math.max(since, queue[STUCK_LOCK.waiters - 1]?.since ?? now)
+    return {
+      key,
+      shard,
+      holder: holder?.token ?? null,
+      version: holder?.version ?? null,
+      heldSeconds: Math.round(now - since) / 1000,
+      isAgeExact: holder?.isAgeExact ?? false,
+      waiting: queue.length,
+      waiters: [...new Set(queue.flatMap(({ token }) => token ?? []))].slice(0, WAITERS_NAMED_MAX),
+      isStuck: now - blockedSince >= 1000 * STUCK_LOCK.seconds && !ELECTION_NAME.test(key),
+    }
+  }
+}
+
+/** A lock's name as the keys of its queue contain it: a very long one is shortened. */
+function idOf(name: ByteString): ByteString {
+  if (name.length <= NAME_BYTES_MAX) return name
+  return keyBytes(queuePrefix(textOf(name))).slice(0, -QUEUE_INFIX.length)
+}
+
+/** Leases that have ended or were never renewed go first, so that they cannot displace real locks. */
+function dropHalf(leases: Map<ByteString, Lease>, now: number): void {
+  const rankOf = ({ renewedAt, expiresAt }: Lease): number =>
+    expiresAt <= now ? -1 : (renewedAt ?? 0)
+  const ranked = [...leases].sort(([, one], [, other]) => rankOf(one) - rankOf(other))
+  for (const [id] of ranked.slice(0, LEASES_MAX / 2)) leases.delete(id)
+}
