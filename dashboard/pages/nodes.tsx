@@ -65,7 +65,9 @@ export const nodesPage = page<NodesModel>({
       total: ranked.length,
       responding: ranked.filter(({ node }) => isResponding(node)).length,
       findings: findings.filter(
-        ({ level, nodes }) => level === 'unknown' || nodes.some(url => urls.has(url)),
+        ({ level, nodes, symptoms }) =>
+          level === 'unknown' ||
+          [...nodes, ...symptoms.flatMap(one => one.nodes)].some(url => urls.has(url)),
       ),
       nodes: nodeRows(ranked.slice(0, NODES_MAX), services),
       expanded: nodeRows(toExpand(ranked), services),

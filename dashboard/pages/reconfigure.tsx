@@ -1,5 +1,5 @@
-// Changing the configuration: what to do, what it would do, and doing it. Nothing is changed that was
-// not shown: a plan is applied to the configuration that it was made on, or not at all.
+// Configuration changes: the forms, the preview of a change, and the action that applies it. A plan
+// is applied only to the configuration that it was made for, so nothing changes unseen.
 
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
@@ -43,13 +43,13 @@ type ReconfigureModel = {
     | 'bytes'
   >[]
   readonly shards: readonly number[]
-  /** Groups that run and are in no configuration. */
+  /** Running groups that have not joined. */
   readonly spares: readonly { readonly gid: number; readonly servers: readonly string[] }[]
-  readonly chosen: number | null
+  readonly selected: number | null
   readonly isManaged: boolean
 }
 
-const BOXES_MAX = 1_024
+const CHECKBOXES_MAX = 1_024
 
 export const reconfigure = page<ReconfigureModel>({
   path: '/reconfigure',
@@ -59,7 +59,7 @@ export const reconfigure = page<ReconfigureModel>({
   async load({ services, query }) {
     const view = await services.reader.current()
     const groups = groupsOf(view)
-    const chosen = query.get('shard')
+    const selected = query.get('shard')
     return {
       config: view.config?.num ?? null,
       groups,
@@ -67,7 +67,7 @@ export const reconfigure = page<ReconfigureModel>({
       spares: groups
         .filter(({ isMember, isPlaced, hasLeft }) => isPlaced && !isMember && !hasLeft)
         .map(spareOf),
-      chosen: chosen !== null && /^\d{1,7}$/.test(chosen) ? Number(chosen) : null,
+      selected: selected !== null && /^\d{1,7}$/.test(selected) ? Number(selected) : null,
       isManaged: services.reader.fleet.isManaged,
     }
   },
@@ -173,7 +173,7 @@ function Leave({ groups, isManaged }: ReconfigureModel) {
   )
 }
 
-function Move({ groups, shards, chosen }: ReconfigureModel) {
+function Move({ groups, shards, selected }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
     <Panel
@@ -188,7 +188,7 @@ function Move({ groups, shards, chosen }: ReconfigureModel) {
             <input
               name="shards"
               placeholder="3, 17, 40-47"
-              value={shards.length > BOXES_MAX && chosen !== null ? chosen : ''}
+              value={shards.length > CHECKBOXES_MAX && selected !== null ? selected : ''}
             />
           </label>
           <label>
@@ -211,7 +211,9 @@ function Move({ groups, shards, chosen }: ReconfigureModel) {
             Plan the move
           </button>
         </div>
-        {shards.length > BOXES_MAX ? null : <Boxes shards={shards} chosen={chosen} />}
+        {shards.length > CHECKBOXES_MAX ? null : (
+          <ShardCheckboxes shards={shards} selected={selected} />
+        )}
       </form>
     </Panel>
   )
@@ -245,12 +247,12 @@ function Balance({ groups }: ReconfigureModel) {
   )
 }
 
-function Boxes({
+function ShardCheckboxes({
   shards,
-  chosen,
+  selected,
 }: {
   readonly shards: readonly number[]
-  readonly chosen: number | null
+  readonly selected: number | null
 }) {
   return (
     <fieldset>
@@ -265,7 +267,7 @@ function Boxes({
                 type="checkbox"
                 name="shard"
                 value={shard}
-                checked={shard === chosen}
+                checked={shard === selected}
                 aria-label={`shard ${shard} of group ${gid}`}
               />
             </label>
@@ -284,8 +286,8 @@ export const planPage = page<PlanModel>({
   section: 'configs',
   title: ({ preview }) => (preview === null ? 'No plan' : `Plan: ${changeText(preview.wish)}`),
   async load(context) {
-    const wish = parseChange(context.query)
-    return typeof wish === 'string' ? { preview: null, problem: wish } : planned(context, wish)
+    const change = parseChange(context.query)
+    return typeof change === 'string' ? { preview: null, problem: change } : planOf(context, change)
   },
   view: ({ preview, problem }, { session }) =>
     preview === null ? (
@@ -295,10 +297,10 @@ export const planPage = page<PlanModel>({
     ),
 })
 
-/** The shardmasters' refusal is an answer too: what cannot be done, and why. A plan needs their role. */
-async function planned(context: PageContext, wish: RequestedChange): Promise<PlanModel> {
+/** Previews a change. A rejection by the shardmasters becomes the `problem` that the page shows. */
+async function planOf(context: PageContext, change: RequestedChange): Promise<PlanModel> {
   try {
-    return { preview: await preview(context, wish), problem: null }
+    return { preview: await preview(context, change), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     return { preview: null, problem: errorText(error) }
@@ -307,13 +309,13 @@ async function planned(context: PageContext, wish: RequestedChange): Promise<Pla
 
 async function preview(
   { services, session }: PageContext,
-  wish: RequestedChange,
+  change: RequestedChange,
 ): Promise<Preview> {
   const { shardmasters } = services.clients.of(session.token)
   const view = await services.reader.current()
   const call = { connections: services.connections, token: session.token, timeoutMs: PROBE_MS }
-  const ask = async (url: string) => (await readStatus(url, call)).status
-  return previewOf(wish, { view, shardmasters, probe: ask })
+  const probe = async (url: string) => (await readStatus(url, call)).status
+  return previewOf(change, { view, shardmasters, probe })
 }
 
 function NoPlan({ problem }: { readonly problem: string }) {
@@ -332,24 +334,24 @@ export const applyAction: Action = {
   path: '/reconfigure/apply',
   role: 'admin',
   async run(context, form) {
-    const wish = parseChange(form)
+    const change = parseChange(form)
     const base = Number(form.get('base'))
-    // What evens out is found anew each time, and so is applied as the moves that were shown.
-    if (typeof wish === 'string' || wish.op === 'balance' || !Number.isSafeInteger(base))
-      return shown(
+    // A rebalance differs each time it is planned, so its preview submits explicit moves instead.
+    if (typeof change === 'string' || change.op === 'balance' || !Number.isSafeInteger(base))
+      return showPage(
         400,
-        <NoPlan problem={typeof wish === 'string' ? wish : 'The plan is not complete.'} />,
+        <NoPlan problem={typeof change === 'string' ? change : 'The plan is not complete.'} />,
       )
-    const { preview: fresh, problem } = await planned(context, wish)
-    if (fresh === null) return shown(409, <NoPlan problem={problem ?? ''} />)
-    if (fresh.base !== base) return moved(fresh, base, context.session)
+    const { preview: fresh, problem } = await planOf(context, change)
+    if (fresh === null) return showPage(409, <NoPlan problem={problem ?? ''} />)
+    if (fresh.base !== base) return stalePlan(fresh, base, context.session)
     if (fresh.obstacles.length > 0)
-      return shown(409, <PreviewView preview={fresh} session={context.session} />)
+      return showPage(409, <PreviewView preview={fresh} session={context.session} />)
     if (
       fresh.danger !== null &&
       (form.get('confirm') ?? '').trim() !== confirmationOf(fresh.wish)
     ) {
-      return shown(
+      return showPage(
         400,
         <PreviewView
           preview={fresh}
@@ -358,13 +360,13 @@ export const applyAction: Action = {
         />,
       )
     }
-    return applied(context, fresh, (form.get('reason') ?? '').trim())
+    return apply(context, fresh, (form.get('reason') ?? '').trim())
   },
 }
 
-async function applied(
+async function apply(
   { services, session }: PageContext,
-  { wish, base }: Preview,
+  { wish: change, base }: Preview,
   reason: string,
 ): Promise<Outcome> {
   const { shardmasters } = services.clients.of(session.token)
@@ -372,25 +374,25 @@ async function applied(
   try {
     const { num } = await services.audit.around(
       session.grant.name,
-      changeText(wish),
-      () => shardmasters.change(changeOf(wish), options),
-      made => `configuration ${made.num}`,
+      changeText(change),
+      () => shardmasters.change(changeOf(change), options),
+      config => `configuration ${config.num}`,
     )
     await services.reader.refresh()
     return { type: 'go', to: `/configs/${num}` }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    const isOpen = error.outcome === 'unknown'
-    const done = isOpen ? 'It may still take effect' : 'Nothing was changed'
-    return shown(error.status ?? 503, <NoPlan problem={`${error.detail}. ${done}.`} />)
+    const isUnknown = error.outcome === 'unknown'
+    const effect = isUnknown ? 'It may still take effect' : 'Nothing was changed'
+    return showPage(error.status ?? 503, <NoPlan problem={`${error.detail}. ${effect}.`} />)
   }
 }
 
-function moved(fresh: Preview, base: number, session: Session): Outcome {
+function stalePlan(fresh: Preview, base: number, session: Session): Outcome {
   const notice = `The plan was made on configuration ${base}, and ${fresh.base} is the latest now. Nothing was changed; the updated plan is shown below.`
-  return shown(412, <PreviewView preview={fresh} session={session} notice={notice} />)
+  return showPage(412, <PreviewView preview={fresh} session={session} notice={notice} />)
 }
 
-function shown(status: number, body: Html): Outcome {
+function showPage(status: number, body: Html): Outcome {
   return { type: 'show', status, section: 'configs', title: 'Reconfigure', body }
 }

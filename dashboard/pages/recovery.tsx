@@ -21,7 +21,7 @@ type RecoveryModel = {
   readonly lost: readonly number[]
 }
 
-/** Leaves room for what the procedure adds. */
+/** Below the limit for a configuration's reason, because the procedure adds text of its own. */
 const REASON_MAX = 150
 const CHANGED = 'The cluster has changed since the preview: read it again.'
 
@@ -34,7 +34,7 @@ export const recoveryPage = page<RecoveryModel>({
     const gid = gidIn(context.params.gid)
     if (gid === null) return new Missing(404, 'The group number must be 0 or greater.')
     const recovery = await chooseRecovery(accessOf(context), gid).catch(asRefusal)
-    return { gid, recovery, lost: await lostAt(context, gid) }
+    return { gid, recovery, lost: await lostShardsOf(context, gid) }
   },
   json: ({ gid, recovery, lost }) => ({
     gid,
@@ -56,7 +56,7 @@ export const recoveryPage = page<RecoveryModel>({
           <Confirm
             verb="recover"
             gid={gid}
-            terms={recovery.consequences}
+            consequences={recovery.consequences}
             label={recovery.title}
             session={session}
           />
@@ -67,7 +67,13 @@ export const recoveryPage = page<RecoveryModel>({
           <p>
             {`No group has the keys of ${lost.length === 1 ? 'shard' : 'shards'} ${ranges(lost)}, so requests for them fail. A reopened shard starts empty; restore its keys afterwards if you have a backup.`}
           </p>
-          <Confirm verb="reopen" gid={gid} terms={lost} label="Reopen empty" session={session} />
+          <Confirm
+            verb="reopen"
+            gid={gid}
+            consequences={lost}
+            label="Reopen empty"
+            session={session}
+          />
         </Panel>
       )}
       <p>
@@ -83,7 +89,7 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
   const [situation = '', ...effects] = procedure.lines.filter(line => !preconditions.includes(line))
   return (
     <>
-      <p>{withLosses(situation)}</p>
+      <p>{emphasizeLosses(situation)}</p>
       {rows.length === 0 ? null : (
         <Table label="What is left" head={[...head]}>
           {rows.map(row => (
@@ -98,7 +104,7 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
       {effects.length > 0 && <h3>What happens</h3>}
       <ul>
         {effects.map(line => (
-          <li>{withLosses(line)}</li>
+          <li>{emphasizeLosses(line)}</li>
         ))}
       </ul>
       {preconditions.map(line => (
@@ -109,7 +115,7 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
 }
 
 /** Emphasizes the sentences that say what is lost. */
-function withLosses(line: string) {
+function emphasizeLosses(line: string) {
   return visible(line)
     .split(/(?<=\. )/)
     .map(sentence =>
@@ -122,24 +128,24 @@ type Verb = 'recover' | 'reopen'
 function Confirm(props: {
   readonly verb: Verb
   readonly gid: number
-  readonly terms: unknown
+  readonly consequences: unknown
   readonly label: string
   readonly session: Session
 }) {
-  const { verb, gid, terms, label, session } = props
-  const words = wordsOf(verb, gid)
+  const { verb, gid, consequences, label, session } = props
+  const confirmation = confirmationOf(verb, gid)
   return (
     <form class="stack" method="post" action={`/recovery/${verb}`}>
       <Csrf session={session} />
       <input type="hidden" name="gid" value={gid} />
-      <input type="hidden" name="terms" value={digestOf(terms)} />
+      <input type="hidden" name="terms" value={digestOf(consequences)} />
       <label>
         Reason, for the history (optional)
         <input name="reason" maxlength={REASON_MAX} autocomplete="off" />
       </label>
       <label>
-        {`Type “${words}” to confirm`}
-        <input name="confirm" required autocomplete="off" pattern={`\\s*${words}\\s*`} />
+        {`Type “${confirmation}” to confirm`}
+        <input name="confirm" required autocomplete="off" pattern={`\\s*${confirmation}\\s*`} />
       </label>
       <div class="buttons">
         <button class="danger" type="submit">
@@ -150,12 +156,12 @@ function Confirm(props: {
   )
 }
 
-export const recoverAction = confirmed('recover', (context, gid) =>
+export const recoverAction = confirmedAction('recover', (context, gid) =>
   chooseRecovery(accessOf(context), gid),
 )
 
-export const reopenAction = confirmed('reopen', async (context, gid) => {
-  const lost = await lostAt(context, gid)
+export const reopenAction = confirmedAction('reopen', async (context, gid) => {
+  const lost = await lostShardsOf(context, gid)
   return {
     type: 'procedure',
     title: `Reopen shards ${ranges(lost)}`,
@@ -176,28 +182,28 @@ type Prepare = (
   gid: number,
 ) => Promise<Pick<Procedure, 'type' | 'title' | 'consequences' | 'run'> | RecoveryRefusal>
 
-/** Runs what `prepare` finds now, if that is what the page showed. */
-function confirmed(verb: Verb, prepare: Prepare): Action {
+/** An action that prepares the procedure again, and runs it only if it matches the preview. */
+function confirmedAction(verb: Verb, prepare: Prepare): Action {
   return {
     path: `/recovery/${verb}`,
     role: 'admin',
     async run(context, form) {
       const { services, session } = context
       const gid = gidIn(form.get('gid'))
-      if (gid === null) return notDone(0, 400, 'The group number must be 0 or greater.')
-      if (form.get('confirm')?.trim() !== wordsOf(verb, gid))
-        return notDone(gid, 400, `Type “${wordsOf(verb, gid)}” to confirm.`)
+      if (gid === null) return failed(0, 400, 'The group number must be 0 or greater.')
+      if (form.get('confirm')?.trim() !== confirmationOf(verb, gid))
+        return failed(gid, 400, `Type “${confirmationOf(verb, gid)}” to confirm.`)
       const reason = form.get('reason') ?? ''
       if (reason.length > REASON_MAX)
-        return notDone(gid, 400, `The reason is limited to ${REASON_MAX} characters.`)
+        return failed(gid, 400, `The reason is limited to ${REASON_MAX} characters.`)
       let progress = ''
       const onDecided = () => {
         progress = 'The recovery has begun, and then: '
       }
       try {
         const step = await prepare(context, gid)
-        if (step.type === 'refused') return notDone(gid, 409, step.detail)
-        if (digestOf(step.consequences) !== form.get('terms')) return notDone(gid, 409, CHANGED)
+        if (step.type === 'refused') return failed(gid, 409, step.detail)
+        if (digestOf(step.consequences) !== form.get('terms')) return failed(gid, 409, CHANGED)
         const result = await services.audit.around(
           session.grant.name,
           step.title.toLowerCase(),
@@ -208,14 +214,14 @@ function confirmed(verb: Verb, prepare: Prepare): Action {
         return outcomeOf(gid, result)
       } catch (error) {
         if (!(error instanceof ShardglassError)) throw error
-        return notDone(gid, error.status ?? 503, progress + errorText(error))
+        return failed(gid, error.status ?? 503, progress + errorText(error))
       }
     },
   }
 }
 
 function outcomeOf(gid: number, result: ProcedureResult): Outcome {
-  if (result.type === 'refused') return notDone(gid, 409, result.detail)
+  if (result.type === 'refused') return failed(gid, 409, result.detail)
   const body = (
     <>
       <h1>{titleOf(gid)}</h1>
@@ -232,7 +238,7 @@ function outcomeOf(gid: number, result: ProcedureResult): Outcome {
   return { type: 'show', status: 200, section: 'nodes', title: titleOf(gid), body }
 }
 
-function notDone(gid: number, status: number, text: string): Outcome {
+function failed(gid: number, status: number, text: string): Outcome {
   const body = (
     <>
       <h1>The recovery was not completed</h1>
@@ -245,7 +251,7 @@ function notDone(gid: number, status: number, text: string): Outcome {
   return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
 }
 
-async function lostAt({ services }: PageContext, gid: number): Promise<readonly number[]> {
+async function lostShardsOf({ services }: PageContext, gid: number): Promise<readonly number[]> {
   const { nodes } = await services.reader.current()
   return lostIn(nodes.filter(({ status, error }) => error === null && status?.gid === gid))
 }
@@ -272,11 +278,11 @@ function titleOf(gid: number): string {
   return gid === 0 ? 'Recovery of the shardmasters' : `Recovery of group ${gid}`
 }
 
-function wordsOf(verb: Verb, gid: number): string {
+function confirmationOf(verb: Verb, gid: number): string {
   if (verb === 'reopen') return 'reopen empty'
   return gid === 0 ? 'recover shardmasters' : `recover group ${gid}`
 }
 
-function digestOf(terms: unknown): string {
-  return createHash('sha256').update(JSON.stringify(terms)).digest('hex')
+function digestOf(consequences: unknown): string {
+  return createHash('sha256').update(JSON.stringify(consequences)).digest('hex')
 }

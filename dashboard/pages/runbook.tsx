@@ -1,5 +1,5 @@
-// The runbook: where the links of alerts and of Grafana's panels lead. It needs nothing of the cluster,
-// so that it can be read when the cluster is down.
+// The runbook, to which alerts and Grafana's panels link. The page makes no request to the cluster,
+// so it is available during an outage.
 
 import { page } from '../page.ts'
 import { type Block, readRunbook, type Span } from '../runbook-text.ts'

@@ -1,5 +1,5 @@
-// The busiest shards and keys of the cluster, and a page for each shard. Names of keys are fetched with the viewer's
-// own token for each page, and are never recorded.
+// The shard map, the busiest shards and keys, and a page for each shard. Key names are fetched with
+// the viewer's token, and are never recorded.
 
 import { readTop, type Top } from '../../ops/views/top.ts'
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'

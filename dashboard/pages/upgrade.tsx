@@ -1,5 +1,5 @@
-// An upgrade: which replica knows what, whom the newest rules wait for, and the word that ends the way
-// back. What cannot be undone is said before, and has to be typed.
+// The progress of an upgrade: the cluster version that each replica supports, and the action that
+// finishes it. Finishing rules out a rollback, so it needs a typed confirmation.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
@@ -14,10 +14,10 @@ import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
 
-type Stand = { readonly state: UpgradeState | null; readonly problem: string | null }
-type UpgradeModel = Stand & { readonly nodes: readonly NodeView[] }
+type Progress = { readonly state: UpgradeState | null; readonly problem: string | null }
+type UpgradeModel = Progress & { readonly nodes: readonly NodeView[] }
 
-const ASK_MS = 3_000
+const TIMEOUT_MS = 3_000
 
 export const upgradePage = page<UpgradeModel>({
   path: '/upgrade',
@@ -26,7 +26,7 @@ export const upgradePage = page<UpgradeModel>({
   title: () => 'Upgrade',
   async load(context) {
     const view = await context.services.reader.current()
-    return { ...(await standOf(context, view)), nodes: view.nodes }
+    return { ...(await readProgress(context, view)), nodes: view.nodes }
   },
   json: ({ state, problem }) => ({ state, problem }),
   view: ({ state, nodes }, { session }, part) => (
@@ -48,7 +48,10 @@ export const upgradePage = page<UpgradeModel>({
   },
 })
 
-async function standOf({ services, session }: PageContext, view: ClusterView): Promise<Stand> {
+async function readProgress(
+  { services, session }: PageContext,
+  view: ClusterView,
+): Promise<Progress> {
   const first = firstReleaseLeader(view.nodes)
   if (first !== null) {
     const problem = `${first.name} leads the shardmasters and runs the first release, which does not support cluster versions: start the new release there.`
@@ -56,7 +59,7 @@ async function standOf({ services, session }: PageContext, view: ClusterView): P
   }
   try {
     const { shardmasters } = services.clients.of(session.token)
-    return { state: await shardmasters.upgrade({ timeoutMs: ASK_MS }), problem: null }
+    return { state: await shardmasters.upgrade({ timeoutMs: TIMEOUT_MS }), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     return { state: null, problem: errorText(error) }
@@ -65,23 +68,29 @@ async function standOf({ services, session }: PageContext, view: ClusterView): P
 
 function State({ state, nodes }: { readonly state: UpgradeState; readonly nodes: Nodes }) {
   const width = Math.max(...state.groups.map(({ members }) => members.length))
-  const places = Array.from({ length: width }, (_, replica) => `Replica ${replica}`)
+  const columns = Array.from({ length: width }, () => 'Node')
   return (
     <>
-      <Notice level={isFinished(state) ? 'ok' : 'note'}>{visible(standText(state))}</Notice>
+      <Notice level={isFinished(state) ? 'ok' : 'note'}>{visible(progressText(state))}</Notice>
       <Panel title="Cluster versions" note="the highest version that each replica supports">
         <Table
           label="Cluster version by group"
-          head={['Group', ['Active version', 'num'], ...places]}
+          head={['Group', ['Active version', 'num'], ...columns]}
         >
           {state.groups.map(({ gid, rules, members }) => (
             <tr>
               <th scope="row">
-                {gid === 0 ? <a href="/groups/0">masters</a> : <GroupTag gid={gid} />}
+                {gid === 0 ? (
+                  <a class="tag g0" href="/groups/0">
+                    shardmasters
+                  </a>
+                ) : (
+                  <GroupTag gid={gid} />
+                )}
               </th>
               <td class="num">{rules ?? '–'}</td>
-              {members.map(({ replica, knows }) => (
-                <td>{visible(memberText(`${gid}/${replica}`, knows, nodes))}</td>
+              {members.map(({ replica, knows: supported }) => (
+                <td>{visible(memberText(`${gid}/${replica}`, supported, nodes))}</td>
               ))}
             </tr>
           ))}
@@ -93,7 +102,7 @@ function State({ state, nodes }: { readonly state: UpgradeState; readonly nodes:
 
 type Nodes = readonly NodeView[]
 
-function standText(state: UpgradeState): string {
+function progressText(state: UpgradeState): string {
   const { rules, newest, waitsFor, isHeld, startsInMs } = state
   if (isFinished(state))
     return `All groups are at cluster version ${rules}, the newest that this release supports.`
@@ -106,27 +115,29 @@ function standText(state: UpgradeState): string {
   return `${head} All replicas support it; it activates automatically in ${when}.`
 }
 
-function memberText(name: string, knows: number | null, nodes: Nodes): string {
+function memberText(name: string, supported: number | null, nodes: Nodes): string {
   const node = nodeOf(name, nodes)
   const title = node?.name ?? name
-  if (knows !== null) return `${title}: ${knows}`
+  if (supported !== null) return `${title}: ${supported}`
   if (node === null || node.error !== null) return `${title}: not responding`
   return `${title}: ${supportedVersionOf(node) ?? 'unknown'}, not confirmed yet`
 }
 
 function nodeOf(name: string, nodes: Nodes): NodeView | null {
-  const isIt = ({ status }: NodeView): boolean => `${status?.gid}/${status?.replica}` === name
-  return nodes.find(isIt) ?? null
+  const matches = ({ status }: NodeView): boolean => `${status?.gid}/${status?.replica}` === name
+  return nodes.find(matches) ?? null
 }
 
-/** What has to be typed. */
-function wordOf({ newest }: UpgradeState): string {
+/** The text that the user must type to confirm. */
+function confirmationOf({ newest }: UpgradeState): string {
   return `version ${newest}`
 }
 
 /** Also accepts "rules N", the confirmation that earlier releases asked for. */
 function isConfirmed(form: URLSearchParams, state: UpgradeState): boolean {
-  return [wordOf(state), `rules ${state.newest}`].includes((form.get('confirm') ?? '').trim())
+  return [confirmationOf(state), `rules ${state.newest}`].includes(
+    (form.get('confirm') ?? '').trim(),
+  )
 }
 
 function Finish(props: {
@@ -162,8 +173,13 @@ function Finish(props: {
           </label>
         ))}
         <label>
-          {`Type “${wordOf(state)}” to confirm`}
-          <input name="confirm" required autocomplete="off" pattern={`\\s*${wordOf(state)}\\s*`} />
+          {`Type “${confirmationOf(state)}” to confirm`}
+          <input
+            name="confirm"
+            required
+            autocomplete="off"
+            pattern={`\\s*${confirmationOf(state)}\\s*`}
+          />
         </label>
         <div class="buttons">
           <button class="danger" type="submit">
@@ -180,28 +196,28 @@ export const finishUpgradeAction: Action = {
   role: 'admin',
   async run(context, form) {
     const { services, session } = context
-    const { state, problem } = await standOf(context, await services.reader.current())
-    if (state === null) return notDone(503, problem ?? '')
-    if (!isConfirmed(form, state)) return notDone(400, `Type “${wordOf(state)}” to confirm.`)
+    const { state, problem } = await readProgress(context, await services.reader.current())
+    if (state === null) return failed(503, problem ?? '')
+    if (!isConfirmed(form, state)) return failed(400, `Type “${confirmationOf(state)}” to confirm.`)
     const without = form.getAll('without')
     const lost = without.length === 0 ? '' : ` without ${without.join(', ')}`
     const { shardmasters } = services.clients.of(session.token)
     try {
       await services.audit.around(
         session.grant.name,
-        `finish the upgrade to cluster ${wordOf(state)}${lost}`,
+        `finish the upgrade to cluster ${confirmationOf(state)}${lost}`,
         () => shardmasters.finishUpgrade(without),
       )
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
-      return notDone(error.status ?? 503, errorText(error))
+      return failed(error.status ?? 503, errorText(error))
     }
     await services.reader.refresh()
     return { type: 'go', to: '/upgrade' }
   },
 }
 
-function notDone(status: number, text: string): Outcome {
+function failed(status: number, text: string): Outcome {
   const body: Html = (
     <>
       <h1>The upgrade was not finished</h1>

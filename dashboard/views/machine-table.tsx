@@ -1,7 +1,7 @@
 // Machines as a table, zone by zone.
 
 import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
-import type { FleetView, MachineView } from '../../server/client/fleet.ts'
+import { type FleetView, isSilent, type MachineView } from '../../server/client/fleet.ts'
 import { naturally } from '../model/machine-summary.ts'
 import { CLOCK_OFFSET_MS_MIN, troublesOf } from '../model/machines.ts'
 import { bytes, plural, seconds } from './format.ts'
@@ -64,7 +64,9 @@ function Row({
   fleet,
   at,
 }: Pick<Props, 'fleet' | 'at'> & { readonly machine: MachineView }) {
-  const { name, last } = machine
+  const { name } = machine
+  // The last report of a silent machine is out of date.
+  const last = isSilent(machine) ? null : machine.last
   const troubles = troublesOf(machine, fleet, at)
   return (
     <tr>

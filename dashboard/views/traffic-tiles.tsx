@@ -75,7 +75,7 @@ function Tile({ traffic, at, now, title, figure, unit, detail, href, isBad }: Ti
   const peak = peakOf(samples)
   const value = now?.[figure] ?? null
   const to = now?.at ?? at
-  const from = Math.min(to - 60_000, traffic[0]?.at ?? to)
+  const from = Math.min(to - 60_000, traffic.find(({ requests }) => requests !== null)?.at ?? to)
   const tone = figure === 'errors' ? (peak ? 'bad' : 'dim') : 'accent'
   return (
     <a class="panel vital" id={`vital-${figure}`} href={href}>

@@ -85,7 +85,7 @@ test('a cause comes with its action, links and folded symptoms, also on the page
   const cause = /Critical Group 2 is down.* Start .* details runbook recovery 4 symptoms/
   assert.match(await told(), cause)
   assert.match(await textOf('/groups/2'), cause)
-  assert.not.match(await textOf('/groups/1'), 'Critical')
+  assert.not.match(await textOf('/groups/1/-/findings'), 'Critical')
 })
 
 /** Shards 0 and 2 are to go from group 1 to group 2, which has so many bytes of the first; the giver has sent more. */

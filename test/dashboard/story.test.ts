@@ -77,7 +77,6 @@ test('the link logs in, and the overview is live', async () => {
 })
 
 test('group 3 joins after a preview, and its shards arrive', async () => {
-  await page.getByRole('link', { name: 'Cluster', exact: true }).click()
   await page.getByRole('link', { name: 'Reconfigure' }).click()
   await press(/Plan the join/)
   await sees(/21 shards; fewer than 21 cannot balance the groups/)
@@ -91,6 +90,8 @@ test('group 3 joins after a preview, and its shards arrive', async () => {
 })
 
 test('a shard is moved from the map', async () => {
+  await page.getByRole('link', { name: 'Cluster', exact: true }).click()
+  await page.getByRole('link', { name: 'Shards', exact: true }).click()
   await page.locator('.map .cell.g1 a').first().click()
   await page.getByRole('link', { name: 'Move this shard' }).click()
   await page.waitForURL(/\/reconfigure\?shard=\d+$/)
@@ -296,10 +297,7 @@ test('a shard can be moved by keyboard alone', async () => {
   await page.goto(`${site.url}/`)
   await page.keyboard.press('Tab')
   assert.is(await page.evaluate('document.activeElement.textContent.trim()'), 'Skip to content')
-  await tabTo(page, 'nav a[href="/groups"]')
-  await page.keyboard.press('Enter')
-  await page.waitForURL(/\/groups$/)
-  await tabTo(page, 'nav a[href="/reconfigure"]')
+  await tabTo(page, 'a.button[href="/reconfigure"]')
   await page.keyboard.press('Enter')
   await page.waitForURL(/\/reconfigure$/)
   await tabTo(page, 'input[name=shards]')
@@ -323,7 +321,8 @@ const paths = () => [
   '/configs',
   '/configs/3',
   '/configs/2..3',
-  '/groups',
+  '/clients',
+  '/network',
   '/groups/0',
   '/groups/2',
   '/machines',
@@ -339,7 +338,7 @@ const paths = () => [
   handoffPath,
   '/traces',
   '/keys?key=a',
-  '/charts',
+  '/timeline?view=groups',
   '/timeline',
   '/requests',
   '/settings',

@@ -19,6 +19,9 @@ export type ViewOptions = {
   readonly isDark?: boolean
   readonly isPhone?: boolean
   readonly hasScripts?: boolean
+  /** Accepts the certificate of a test deployment's own authority. */
+  readonly hasOwnAuthority?: boolean
+  readonly pixelRatio?: number
 }
 
 /** A page, and what went wrong on it so far. */
@@ -39,7 +42,8 @@ export async function watchedPage(
     viewport: isPhone ? { width: 390, height: 844 } : { width: 1360, height: 860 },
     colorScheme: isDark ? 'dark' : 'light',
     javaScriptEnabled: hasScripts,
-    deviceScaleFactor: isPhone ? 2 : 1,
+    deviceScaleFactor: options.pixelRatio ?? (isPhone ? 2 : 1),
+    ignoreHTTPSErrors: options.hasOwnAuthority ?? false,
   })
   const page = await context.newPage()
   const faults: string[] = []

@@ -31,7 +31,10 @@ export class SimulatedDeployment {
     const cluster = simulated(64, groups)
     cluster.fleet = fleetOf(machines)
     const hosts = cluster.fleet.machines
-    for (const host of hosts) [host.replicas, host.last.replicas] = [[], []]
+    for (const [index, host] of hosts.entries()) {
+      Object.assign(host, { host: `127.9.0.${index + 1}`, replicas: [] })
+      host.last.replicas = []
+    }
     for (let gid = 0; gid <= groups; gid++) {
       this.urls[gid] = (gid === 0 ? MASTERS : urlsOf(gid)).map((old, replica) => {
         const host = hosts[(3 * gid + replica) % machines]

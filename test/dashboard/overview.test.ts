@@ -1,0 +1,122 @@
+// The overview, the status in every header, and the pages that were merged into others.
+
+import '../support/steady-clock.ts'
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
+import { trafficOf } from '../../dashboard/model/traffic.ts'
+import { REDIRECTS } from '../../dashboard/redirects.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { puts, SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
+import { fleetOf } from '../support/dashboard/simulated-fleet.ts'
+
+const test = suite('the overview')
+let site: SimulatedDeployment
+let cookie = ''
+
+test.before.each(async () => {
+  site = new SimulatedDeployment({ machines: 5, groups: 2 })
+  cookie = (await site.rig.login(TOKEN.admin)).cookie
+})
+
+test.after.each(async () => {
+  assert.deepEqual(site.rig.faults, [])
+  await site.rig.stop()
+})
+
+const get = (path: string) => site.rig.get(path, { cookie })
+const textOf = async (path: string) =>
+  (await (await get(path)).text()).replace(/<[^>]+>/g, ' ').replace(/\s+/g, ' ')
+const traffic = () => textOf('/overview/-/traffic')
+const machines = () => textOf('/overview/-/machines')
+
+test('traffic is unknown before it is measured, and once no group responds', async () => {
+  const unknown = /Requests – unknown.*Errors – unknown.*p99 – unknown/
+  assert.match(await traffic(), unknown)
+  await site.run(4, puts(100))
+  assert.match(await traffic(), /Requests 200\/s.*Errors 0\/s none.*p99 8 ms median 2 ms/)
+  for (const url of site.urls.slice(1).flat()) site.rig.cluster.statuses.delete(url)
+  await site.run(2)
+  assert.match(await traffic(), unknown)
+})
+
+test('refused requests are errors, also at the shardmasters and on the timeline', async () => {
+  const load = {
+    'requests_total{op="get",code="unauthorized"}': 40,
+    'requests_total{op="get",code="timeout"}': 1,
+    'requests_total{op="get",code="no-such-key"}': 500,
+  }
+  await site.run(4, load)
+  site.rig.cluster.metrics.get(site.urls[0][1])['requests_total{op="config",code="forbidden"}'] = 50
+  await site.run(1, load)
+  assert.match(await traffic(), /Errors 87\/s 2\/s failed, 85\/s refused/)
+  assert.match(await textOf('/timeline?from=5m'), /Errors peak 87\/s/)
+  assert.match(await textOf('/timeline?from=5m&view=groups'), /g1 g2 Requests peak 541\/s/)
+})
+
+test('a sample of an earlier release, which has no refusals, keeps its errors', () => {
+  const { requests, errors, refused } = trafficOf({ groups: { 1: [10, 2] } }, null)
+  assert.deepEqual([requests, errors, refused], [10, 2, null])
+})
+
+test('a batch counts by its operations, or once if it is rejected as a whole', async () => {
+  await site.run(4, {
+    'requests_total{op="batch",code="ok"}': 10,
+    'batch_operations_total{op="put",code="ok"}': 300,
+  })
+  assert.match(await traffic(), /Requests 600\/s/)
+  await site.run(1, { 'requests_total{op="batch",code="overloaded"}': 10 })
+  assert.match(await traffic(), /Requests 20\/s.*Errors 20\/s/)
+})
+
+test('a dead machine, a dead node and a silent agent are told apart', async () => {
+  await site.run(2)
+  assert.match(await machines(), /5 of 5 healthy.* m1 z1 up sm★ g1 m2/)
+  site.kill('m3')
+  site.rig.cluster.statuses.delete(site.urls[1][1])
+  site.rig.cluster.fleet.machines[3].silentMs = 60_000
+  await site.run(3)
+  assert.match(await machines(), /m3 z0 unreachable.* m4 z1 its agent is silent.* kv1-m5 is down/)
+  assert.deepEqual((await textOf('/nodes/-/nodes?machine=m3')).match(/\w+-m\d/g), [
+    'shardmaster-m3',
+    'kv2-m3',
+  ])
+  assert.equal((await get('/nodes?machine=m9')).status, 404)
+})
+
+test('without agents, nodes are grouped by host', async () => {
+  site.kill('m3')
+  site.rig.cluster.fleet = fleetOf(0)
+  await site.run(3)
+  assert.match(await machines(), /127\.9\.0\.2 up .* 127\.9\.0\.3 unreachable sm g2/)
+})
+
+test('the status is in the title and the header, except for a token with a prefix', async () => {
+  site.kill('m3')
+  await site.run(4)
+  for (const path of ['/', '/runbook', '/no-such-page'])
+    assert.match(await textOf(path), /^ Warning · .* Shardglass Warning Overview/, path)
+  assert.equal((await (await get('/status.json')).json()).status, 'warning')
+  cookie = (await site.rig.login(TOKEN.prefixed)).cookie
+  assert.doesNotMatch(await textOf('/no-such-page'), /Warning/)
+  assert.equal((await get('/status.json')).status, 403)
+})
+
+test('polling the status does not keep a login alive', async () => {
+  for (const expected of [200, 401]) {
+    site.rig.nowMs += 0.6 * SESSION_BOUNDS.idleMs
+    assert.equal((await get('/status.json')).status, expected)
+  }
+})
+
+test('the address of a merged page redirects with its query', async () => {
+  for (const [old, to] of REDIRECTS) {
+    const location = (await get(`${old}?gid=1&from=2h`)).headers.get('location')
+    assert.equal(location, `${to}${to.includes('?') ? '&' : '?'}gid=1&from=2h`)
+  }
+  await site.run(4, puts(100))
+  assert.equal((await (await get('/groups.json')).json()).groups[1].leader.name, 'kv1-m4')
+  assert.equal((await (await get('/charts.json')).json()).series[1].points.at(-1).requests, 100)
+})
+
+test.run()
