@@ -1,6 +1,6 @@
 // Counts the work of three replicas per put and get, with TLS and tracing. Unlike CPU time, the counts
 // hardly depend on the machine: one request is in flight at a time, so no batch forms by chance, and
-// the work of an idle period is subtracted.
+// the work of an idle period is subtracted. Few keys keep the periodic flush of the store out of it.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -59,7 +59,10 @@ async function workloads(cluster: TestCluster, connections: Connections): Promis
   const http = (name: string, { url }: ClusterNode, request: object): Workload => ({
     ...{ name, operations: 1 },
     run: async index => {
-      const common = { path: `/v1/kv/key-${index}`, headers: { authorization: `Bearer ${TOKEN}` } }
+      const common = {
+        path: `/v1/kv/key-${index % BATCH}`,
+        headers: { authorization: `Bearer ${TOKEN}` },
+      }
       const { status } = await connections.exchange(
         url,
         { ...common, ...request },
@@ -70,7 +73,7 @@ async function workloads(cluster: TestCluster, connections: Connections): Promis
   })
   const together = (name: string, call: (key: string) => Promise<unknown>): Workload => ({
     ...{ name: `${name}, ${BATCH} at once by a Clerk`, operations: BATCH },
-    run: index => Promise.all(Array.from({ length: BATCH }, (_, at) => call(`key-${index}-${at}`))),
+    run: () => Promise.all(Array.from({ length: BATCH }, (_, at) => call(`key-${at}`))),
   })
   return [
     http('put at the leader', leader, { method: 'PUT', body: VALUE }),
