@@ -598,8 +598,8 @@ export const PEER_POST_ANSWER_MS = 900
 /** Pending calls to peers. Further ones fail at once. */
 export const PEER_CALLS_MAX = WAITERS_MAX
 /**
- * A frame's byte strings up to this length are copied out of the read buffer, which all sockets
- * share (sockets/direct.ts). Longer ones never arrive in one read.
+ * A frame's byte strings up to this length are copied out of the read buffer, so that a small
+ * value does not keep a large buffer alive. Longer ones never arrive in one read.
  */
 export const FRAME_COPIED_BYTES_MAX = 64 * 1024
 /** The length of a text in a message (a reason, a warning, a URL), in UTF-16 units. */

@@ -11,6 +11,7 @@ import {
 } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { parseBoolean } from '../base/boolean.ts'
 import {
   BODY_TIMEOUT_MS,
   CONNECTIONS_CHECK_MS,
@@ -19,8 +20,6 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
-import { trust } from '../sockets/direct.ts'
-import { trySockets } from '../sockets/trial.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
@@ -120,7 +119,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     )
   })
   const router = options.isPlainServed === false ? null : app.router
-  const isPlain = router !== null && ['trusted', 'undecided'].includes((await trySockets()).type)
+  const isPlain = router !== null && isFastPathWanted()
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
   const destroyTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
   await listening(server, host, port)
@@ -129,6 +128,10 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     return closed({ server, app, upgraded, plain, destroyTls }, grace.graceMs)
   }
   return { port: portOf(server), close }
+}
+
+function isFastPathWanted(): boolean {
+  return parseBoolean(process.env.SHARDGLASS_DIRECT_SOCKETS?.trim() || 'on') === true
 }
 
 /** Captures Node's built-in connection handler, so that sockets can be passed to it later. */
@@ -142,10 +145,7 @@ function nodeListener(server: Server): (socket: Socket) => void {
 /** Sends new connections to the fast path, which passes them to Node's handler when needed. */
 function plainFirst(server: Server, options: PlainOptions): PlainConnections {
   const plain = new PlainConnections(options)
-  server.removeAllListeners('connection').on('connection', socket => {
-    if (trust.isGiven) plain.accept(socket)
-    else options.toNode(socket)
-  })
+  server.removeAllListeners('connection').on('connection', socket => plain.accept(socket))
   return plain
 }
 

@@ -14,7 +14,6 @@ import {
   PEER_WINDOW_BYTES,
 } from '../base/limits.ts'
 import { monotonicMicros } from '../process/clock.ts'
-import { readShared } from '../sockets/direct.ts'
 import type { PeerFailure } from './counters.ts'
 import { FrameReader } from './frame.ts'
 import { PING } from './messages.ts'
@@ -111,7 +110,6 @@ export class PeerLink {
       socket.setNoDelay(true)
       socket.setKeepAlive(true, TCP_PROBE_MS)
       socket.setTimeout(0)
-      readShared(socket, chunk => this.read(chunk))
     }
     socket.on('error', () => this.finish('reset'))
     socket.on('close', () => this.finish(null))

@@ -10,7 +10,6 @@ import { TokenFollower } from '../http/tokens/token-follower.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import type { Lifecycle } from '../process/lifecycle.ts'
 import { version } from '../process/version.ts'
-import { trySockets } from '../sockets/trial.ts'
 import { refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
@@ -82,21 +81,6 @@ export class NodeProcess {
     return this.tokenFollower.start()
   }
 
-  /** The slow part of the start: loads tracing and tests the fast socket path. */
-  async prepare(): Promise<void> {
-    const [sockets] = await Promise.all([trySockets(), this.startTracing()])
-    if (sockets.type === 'undecided') {
-      this.lifecycle.log(
-        'info',
-        'the self-test of the socket fast path timed out: retrying in the background',
-      )
-    }
-    if (sockets.type !== 'failed') return
-    const message =
-      'the socket fast path is unavailable in this version of Node: requests will be slower'
-    this.lifecycle.log('warn', message, { reason: sockets.why })
-  }
-
   /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
   async listen({ registry, ...handlers }: Service): Promise<number> {
     const { options } = this.parts
@@ -122,7 +106,7 @@ export class NodeProcess {
     await this.scrapes?.close()
   }
 
-  private async startTracing(): Promise<void> {
+  async startTracing(): Promise<void> {
     const { kind, gid, options } = this.parts
     const { log, onReload } = this.lifecycle
     const { name, cluster, replica, traces, reads } = options

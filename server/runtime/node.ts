@@ -56,7 +56,7 @@ export async function startNode<Request, Reply>(
       metrics: process.telemetry.storage,
       lines: new StorageLines(lifecycle.log),
     }),
-    process.prepare(),
+    process.startTracing(),
     tokensFetched,
   ])
   replica = new HostedReplica(parts, process, storage, copied)

@@ -53,7 +53,6 @@ import { SHELL_MUTANTS } from './shell-and-storage.ts'
 import { SIMULATION_MUTANTS } from './simulation.ts'
 import { SLOW_DISK_MUTANTS } from './slow-disks.ts'
 import { SNAPSHOT_READ_MUTANTS } from './snapshot-reads.ts'
-import { SOCKET_MUTANTS } from './sockets.ts'
 import { STORE_MUTANTS } from './store.ts'
 import { STORE_COPY_MUTANTS } from './store-copy.ts'
 import { SPREAD_MUTANTS } from './thrifty.ts'
@@ -110,7 +109,6 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...OUTPUT_MUTANTS,
   ...PLAIN_MUTANTS,
   ...SNAPSHOT_READ_MUTANTS,
-  ...SOCKET_MUTANTS,
   ...TLS_MUTANTS,
   ...ACCESS_MUTANTS,
   ...TRACE_MUTANTS,

@@ -68,7 +68,7 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'unread-answers-pile-up',
     file: CONNECTIONS,
-    find: 'const isClientReading = !this.writer.isBehind',
+    find: 'const isClientReading = !this.socket.writableNeedDrain',
     replace: 'const isClientReading = true',
     by: { file: LATE, test: 'not read from' },
   },
@@ -78,20 +78,6 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     find: 'this.shared.bodyBytes -= this.heldBytes',
     replace: '',
     by: { file: LATE, test: 'leaves nothing behind' },
-  },
-  {
-    name: 'body-left-where-the-next-is-read',
-    file: REQUEST,
-    find: 'Buffer.from(bytes.subarray(bodyAt))',
-    replace: 'bytes.subarray(bodyAt)',
-    by: { file: LATE, test: 'share one read buffer' },
-  },
-  {
-    name: 'request-ahead-left-where-the-next-is-read',
-    file: 'server/http/fast/plain-connections.ts',
-    find: 'this.socket.unshift(Buffer.from(bytes))',
-    replace: 'this.socket.unshift(bytes)',
-    by: { file: LATE, test: 'share one read buffer' },
   },
   {
     name: 'answers-to-slow-readers-past-the-stream',

@@ -1,12 +1,11 @@
-// The fast path. It serves requests without Node's HTTP parser, request and response objects and
-// streams, which make up half the cost of a small request.
+// The fast path. It serves requests without Node's HTTP parser and its request and response
+// objects, which make up much of the cost of a small request.
 //
 // Every connection starts here. It stays as long as each read is exactly one plain request
 // (plain-exchange.ts) for a route marked `isHot`, and otherwise moves to Node's handler for good.
 // Anything unusual, slow or malformed therefore meets Node's parser, timeouts and limits.
 
 import type { Socket } from 'node:net'
-import { DirectWriter, readShared } from '../../sockets/direct.ts'
 import type { HttpApp, Router } from '../app.ts'
 import type { ExchangeShared } from '../exchange.ts'
 import { Intake } from './intake.ts'
@@ -64,11 +63,8 @@ class PlainConnection implements PlainChannel {
   readonly shared: ExchangeShared
   /** A request is in flight. */
   isBusy = false
-  private readonly writer: DirectWriter
   private readonly options: PlainOptions
   private readonly onRemoved: () => void
-  /** Switches the socket from the shared read buffer back to ordinary `data` events. */
-  private readonly readByEvents: () => void
   /** The head of this connection's last request; null before the first. */
   private head: PlainHead | null = null
   /** More bytes arrived before the response was sent, and wait in the socket. */
@@ -81,12 +77,10 @@ class PlainConnection implements PlainChannel {
   constructor(socket: Socket, options: PlainOptions, onRemoved: () => void) {
     this.socket = socket
     this.shared = options.shared
-    this.writer = new DirectWriter(socket)
     this.options = options
     this.onRemoved = onRemoved
     socket.on('data', this.onData).on('end', this.onEnd)
     socket.on('error', ignored).on('close', onRemoved)
-    this.readByEvents = readShared(socket, this.onData)
   }
 
   destroy(): void {
@@ -105,16 +99,15 @@ class PlainConnection implements PlainChannel {
     if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.destroy()
   }
 
-  /** `bytes` is a shared read buffer, valid only during this call. */
   private readonly onData = (bytes: Buffer): void => {
     if (this.isBusy) {
       this.hasPipelined = true
       this.socket.pause()
-      this.socket.unshift(Buffer.from(bytes))
+      this.socket.unshift(bytes)
       return
     }
     // Responses must not pile up for a client that does not read them. Node applies backpressure.
-    const isClientReading = !this.writer.isBehind
+    const isClientReading = !this.socket.writableNeedDrain
     const exchange = isClientReading ? readPlainRequest(this, bytes, this.head ?? latestHead) : null
     // Leave HEAD to Node, which omits the response body.
     if (exchange === null || exchange.method === 'HEAD') return this.handToNode(bytes)
@@ -138,8 +131,8 @@ class PlainConnection implements PlainChannel {
   }
 
   sendNow(): void {
-    if (!this.writer.isOpen) return
-    this.writer.write(this.text)
+    if (!this.socket.writable) return
+    this.socket.write(this.text, 'latin1')
     this.onSent()
   }
 
@@ -169,11 +162,10 @@ class PlainConnection implements PlainChannel {
   private handToNode(bytes: Buffer | null): void {
     const { socket } = this
     this.onRemoved()
-    this.readByEvents()
     socket.off('data', this.onData).off('end', this.onEnd)
     socket.off('error', ignored).off('close', this.onRemoved)
     socket.pause()
-    if (bytes !== null) socket.unshift(Buffer.from(bytes))
+    if (bytes !== null) socket.unshift(bytes)
     this.options.toNode(socket)
     socket.resume()
   }

@@ -58,8 +58,7 @@ export function readPlainRequest(
   if (bodyAt + head.bodyLength !== bytes.length) return null
   const text = bytes.toString('latin1', 0, headAt)
   const [method, target] = [text.slice(0, targetAt - 1), text.slice(targetAt)]
-  // Copy the body: the next request of any connection may be read into the same memory.
-  const body = head.bodyLength === 0 ? EMPTY : Buffer.from(bytes.subarray(bodyAt))
+  const body = head.bodyLength === 0 ? EMPTY : bytes.subarray(bodyAt)
   return new PlainExchange(channel, { method, target, head, body })
 }
 

@@ -1,6 +1,6 @@
-// The newest Node of a major version runs the tests of the code that depends most on Node: sockets,
+// The newest Node of a major version runs the tests of the code that depends most on Node:
 // HTTP, log and store, and a whole `npm start`. The version that runs this file has passed all
-// tests already; here it uses only documented socket interfaces. Each version has a file of its
+// tests already; here it runs without the HTTP fast path. Each version has a file of its
 // own, so that none waits for the others. With more of the tests: npm run versions.
 
 import { execFile } from 'node:child_process'
@@ -8,7 +8,6 @@ import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SWITCH } from '../../../server/sockets/direct.ts'
 import { testFiles } from '../../run.ts'
 import { type NodeBinary, nodeBinary, ownBinary } from './node-binaries.ts'
 import { wholeStart } from './whole-start.ts'
@@ -17,20 +16,24 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 const FILE_MS_MAX = 120_000
 const AT_ONCE = 2
 const SHORT = [
-  'sockets/',
   'http/server',
   'http/fast/plain.',
   'log/log-writer',
   'lmdb/lmdb-store',
   'storage/store.',
 ]
-const LONG = ['sockets/', 'http/', 'storage/', 'network/', 'node/']
+const LONG = ['http/', 'storage/', 'network/', 'node/']
 const isLong = process.env.VERSIONS === 'long'
 
 const run = promisify(execFile)
 
 async function passes(node: NodeBinary, file: string, sockets: 'on' | 'off'): Promise<void> {
-  const env = { ...process.env, [SWITCH]: sockets, NODE_ENV: 'test', FORCE_COLOR: '0' }
+  const env = {
+    ...process.env,
+    SHARDGLASS_DIRECT_SOCKETS: sockets,
+    NODE_ENV: 'test',
+    FORCE_COLOR: '0',
+  }
   const options = { cwd: ROOT, env, timeout: FILE_MS_MAX }
   await run(node.path, ['--import', 'tsx', file], options).catch(({ stdout, stderr }) => {
     throw new Error(`${node.version}, sockets ${sockets}: ${file}\n${stdout}${stderr}`)
@@ -40,7 +43,7 @@ async function passes(node: NodeBinary, file: string, sockets: 'on' | 'off'): Pr
 /** The suite for one version. */
 export function testOnNode(major: number): ReturnType<typeof suite> {
   const test = suite(`Node ${major}`)
-  test('the tests of sockets, HTTP, log and store pass, and a whole cluster serves', async () => {
+  test('the tests of HTTP, log and store pass, and a whole cluster serves', async () => {
     const isOwn = process.version.startsWith(`v${major}.`)
     const node = isOwn && !isLong ? ownBinary() : await nodeBinary(major)
     if (typeof node === 'string') return console.log(`\nSKIPPED: ${node}`)

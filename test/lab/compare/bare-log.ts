@@ -7,7 +7,6 @@
 
 import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { readShared } from '../../../server/sockets/direct.ts'
 
 /** Made beforehand and written round and round: a log that grows would pay for its length, too. */
 const ROOM_BYTES = 64 * 1024 * 1024
@@ -129,7 +128,6 @@ export class BareLeader {
     this.clients.add(client)
     client.on('close', () => this.clients.delete(client)).on('error', () => client.destroy())
     client.setNoDelay().on('data', onBytes)
-    readShared(client, onBytes)
   }
 
   private connect(port: number): Socket {

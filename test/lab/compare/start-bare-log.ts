@@ -1,11 +1,9 @@
 // One member of the bare log as a process: start-bare-log.js PORT FILE [FOLLOWER-PORT …]. With ports of
 // followers it leads them. Prints its address when it listens.
 
-import { trySockets } from '../../../server/sockets/trial.ts'
 import { BareLeader, startBareFollower } from './bare-log.ts'
 
 const [port = '', path = '', ...followers] = process.argv.slice(2)
-await trySockets()
 const url = `http://127.0.0.1:${port}`
 if (followers.length === 0) {
   await startBareFollower(Number(port), path)

@@ -35,7 +35,7 @@ const GROUND = ['server/base/', 'server/replica/']
  */
 export const SERVER_ORDER: readonly string[] = [
   ...['base', 'paxos', 'replica', 'shardmaster', 'shardkv'],
-  ...['storage', 'sockets', 'client', 'process', 'network', 'credentials', 'tls'],
+  ...['storage', 'client', 'process', 'network', 'credentials', 'tls'],
   ...['node', 'http', 'telemetry', 'runtime'],
 ]
 
@@ -75,7 +75,6 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/lmdb/', ['lmdb-store.ts']],
   ['server/network/post/', ['posts.ts', 'receiver.ts']],
   ['server/network/', ['transport.ts', 'counters.ts', 'vote-history.ts']],
-  ['server/sockets/', ['trial.ts', 'direct.ts']],
   ['server/http/fast/', ['plain-connections.ts']],
 ]
 

@@ -43,7 +43,7 @@ test('a pipelined request waits for the earlier response, and is answered in ord
   })
 })
 
-test('requests of several connections share one read buffer without mixing', async () => {
+test('a pipelined request is unchanged by requests of other connections', async () => {
   const { node, waiting } = lateNode()
   await withServer(node.app, async ({ port }) => {
     const [one, other] = await Promise.all([open(port), open(port)])
