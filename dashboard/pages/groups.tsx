@@ -2,6 +2,7 @@
 
 import type { Finding } from '../../ops/health/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
+import { replicaNames } from '../../ops/views/replica-names.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
@@ -100,12 +101,15 @@ export const groupPage = page<GroupModel>({
     ),
     replicas: model => <ReplicaTable {...model} />,
     shards: ({ group }) => (group.gid === 0 ? null : <ShardTable group={group} />),
-    tail: ({ group, instances }) => (
-      <Panel title="Recent instances" note={<a href={`/instances?gid=${group.gid}`}>search all</a>}>
+    tail: ({ group, instances }, { services: { reader } }) => (
+      <Panel
+        title="Recent instances"
+        note={<a href={`/traces?name=paxos.instance&gid=${group.gid}`}>search all</a>}
+      >
         {instances.length === 0 ? (
           <Empty>No node reported recent instances.</Empty>
         ) : (
-          <InstanceTable rows={instances} />
+          <InstanceTable rows={instances} namesOf={replicaNames(reader.view, reader.names)} />
         )}
       </Panel>
     ),

@@ -1,6 +1,7 @@
 // The overview answers "are clients well?": the verdict, the clients' traffic, and then the machines
 // and groups that serve it.
 
+import type { TopClient } from '../../ops/health/client-findings.ts'
 import type { Verdict } from '../../ops/health/verdict.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import { hasRole } from '../auth/gate.ts'
@@ -9,6 +10,7 @@ import { type GroupView, groupsOf } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import type { MetricsReader } from '../model/metrics-reader.ts'
+import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
 import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
@@ -17,13 +19,14 @@ import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
 import { ChangeList } from '../views/change-list.tsx'
 import { VerdictView } from '../views/findings.tsx'
-import { plural, whole } from '../views/format.ts'
+import { whole } from '../views/format.ts'
 import { GroupTable } from '../views/group-table.tsx'
-import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { healthyText, MachineCards } from '../views/machine-cards.tsx'
+import { Moves } from '../views/moves.tsx'
 import { cellsOf, shardMap } from '../views/shard-map.ts'
+import { TopClients } from '../views/top-clients.tsx'
 import { TREND_MS, TrafficTiles } from '../views/traffic-tiles.tsx'
 
 export type OverviewModel = {
@@ -36,6 +39,7 @@ export type OverviewModel = {
   readonly moving: readonly TrackedHandoff[]
   readonly events: readonly Observation[]
   readonly traffic: readonly TrafficPoint[]
+  readonly clients: readonly TopClient[]
   readonly machines: readonly MachineSummary[]
 }
 
@@ -71,6 +75,7 @@ export const overview = page<OverviewModel>({
       moving,
       events: latestChanges(recorder.events(0), EVENTS_SHOWN),
       traffic: samples.map(sample => trafficOf(sample, null)),
+      clients: reader.health.clients(),
       machines: machineSummaries(reader, groups),
     }
   },
@@ -94,6 +99,7 @@ export const overview = page<OverviewModel>({
           {part('events')}
         </div>
         <div>
+          {part('clients')}
           <section class="panel small-map">
             {part('map')}
             {part('config')}
@@ -118,7 +124,7 @@ export const overview = page<OverviewModel>({
         title="Machines"
         note={
           <>
-            <a href="/machines">{healthyText(machines)}</a> <span class="hint">★ leader</span>
+            <a href="/machines">{healthyText(machines)}</a> <span>★ leader</span>
           </>
         }
       >
@@ -152,12 +158,14 @@ export const overview = page<OverviewModel>({
         {config && shardMap({ cells: cellsOf(config.shards, groups), href: null })}
       </>
     ),
-    moving: ({ moving }) =>
-      moving.length === 0 ? null : (
-        <Panel title="In transit" note={plural(moving.length, 'shard')}>
-          <HandoffList moving={moving.slice(0, 12)} />
-        </Panel>
-      ),
+    clients: ({ clients }) => <TopClients clients={clients} />,
+    moving: (_model, { services: { reader }, session }) => (
+      <Moves
+        moves={movesOf(reader.handoffs.list(), reader.view)}
+        canPlan={hasRole(session, 'reader')}
+        shardsShown={3}
+      />
+    ),
     config: ({ config }) =>
       config === null ? (
         <Empty>No configuration loaded yet.</Empty>

@@ -195,7 +195,7 @@ function Links({ shard, gid, isPinned, mayChange }: ShardModel & { readonly mayC
     <p>
       <a href={`/requests?shard=${shard}`}>Slow and failed requests</a>
       {' · '}
-      <a href={`/handoffs?shard=${shard}`}>Past moves</a>
+      <a href={`/configs?show=handoffs&shard=${shard}`}>Past moves</a>
       {mayChange && gid !== 0 ? (
         <>
           {' · '}

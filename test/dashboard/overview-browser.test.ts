@@ -19,6 +19,8 @@ const FIGURES_IN_SIGHT = `[...document.querySelectorAll('#node-19-0 [data-label]
 test('of 100 machines the dead one is on the first screen, and a phone shows all figures', async () => {
   site = new SimulatedDeployment({ machines: 100, groups: 33 })
   await site.run(2, puts(100))
+  const client = `client_requests_per_second{token="${'long'.repeat(16)}"}`
+  site.rig.cluster.metrics.get(site.urls[1][0])[client] = 5
   site.kill('m60')
   await site.run(3, puts(200))
   await checkPages(site.rig, ['/', '/nodes', '/timeline?view=groups'])

@@ -69,6 +69,14 @@ test('a batch counts by its operations, or once if it is rejected as a whole', a
   assert.match(await traffic(), /Requests 20\/s.*Errors 20\/s/)
 })
 
+test('of many clients, a refused one comes first, and then the busiest', async () => {
+  const gauges = site.rig.cluster.metrics.get(site.urls[1][0])
+  for (let app = 1; app <= 8; app++) gauges[`client_requests_per_second{token="app${app}"}`] = app
+  gauges['client_refusals_per_second{token="billing",reason="expired"}'] = 80
+  await site.run(3)
+  assert.match(await textOf('/overview/-/clients'), /p99 billing 0 80 – app8 8 0 .* app5 5 0 – $/)
+})
+
 test('a dead machine, a dead node and a silent agent are told apart', async () => {
   await site.run(2)
   assert.match(await machines(), /5 of 5 healthy.* m1 z1 up sm★ g1 m2/)

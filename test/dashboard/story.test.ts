@@ -177,8 +177,8 @@ let handoffPath = ''
 
 test('a handoff is opened, and an instance replayed step by step with the keyboard', async () => {
   await page.goto(`${site.url}/handoffs?config=3`)
-  await page.locator('tbody th a').first().waitFor()
-  await page.locator('tbody th a').first().click()
+  const handoffs = page.getByRole('region', { name: 'Handoffs', exact: true })
+  await handoffs.locator('tbody th a').first().click()
   await sees(/clients waited for/)
   await sees(/shard committed by a quorum/)
   handoffPath = new URL(page.url()).pathname

@@ -1,0 +1,50 @@
+// The overview's short list of clients: those with errors, then the busiest.
+
+import type { TopClient } from '../../ops/health/client-findings.ts'
+import { linkTo } from '../model/time-range.ts'
+import { micros, short } from './format.ts'
+import { visible } from './html.ts'
+import { Empty, Panel, Table } from './layout.tsx'
+
+const CLIENTS_SHOWN = 5
+const HEAD = ['Token', ['Requests/s', 'num'], ['Errors/s', 'num'], ['p99', 'num']] as const
+
+export function TopClients({ clients }: { readonly clients: readonly TopClient[] }) {
+  const shown = clients
+    .toSorted((one, other) => errorsOf(other) - errorsOf(one) || other.requests - one.requests)
+    .slice(0, CLIENTS_SHOWN)
+  return (
+    <Panel title="Top clients" note={<a href="/clients">all</a>} class="top-clients">
+      {shown.length === 0 ? (
+        <Empty>No node reports an active client.</Empty>
+      ) : (
+        <Table label="Top clients" head={HEAD}>
+          {shown.map(client => (
+            <Row {...client} />
+          ))}
+        </Table>
+      )}
+    </Panel>
+  )
+}
+
+function Row(client: TopClient) {
+  const { name, requests, share, p99 } = client
+  return (
+    <tr>
+      <th scope="row" title={visible(`${name}: ${Math.round(100 * share)} % of the requests`)}>
+        <a href={linkTo('/clients', { token: name })}>{visible(name)}</a>
+        <svg aria-hidden="true">
+          <rect width={`${Math.round(100 * share)}%`} height="100%" />
+        </svg>
+      </th>
+      <td class="num">{short(requests)}</td>
+      <td class={errorsOf(client) > 0 ? 'num bad' : 'num dim'}>{short(errorsOf(client))}</td>
+      <td class="num">{micros(p99 === null ? null : p99 * 1e6)}</td>
+    </tr>
+  )
+}
+
+function errorsOf({ errors, refused }: TopClient): number {
+  return errors + refused
+}
