@@ -15,6 +15,7 @@ import { bytes, clock, plural, time, whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
 import { Lanes } from '../views/lanes.tsx'
 import { Panel, Table } from '../views/layout.tsx'
+import { ClockNote } from '../views/time-axis.tsx'
 
 type InstanceModel = {
   readonly gid: number
@@ -128,13 +129,14 @@ function Player(model: InstanceModel) {
   const now = replay.steps[step]
   return (
     <Panel title="Replay" note={replay.isThin ? 'summary span: main timings only' : undefined}>
-      <StepControls {...model} />
+      <Lanes replay={replay} selected={step} />
+      <ClockNote spans={[model.span]} />
       <p class="now" role="status">
         {now === undefined
           ? 'No steps recorded.'
           : `${durationFormat(replay.total)(now.at)}: ${visible(now.text)}${now.isEstimate ? ' (time estimated)' : ''}.`}
       </p>
-      <Lanes replay={replay} selected={step} />
+      <StepControls {...model} />
     </Panel>
   )
 }
@@ -163,7 +165,9 @@ function StepControls({ gid, slot, step, replay, span, others }: InstanceModel) 
           data-submits="1"
         />
       </label>
-      <button type="submit">Go</button>
+      <noscript>
+        <button type="submit">Go</button>
+      </noscript>
       {step > 0 ? (
         <a class="button" id="step-back" href={at(step - 1)}>
           ← Back

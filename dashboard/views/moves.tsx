@@ -44,8 +44,8 @@ function MovePanel({ move, canPlan, shardsShown = 6 }: Options & { readonly move
       </div>
       {isStuck && (
         <p>
-          <b class="warn">{`Stuck: ${cause}.`}</b> The move resumes by itself once the groups can
-          reach each other.
+          <b class="warn">{`Stuck: ${cause}.`}</b> Unless cancelled, it resumes once the fault is
+          repaired.
         </p>
       )}
       <HandoffList moving={open.slice(0, shardsShown)} label={`Shards in transit to group ${to}`} />

@@ -11,7 +11,7 @@ import { theGroup } from '../recorder/states.ts'
 import { requestPhases } from '../requests/explanation.ts'
 import { plural } from './format.ts'
 import { cut, visible } from './html.ts'
-import { Axis, Grid, percent } from './time-axis.tsx'
+import { Axis, ClockNote, Grid, percent } from './time-axis.tsx'
 
 const ROWS_MAX = 300
 const TICKS_MAX = 40
@@ -43,6 +43,7 @@ export function SpanFigure(props: Props) {
           <Line row={row} start={start} total={total} />
         ))}
       </ol>
+      <ClockNote spans={spans} />
       {rows.length > ROWS_MAX && (
         <p class="dim">{`and ${plural(rows.length - ROWS_MAX, 'more row')}`}</p>
       )}
@@ -64,6 +65,7 @@ function Line({
   const label = visible(cut(row.label, 100))
   const href = span === undefined ? null : replayLink(span)
   const ticks = (span?.events ?? [])
+    .filter(({ atMicros }) => from < atMicros && atMicros < to)
     .slice(0, TICKS_MAX)
     .map(({ atMicros }) => percent(atMicros - start, total))
   return (

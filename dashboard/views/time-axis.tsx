@@ -1,7 +1,10 @@
 // The parts that the figures of traces share. Their SVGs have no viewBox and give x in per cent, so
 // a figure fills any width while its text keeps its size.
 
+import { clockNote } from '../../ops/views/clock-note.ts'
 import { ticksOf } from '../../ops/views/time-scale.ts'
+import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
+import { visible } from './html.ts'
 
 /** `micros` as a share of the figure's width. */
 export function percent(micros: number, total: number): string {
@@ -49,4 +52,9 @@ export function Legend(props: {
       ))}
     </ul>
   )
+}
+
+export function ClockNote({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
+  const note = clockNote(spans)
+  return note === null ? null : <p class="dim">{visible(note)}</p>
 }

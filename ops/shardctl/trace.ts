@@ -140,7 +140,9 @@ export function status(session: Session): Promise<number> {
 
 /** Node names for the text of a trace. While the cluster is down, the text has replica ids. */
 async function namesFor(session: Session, found: Found<unknown>): Promise<ReplicaNames> {
-  if (session.isJson || found.type !== 'found' || !session.isKnown.shardmasters) return NO_NAMES
+  // With only --archive, the default shardmasters may belong to another cluster.
+  const isSameCluster = session.isKnown.shardmasters && session.archiveListers.length > 0
+  if (session.isJson || found.type !== 'found' || !isSameCluster) return NO_NAMES
   const recent = await session.shardmasters
     .history(RECENT_CONFIGS, { timeoutMs: CONFIG_TIMEOUT_MS })
     .catch(() => [])

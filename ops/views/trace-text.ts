@@ -8,6 +8,7 @@ import type {
   RequestAnswer,
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { clockNote } from './clock-note.ts'
 import { bytesText, durationText, plural, timeText } from './format.ts'
 import { NO_NAMES, type ReplicaNames } from './replica-names.ts'
 import { acceptanceStep, acceptorName, instanceSteps, type Style, stepsOf } from './steps.ts'
@@ -54,7 +55,7 @@ export function instanceText(
     parts.push(title, '', picture)
   }
   if (logs.size > 1) parts.push(`\n(${logs.size} incarnations of the group had this slot)`)
-  return parts.join('\n')
+  return [...parts, ...clockLines(spans)].join('\n')
 }
 
 function belongsTo(accept: ArchivedSpan, proposal: ArchivedSpan): boolean {
@@ -180,6 +181,7 @@ export function handoffText(
     `${plural(keys ?? 0, 'key')}, ${bytesText(bytes ?? 0)}, ${parts}, ${took}`,
     `${timeText(line.startMicros)}, trace ${line.traceId}`,
     ...missing,
+    ...clockLines(spans),
     '',
     waterfall(stepsOf(spans, { duration, namesOf: NO_NAMES }), {
       width,
@@ -226,7 +228,12 @@ export function requestText(
     parts.push('', oneInstance(`decided in ${slot}`, span, [], { ...style, width }))
   }
   if (isPartial) parts.push('', "the archive's search timed out: some instances may be missing")
-  return parts.join('\n')
+  return [...parts, ...clockLines([...spans, ...instances])].join('\n')
+}
+
+function clockLines(spans: readonly ArchivedSpan[]): readonly string[] {
+  const note = clockNote(spans)
+  return note === null ? [] : [escaped(note)]
 }
 
 function detail(value: unknown, before: string): readonly string[] {

@@ -104,7 +104,7 @@ test('a handoff has labelled phases, and its configuration sums it up', async ()
 test('requests are grouped by cause, failures first, with their tokens', async () => {
   assert.match(
     await textOf('/requests'),
-    /Its shard was moving 1 request · 1 failed .* Group 1 had no leader 6 requests · billing, checkout .* 2 more requests/,
+    /The shard was moving 1 request · 1 failed .* Group 1 had no leader 6 requests · billing, checkout .* 2 more requests/,
   )
 })
 

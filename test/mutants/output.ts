@@ -58,6 +58,13 @@ export const OUTPUT_MUTANTS: readonly Mutant[] = [
     by: { file: JOBS_TEST, test: 'version 3 logs and stores nothing' },
   },
   {
+    name: 'backup-extent-outlives-its-backup',
+    file: JOBS,
+    find: 'transaction.delete(EXTENT_PREFIX + name)',
+    replace: 'transaction.delete(EXTENT_PREFIX)',
+    by: { file: JOBS_TEST, test: 'extent survives a restart' },
+  },
+  {
     name: 'directory-sync-failure-ignored',
     file: 'ops/backup/sink.ts',
     find: '!SYNC_UNSUPPORTED.some(code => isCode(error, code))',
