@@ -114,6 +114,22 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassReplicaSilent"']
     target_matchers: ['alertname =~ "ShardglassReplicaLagging|ShardglassReplicaNotReady"']
     equal: [cluster, role, group]
+  # Replicas behind a faulty link respond late or not at all, and call elections.
+  - source_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkLossy|ShardglassLinkSlow"']
+    target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassReplicaSilent|ShardglassReplicaLagging|ShardglassReplicaNotReady|ShardglassLeaderFlapping|ShardglassDuellingProposers|ShardglassMasterUnreachable"']
+    equal: [cluster, role, group]
+  # Requests that cross a faulty link are slow, or time out.
+  - source_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkLossy|ShardglassLinkSlow"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassSlowRequests"']
+    equal: [cluster]
+  # A machine whose clock is ahead refuses tokens that are still valid.
+  - source_matchers: ['alertname =~ "ShardglassClockOffset"']
+    target_matchers: ['alertname =~ "ShardglassClientRefused"']
+    equal: [cluster, host]
+  # Heavy loss also breaks some of the connections between two hosts.
+  - source_matchers: ['alertname =~ "ShardglassLinkLossy"']
+    target_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkSlow"']
+    equal: [cluster, hosts]
   # Everything that a frozen process times appears slow.
   - source_matchers: ['alertname =~ "ShardglassProcessFrozen"']
     target_matchers: ['alertname =~ "ShardglassDiskSlow|ShardglassFsyncSlow|ShardglassProcessorStarved|ShardglassEventLoopSaturated|ShardglassApplyBehind|ShardglassReplicaNotReady|ShardglassSpansLost"']

@@ -642,6 +642,56 @@ groups:
           action: "Reduce the write load, or use a faster disk."
           panel: "storage: Store flush backlog"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassstorebehind"
+  - name: shardglass-links
+    rules:
+      - alert: ShardglassLinkBroken
+        expr: |
+          max by (cluster, role, group, hosts) ((shardglass_link_is_failing{state!~"unreachable"} unless on (cluster, role, group, replica, instance) up == 0) or ((shardglass_link_is_failing unless on (cluster, role, group, replica, instance) up == 0) and on (cluster, link) count by (cluster, link) ((shardglass_link_is_failing unless on (cluster, role, group, replica, instance) up == 0)) > 1))
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link between {{ $labels.hosts }} is cut"
+          description: "Both nodes run, but at least one cannot connect to the other. A third node relays their traffic if it can, and the group may then depend on it."
+          action: "Check the firewall, routes and MTU between them; shardctl network lists the nodes."
+          panel: "runtime-and-tracing: Faulty links"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasslinkbroken"
+      - alert: ShardglassLinkLossy
+        expr: |
+          max by (cluster, role, group, hosts) ((shardglass_link_loss_ratio unless on (cluster, role, group, replica, instance) up == 0))
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link between {{ $labels.hosts }} loses packets"
+          description: "{{ $value | humanizePercentage }} of the pings were delayed in the network for as long as a TCP retransmission takes."
+          action: "Check the interfaces, cables and switches between them for errors and congestion."
+          panel: "runtime-and-tracing: Faulty links"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasslinklossy"
+      - alert: ShardglassLinkSlow
+        expr: |
+          max by (cluster, role, group, hosts) ((shardglass_link_round_trip_seconds unless on (cluster, role, group, replica, instance) up == 0))
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The link between {{ $labels.hosts }} is slow"
+          description: "A round trip takes at least {{ $value | humanizeDuration }}, although both processes respond promptly."
+          action: "Check the route between them, and whether other traffic saturates it."
+          panel: "runtime-and-tracing: Faulty links"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasslinkslow"
+      - alert: ShardglassClockOffset
+        expr: |
+          max by (cluster, host) ((shardglass_clock_offset_seconds unless on (cluster, role, group, replica, instance) up == 0) > 1 + (shardglass_clock_uncertainty_seconds unless on (cluster, role, group, replica, instance) up == 0) or (shardglass_clock_offset_seconds unless on (cluster, role, group, replica, instance) up == 0) < -1 - (shardglass_clock_uncertainty_seconds unless on (cluster, role, group, replica, instance) up == 0))
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.host }} is off by {{ $value | humanizeDuration }}"
+          description: "It differs from the median of the hosts. Tokens, certificates and TTLs may expire at the wrong time. Consensus does not depend on it."
+          action: "Set its clock, and check that NTP runs there (timedatectl)."
+          panel: "runtime-and-tracing: Clock offset by host"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassclockoffset"
   - name: shardglass-shards
     rules:
       - alert: ShardglassShardTwoOwners

@@ -10,6 +10,7 @@ const SERVED = 'max by (group) (shardglass_shards{phase="serving"})'
 /** Queries that supply details for the text of findings. No condition depends on them. */
 export const DETAIL_QUERIES = {
   ...LINK_QUERIES,
+  expiredRefusals: 'shardglass_client_refusals_per_second{reason="expired"} > 0',
   leaders: 'shardglass_paxos_is_leader == 1',
   formerLeaders: 'shardglass_paxos_former_leader_age_seconds >= 0',
   voters: 'group:shardglass_voters:sum',

@@ -57,6 +57,20 @@ export function clockOffset({ series: { labels, value }, observation }: Evidence
   }
 }
 
+/** Whether a token is refused as expired only by the machine whose clock is ahead. */
+export function isRefusedByClock(clock: Evidence, { series, observation }: Evidence): boolean {
+  const { token, reason } = series.labels
+  if (reason !== 'expired' || clock.series.value < 0) return false
+  const own = nodesIn(observation).filter(({ url }) => hostnameOf(url) === clock.series.labels.host)
+  const addresses = own.map(({ gid, replica }) => `${gid}/${replica}`)
+  return observation
+    .details('expiredRefusals')
+    .every(
+      ({ labels }) =>
+        labels.token !== token || addresses.includes(`${labels.group}/${labels.replica}`),
+    )
+}
+
 /** Builds the sentence once per scrape: a partition can match the rule thousands of times. */
 function explaining(
   query: keyof typeof LINK_QUERIES,

@@ -7,6 +7,7 @@ import { CHECK_ALERTS } from './alerts-checks.ts'
 import { TOKEN_ALERTS } from './alerts-clients.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.ts'
 import { KEY_ALERTS } from './alerts-keys.ts'
+import { LINK_ALERTS } from './alerts-links.ts'
 import { MACHINE_ALERTS } from './alerts-machines.ts'
 import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
 import { SHARD_ALERTS, TRACE_ALERTS } from './alerts-shards.ts'
@@ -21,6 +22,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-tokens', alerts: TOKEN_ALERTS },
   { name: 'shardglass-processes', alerts: PROCESS_ALERTS },
   { name: 'shardglass-disks', alerts: DISK_ALERTS },
+  { name: 'shardglass-links', alerts: LINK_ALERTS },
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },
   { name: 'shardglass-keys', alerts: KEY_ALERTS },
   { name: 'shardglass-checks', alerts: CHECK_ALERTS },

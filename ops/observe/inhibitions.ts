@@ -2,6 +2,7 @@
 // their cause, and Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
 import type { Evidence } from '../health/evidence.ts'
+import { isRefusedByClock } from '../health/link-explanations.ts'
 import { isDownWithMachine, isShortOfMachine } from '../health/machines.ts'
 import { ALERTS } from './alert-rules.ts'
 
@@ -249,6 +250,41 @@ export const CAUSES: readonly Inhibition[] = [
     causes: ['ShardglassReplicaSilent'],
     effects: ['ShardglassReplicaLagging', 'ShardglassReplicaNotReady'],
     equal: GROUP,
+  },
+  {
+    why: 'Replicas behind a faulty link respond late or not at all, and call elections.',
+    causes: ['ShardglassLinkBroken', 'ShardglassLinkLossy', 'ShardglassLinkSlow'],
+    effects: [
+      'ShardglassNoLeader',
+      'ShardglassPeerSlow',
+      'ShardglassReplicaSilent',
+      'ShardglassReplicaLagging',
+      'ShardglassReplicaNotReady',
+      'ShardglassLeaderFlapping',
+      'ShardglassDuellingProposers',
+      'ShardglassMasterUnreachable',
+    ],
+    equal: GROUP,
+  },
+  {
+    why: 'Requests that cross a faulty link are slow, or time out.',
+    causes: ['ShardglassLinkBroken', 'ShardglassLinkLossy', 'ShardglassLinkSlow'],
+    effects: [...ERRORS, 'ShardglassSlowRequests'],
+    equal: CLUSTER,
+  },
+  {
+    why: 'A machine whose clock is ahead refuses tokens that are still valid.',
+    causes: ['ShardglassClockOffset'],
+    effects: ['ShardglassClientRefused'],
+    // Refusals have no host label, so Alertmanager suppresses none.
+    equal: ['cluster', 'host'],
+    matches: isRefusedByClock,
+  },
+  {
+    why: 'Heavy loss also breaks some of the connections between two hosts.',
+    causes: ['ShardglassLinkLossy'],
+    effects: ['ShardglassLinkBroken', 'ShardglassLinkSlow'],
+    equal: ['cluster', 'hosts'],
   },
   {
     why: 'Everything that a frozen process times appears slow.',

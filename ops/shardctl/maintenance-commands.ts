@@ -8,6 +8,7 @@ import { drain } from './drain.ts'
 import { health } from './health.ts'
 import { leader } from './leader.ts'
 import { refuseRemote } from './local-path.ts'
+import { network } from './network.ts'
 import { CODE, type Run, type Session, sayFailure, show } from './session.ts'
 
 const TARGETS_INTERVAL_MS = 5_000
@@ -17,6 +18,10 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
     .command('health')
     .description('name what is wrong and what to do; exits with 0 (good), 1 (not), or 3 (unknown)')
     .action(run(health))
+  program
+    .command('network')
+    .description('show the links between the machines, and their clocks; exit codes as for health')
+    .action(run(network))
   program
     .command('drain <node>')
     .description('move leadership off GROUP/REPLICA, a URL or a host; exits with 0 if it may stop')

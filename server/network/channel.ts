@@ -37,6 +37,8 @@ export type PeerState = Address & {
 const SETTLED_MS = 1_000
 /** How long a relayed connection stays open for replies after the direct one has replaced it. */
 const DRAIN_MS = 2_000
+/** A measurement's failed dials start a search for a relay up to this count of failures. */
+const SEARCHING_FAILURES = 2
 const IDLE_SWEEPS = Math.ceil(PEER_IDLE_MS / PEER_PING_MS)
 
 export class PeerChannel {
@@ -56,6 +58,8 @@ export class PeerChannel {
   /** When silence was last reported to `paths`. */
   private reportedAt = Number.NEGATIVE_INFINITY
   private isClosed = false
+  /** Set while only a measurement wants the dial in progress; `isSlow` once that is overdue. */
+  private measuringDial: { isSlow: boolean } | null = null
   /** Consecutive failed dials, which determine the backoff. */
   private failures = 0
   private dialledAt = 0
@@ -110,7 +114,20 @@ export class PeerChannel {
   /** Dials unless the channel is connected, dialling or backing off. */
   open(): void {
     this.idleSweeps = 0
+    if (this.measuringDial?.isSlow) this.reportSilence()
+    this.measuringDial = null
     if (this.isIdle) this.dial()
+  }
+
+  /**
+   * Like `open`, but searches for a relay only when a link that worked has just failed. A search
+   * costs several handshakes, and those of all nodes together would swamp an overloaded peer.
+   */
+  openToMeasure(): void {
+    this.idleSweeps = 0
+    if (!this.isIdle) return
+    this.dial()
+    this.measuringDial = { isSlow: false }
   }
 
   flush(): void {
@@ -235,7 +252,11 @@ export class PeerChannel {
     this.dialledAt = performance.now()
     this.context.counters.dials += 1
     const relay = this.paths.relayOf(this.to.url)
-    const slow = setTimeout(() => this.reportSilence(), PEER_SUSPECT_MS)
+    this.measuringDial = null
+    const slow = setTimeout(() => {
+      if (this.measuringDial === null) this.reportSilence()
+      else this.measuringDial.isSlow = true
+    }, PEER_SUSPECT_MS)
     const cancel = dial({ ...this.to, relay }, this.context, dialled => {
       clearTimeout(slow)
       this.onDialled(dialled, relay)
@@ -248,6 +269,9 @@ export class PeerChannel {
 
   private onDialled(dialled: Dialled, relay: string | null): void {
     const { context } = this
+    const hasJustFailed = this.openedAt > 0 && this.failures <= SEARCHING_FAILURES
+    const maySearch = this.measuringDial === null || hasJustFailed
+    this.measuringDial = null
     this.cancelDial = null
     if (dialled.type === 'open') {
       this.isRejected = !this.onOpen(dialled, relay)
@@ -259,7 +283,8 @@ export class PeerChannel {
       if (dialled.failure === 'twin') context.onDuplicate(null)
       if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()
       // A rejection on the direct link shows that the link works, unless a proxy sent it.
-      if (relay !== null || (dialled.refused?.status ?? 500) >= 500) this.reportSilence()
+      const isSilent = relay !== null || (dialled.refused?.status ?? 500) >= 500
+      if (isSilent && maySearch) this.reportSilence()
     }
     if (this.link !== null) return this.replaceAfter(PEER_SUSPECT_MS)
     if (dialled.type === 'failed') this.reportFailure(dialled)

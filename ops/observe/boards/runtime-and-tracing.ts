@@ -4,6 +4,7 @@
 import type { Board, Panel } from '../board.ts'
 import { inCluster, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { FAULTS } from './faults.ts'
+import { LINKS } from './links.ts'
 
 const WHO = '{{role}} {{group}}-{{replica}}'
 const BY_WHO = 'role, group, replica'
@@ -300,6 +301,7 @@ export const RUNTIME_AND_TRACING: Board = {
   rows: [
     { title: 'Processes', panels: loop },
     FAULTS,
+    LINKS,
     { title: 'Between nodes', panels: transport },
     { title: 'Traces and their archive', panels: traces },
   ],

@@ -146,7 +146,7 @@ export class LinkProbe {
     this.dueAt = this.sweeps + this.options.intervalSweeps
     if (channel === null || channel.isRejected) this.failingSince = null
     else this.failingSince ??= this.sweeps
-    channel?.open()
+    channel?.openToMeasure()
     if (channel?.link && channel.suspectSince === null && this.pending === null)
       this.ping(channel, channel.link, this.isExamining ? PINGS_PER_SWEEP : 1)
     // A connection that is closed as silent is redialled as soon as the channel allows.

@@ -79,7 +79,9 @@ export class SpanContext {
    * Whether a command logged at `loggedMs` is too old to trace: the leader of its time has done so.
    */
   isOld(loggedMs: number): boolean {
-    return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS
+    // Log time follows the leaders' clocks. It may be that of the cluster, this node's, or ahead.
+    const nowMs = this.wallMs - Math.max(0, this.time.correctionMs)
+    return this.isReplay || nowMs - loggedMs > OLD_MS
   }
 
   /** The time of an applied command in µs since 1970: now, or when it was logged if that is old. */

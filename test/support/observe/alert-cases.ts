@@ -2,6 +2,7 @@
 
 import { TOKEN_CASES } from './alert-cases-clients.ts'
 import { QUORUM_CASES, RELEASE_CASES, REPLICA_CASES } from './alert-cases-groups.ts'
+import { LINK_CASES } from './alert-cases-links.ts'
 import { MACHINE_CASES } from './alert-cases-machines.ts'
 import { SERVICE_CASES } from './alert-cases-service.ts'
 import { SHARD_CASES, TRACE_CASES } from './alert-cases-shards.ts'
@@ -10,6 +11,7 @@ export const CASES = [
   ...QUORUM_CASES,
   ...REPLICA_CASES,
   ...MACHINE_CASES,
+  ...LINK_CASES,
   ...RELEASE_CASES,
   ...SERVICE_CASES,
   ...TOKEN_CASES,

@@ -80,10 +80,10 @@ test('a cut between two followers is noticed in 5 s, confirmed in 15 s, and forg
   await reach(ALL_OK, 8)
 })
 
-test('a cut between idle nodes of two groups is confirmed in 23 s', async () => {
+test('a cut between idle nodes of two groups is confirmed in 24 s', async () => {
   const { links, reach } = await triangle({ isApart: true })
   links.cut({ from: 'kv1-0', to: 'kv2-0' })
-  await reach('relayed ok, relayed ok, ok ok', 23)
+  await reach('relayed ok, relayed ok, ok ok', 24)
 })
 
 test('a firewall that blocks the connections of one side makes a one-way link', async () => {
@@ -99,11 +99,15 @@ test('a link that drops only large packets is broken', async () => {
   await reach('unreachable ok, unreachable ok, ok ok', 15)
 })
 
-test('a dead peer is unreachable, and nothing claims that it runs', async () => {
-  const { nodes, first } = await triangle()
+test('a dead peer is unreachable, and soon costs only one connection per interval', async () => {
+  const { links, nodes, first } = await triangle()
   await nodes[1].kill()
   await sleep(20_000)
   assert.equal([first().state, first().clock], ['unreachable', null])
+  let connections = 0
+  links.blocksDial = () => ++connections < 0
+  await sleep(12_000)
+  assert.ok(connections > 0 && connections <= 2 * 5, String(connections))
 })
 
 test('retransmission delays make a link lossy until they end', async () => {
