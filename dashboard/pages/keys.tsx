@@ -1,5 +1,8 @@
 // The Keys page: lists keys, and shows one key's value, location and history, with a form to edit it.
 
+import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
+import { LockFacts } from '../views/lock-panel.tsx'
+import { isGeneratedLabel } from '../../server/client/lock-info.ts'
 import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
@@ -34,6 +37,7 @@ type KeysModel = {
   readonly key: string | null
   readonly form: ValueForm
   readonly found: KeyResult | null
+  readonly lock: KeyLock | null
   readonly history: HistoryResult | null
   /** The slot that wrote the value, if the history or this dashboard knows it. */
   readonly written: Pick<KeyLocation, 'group' | 'slot'> | null
@@ -66,7 +70,8 @@ export const keysPage = page<KeysModel>({
     }
     return { ...(await loadKey(context, key)), form, notice: noticeOf(query.get('did')) }
   },
-  json: ({ key, found, history, written, notice, list }) => ({
+  json: ({ key, found, history, lock, written, notice, list }) => ({
+lock,
     key,
     history,
     list,
@@ -83,12 +88,14 @@ export const keysPage = page<KeysModel>({
 export const EMPTY_MODEL: KeysModel = {
   ...{ key: null, form: 'text', found: null, written: null, notice: null, draft: null, list: null },
   history: null,
+  lock: null,
 }
 
 export async function loadKey(context: PageContext, key: string): Promise<KeysModel> {
   const [found, history] = await Promise.all([readKey(context, key), historyOf(context, key)])
   const written = context.services.written.of(key, found.version) ?? slotOf(found.version, history)
-  return { ...EMPTY_MODEL, key, found, history, written }
+  const lock = await lockOfKey(await keyAccessOf(context), key, found)
+  return { ...EMPTY_MODEL, key, found, history, lock, written }
 }
 
 async function historyOf(context: PageContext, key: string): Promise<HistoryResult> {
@@ -217,7 +224,8 @@ type KeyModel = KeysModel & { readonly key: string; readonly found: KeyResult }
 type KeyProps = { readonly model: KeyModel; readonly hasLinks: boolean }
 
 function ValuePanel({ model, hasLinks }: KeyProps) {
-  const { key, found, form } = model
+  const { key, found, form, lock } = model
+  const isBareLock = lock?.holder && form === 'text' && isGeneratedLabel(lock.holder.value)
   return (
     <Panel title={cut(visible(key), 200)}>
       {found.isAbsent ? <p>Key not found.</p> : null}
@@ -225,7 +233,8 @@ function ValuePanel({ model, hasLinks }: KeyProps) {
       {found.problem !== null && !found.isAbsent ? (
         <Notice level="bad">{visible(found.problem)}</Notice>
       ) : null}
-      {found.value === null ? null : <ValueView value={found.value} form={form} />}
+      {lock === null ? null : <LockFacts lock={lock} hasLinks={hasLinks} />}
+      {found.value === null || isBareLock ? null : <ValueView value={found.value} form={form} />}
       <KeyFacts model={model} hasLinks={hasLinks} />
       {hasLinks ? (
         <p>
