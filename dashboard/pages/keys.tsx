@@ -1,11 +1,10 @@
 // The Keys page: lists keys, and shows one key's value, location and history, with a form to edit it.
 
-import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
-import { LockFacts } from '../views/lock-panel.tsx'
-import { isGeneratedLabel } from '../../server/client/lock-info.ts'
 import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
+import { isGeneratedLabel } from '../../server/client/lock-info.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
+import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
 import {
   type KeyAccess,
   type KeyLocation,
@@ -31,6 +30,7 @@ import { CounterForm, ExpiryFields } from '../views/key-fields.tsx'
 import { HistoryPanel, LastWrite } from '../views/key-history.tsx'
 import { KeyBrowser, type KeyList, listKeys } from '../views/key-list.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
+import { LockFacts } from '../views/lock-panel.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
 
 type KeysModel = {
@@ -71,7 +71,7 @@ export const keysPage = page<KeysModel>({
     return { ...(await loadKey(context, key)), form, notice: noticeOf(query.get('did')) }
   },
   json: ({ key, found, history, lock, written, notice, list }) => ({
-lock,
+    lock,
     key,
     history,
     list,
