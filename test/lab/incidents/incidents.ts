@@ -1,4 +1,4 @@
-// The incidents: how each is caused and repaired, and what its diagnosis has to say.
+// Incidents of processes, disks and keys, each on a small cluster without agents.
 
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,34 +7,12 @@ import { shardOf } from '../../../server/shardmaster/config.ts'
 import { type ClusterNode, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { damage } from '../../support/storage/damage.ts'
 import { pause } from '../chaos/command.ts'
-import type { Need } from '../chaos/faults.ts'
 import { startStrace } from '../chaos/strace.ts'
+import type { Fault, Incident } from './drill.ts'
 import { Loops } from './loops.ts'
 import type { Layout, Site } from './site.ts'
 
-export type Fault = {
-  /** What the finding's text must match: who or what is at fault. */
-  readonly subject: RegExp
-  repair(): unknown
-}
-
-export type Incident = {
-  readonly summary: string
-  /** Of the finding that must come first. */
-  readonly condition: string
-  /** What its action must match. */
-  readonly remedy: RegExp
-  /** A condition that must appear folded under it. */
-  readonly symptom?: string
-  /** Missing data that may be reported after it. */
-  readonly gap?: string
-  readonly needs?: readonly Need[]
-  readonly layout?: Layout
-  /** Resolves as soon as the incident is measurable. */
-  cause(site: Site): Promise<Fault>
-}
-
-export const INCIDENTS: Readonly<Record<string, Incident>> = {
+export const INCIDENTS: Readonly<Record<string, Incident<Site, Layout>>> = {
   'leader-killed': {
     summary: "kill -9 of a group's leader",
     condition: 'ShardglassReplicaDown',

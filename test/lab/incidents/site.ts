@@ -1,13 +1,11 @@
 // The cluster of one incident: a few nodes under light traffic, the archive, and two dashboards. One is
 // watched. Nobody logs in to the other until the incident is over and it has been restarted.
 
-import { mkdirSync, mkdtempSync, symlinkSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Verdict } from '../../../ops/health/verdict.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { PartitionProxy } from '../../support/network/partition-proxy.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 import { Disk } from '../chaos/disk.ts'
@@ -55,18 +53,11 @@ export class Site extends TestCluster {
     return { ...super.shardctlEnv, SHARDGLASS_ARCHIVE: this.archive.url }
   }
 
-  async health(...flags: string[]): Promise<{ code: number | null; text: string }> {
-    const { code, out, err } = await runShardctl(['health', ...flags], this.shardctlEnv)
-    if (out.length === 0) throw new Error(`shardctl health exited with ${code}: ${err}`)
-    return { code, text: String(out).trimEnd() }
-  }
-
-  /** Throws unless the exit code is 0 exactly when there is no finding. */
-  async healthVerdict(): Promise<Verdict> {
-    const { code, text } = await this.health('--json')
-    const verdict = JSON.parse(text)
-    if ((code === 0) === (verdict.findings.length === 0)) return verdict
-    throw new Error(`shardctl health exited with ${code}: ${text}`)
+  /** How a person reaches this cluster. */
+  directions(): readonly string[] {
+    const variables = Object.entries(this.shardctlEnv).map(pair => pair.join('='))
+    const link = readFileSync(join(this.folder, 'watched/login.link'), 'utf8').trim()
+    return [`export ${variables.join(' ')}`, link]
   }
 
   async followers(gid: number): Promise<readonly ClusterNode[]> {

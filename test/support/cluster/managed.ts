@@ -32,26 +32,48 @@ export type ManagedOptions = {
   readonly flags?: readonly string[]
 }
 
-export class ManagedCluster {
-  readonly folder = mkdtempSync(join(tmpdir(), 'managed-'))
-  /** The folder that `init` writes. */
-  readonly out = join(this.folder, 'prod')
-  readonly admin = join(this.out, 'admin')
+/** Where the machines run. */
+export type Hosting = {
+  readonly parentFolder: string
   readonly basePort: number
-  private readonly net = `127.${64 + randomBelow(64)}.${randomBelow(256)}`
+  /** A machine's host is this followed by its number. */
+  readonly hostPrefix: string
+  readonly machinesMax: number
+  /** The prefix that runs a command on the machine. */
+  enter(number: number): readonly string[]
+}
+
+export class ManagedCluster {
+  readonly folder: string
+  /** The folder that `init` writes. */
+  readonly out: string
+  readonly admin: string
+  readonly basePort: number
+  private readonly hosting: Hosting
   /** By folder. */
   private readonly agents = new Map<string, Child>()
   private readonly clients: { close(): Promise<void> }[] = []
   private ownClient: ShardmasterClient | null = null
   private lastView: FleetView | null = null
 
-  private constructor(basePort: number) {
-    this.basePort = basePort
+  constructor(hosting: Hosting) {
+    this.hosting = hosting
+    this.basePort = hosting.basePort
+    this.folder = mkdtempSync(join(hosting.parentFolder, 'managed-'))
+    this.out = join(this.folder, 'prod')
+    this.admin = join(this.out, 'admin')
   }
 
   /** Reserves addresses and a folder, for a test that runs `init` itself. */
   static async empty(): Promise<ManagedCluster> {
-    return new ManagedCluster(await freeBase())
+    const net = `127.${64 + randomBelow(64)}.${randomBelow(256)}`
+    return new ManagedCluster({
+      parentFolder: tmpdir(),
+      basePort: await freeBase(),
+      hostPrefix: `${net}.`,
+      machinesMax: MACHINES_MAX,
+      enter: () => [],
+    })
   }
 
   /** Writes the folders, and starts nothing. */
@@ -81,11 +103,11 @@ export class ManagedCluster {
 
   /** Also the machine's name. */
   host(number: number): string {
-    return `${this.net}.${number}`
+    return `${this.hosting.hostPrefix}${number}`
   }
 
   numberOf({ name }: Pick<MachineView, 'name'>): number {
-    return Number(name.split('.').at(-1))
+    return Number(/\d+$/.exec(name)?.[0])
   }
 
   url(number: number, listener: Listener): string {
@@ -113,15 +135,15 @@ export class ManagedCluster {
   /** Boots the machine, and installs it first if it has no folder. */
   start(number: number): Child {
     if (!existsSync(this.home(number))) this.install(number)
-    return this.run(this.home(number))
+    return this.run(this.home(number), this.hosting.enter(number))
   }
 
   /**
    * `shardglass run` on any folder, in a session of its own as under systemd. Linux shares the CPU
    * among sessions, and one share cannot start a whole cluster beside other tests.
    */
-  run(folder: string): Child {
-    const command = ['sh', SHARDGLASS, 'run', folder]
+  run(folder: string, prefix: readonly string[] = []): Child {
+    const command = [...prefix, 'sh', SHARDGLASS, 'run', folder]
     return this.agentIn(folder).run(command, { NODE: process.execPath }, { detached: true })
   }
 
@@ -183,7 +205,7 @@ export class ManagedCluster {
 
   /** Finds the shardmasters on whichever machines they are. */
   get shardmasters(): ShardmasterClient {
-    const shardmasters = numbersTo(MACHINES_MAX).map(number => this.url(number, 0))
+    const shardmasters = numbersTo(this.hosting.machinesMax).map(number => this.url(number, 0))
     const access = { token: () => this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
     this.ownClient ??= this.keep(new ShardmasterClient({ shardmasters, ...access }))
     return this.ownClient
@@ -315,7 +337,7 @@ function statOf(pid: number): { state: string; parent: number } | null {
   }
 }
 
-function numbersTo(last: number): number[] {
+export function numbersTo(last: number): number[] {
   return Array.from({ length: last }, (_, index) => index + 1)
 }
 

@@ -1,0 +1,106 @@
+// Incidents of a deployment's links and clocks.
+
+import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { eventually } from '../chaos/command.ts'
+import type { Rule } from '../chaos/network.ts'
+import { type Deployment, type DeploymentIncidents, naming, VICTIM } from './deployment.ts'
+import type { Fault } from './drill.ts'
+
+const TRACE_WAIT_MS = 60_000
+
+export const NETWORK_INCIDENTS: DeploymentIncidents = {
+  'followers-cut': {
+    summary: "the machines of a group's two followers cannot reach each other",
+    condition: 'ShardglassLinkDown',
+    remedy: /firewall|network/i,
+    cause: async site => {
+      const [leader, one, other] = await site.machinesOf(1)
+      const fault = await drop(site, [one, other], () => [])
+      // With more machines, one of the others relays once the leader has stopped.
+      return site.numbers.length > 3
+        ? fault
+        : { ...fault, check: () => refusedDrains(site, leader) }
+    },
+  },
+  'leaders-cut': {
+    summary: "a firewall blocks the ports at which two groups' leaders call each other",
+    condition: 'ShardglassLinkDown',
+    remedy: /firewall|network/i,
+    cause: async site => {
+      const [one] = await site.machinesOf(1)
+      const other = (await site.machinesOf(2)).find(number => number !== one)
+      await site.moveLeader(2, other)
+      const port = (receiver: number) => `${portOf(site, receiver === one ? 1 : 2)}`
+      return drop(site, [one, other], receiver => ['-p', 'tcp', '--dport', port(receiver)])
+    },
+  },
+  'packet-loss': {
+    summary: 'one link loses 30 % of its packets',
+    condition: 'ShardglassLinkLossy',
+    remedy: /network|cable|switch/i,
+    cause: async site => {
+      const rule = ['-m', 'statistic', '--mode', 'random', '--probability', '0.3']
+      return drop(site, await site.machinesOf(1), () => rule)
+    },
+  },
+  'clock-ahead': {
+    summary: "one machine's clock jumps 10 minutes ahead",
+    condition: 'ShardglassClockOffset',
+    remedy: /NTP|chrony|time/,
+    needs: ['faketime'],
+    layout: { hasFakeClock: true },
+    cause: async site => {
+      site.setClockAhead(600)
+      const subject = /\bm3\b.*10 min.* ahead/
+      return { subject, check: () => tracedMove(site), repair: () => site.setClockAhead(0) }
+    },
+  },
+}
+
+/** Drops the matching packets between two machines, in both directions. */
+async function drop(
+  site: Deployment,
+  [one, other]: readonly number[],
+  match: (receiver: number) => Rule,
+): Promise<Fault> {
+  const { network } = site
+  const rulesAt = (receiver: number, sender: number): [string, Rule[]] => [
+    site.host(receiver),
+    [['-s', network.address(site.host(sender)), ...match(receiver), '-j', 'DROP']],
+  ]
+  await network.apply(new Map([rulesAt(one, other), rulesAt(other, one)]))
+  return { subject: naming(one, other), repair: () => network.heal() }
+}
+
+async function refusedDrains(site: Deployment, number: number): Promise<string> {
+  const others = naming(...site.numbers.filter(one => one !== number))
+  const outputs = []
+  for (const words of [['drain'], ['machine', 'drain']]) {
+    const args = [...words, site.host(number)]
+    const { code, out, err } = await runShardctl(args, site.shardctlEnv)
+    const output = `shardctl ${args.join(' ')} exits with ${code}: ${out}${err}`
+    if (code === 0) await site.shardctl(...args, '--undo')
+    if (code !== 1 || !others.test(output)) throw new Error(output)
+    outputs.push(output)
+  }
+  return outputs.join('')
+}
+
+/** Moves a shard between leaders whose clocks differ. Its trace must not include the difference. */
+async function tracedMove(site: Deployment): Promise<string> {
+  await site.moveLeader(1, 1)
+  await site.moveLeader(2, VICTIM)
+  const shard = `${(await site.shardmasters.query()).shards.indexOf(1)}`
+  const startedAt = performance.now()
+  await site.shardctl('move', shard, '2', '--wait')
+  let text = ''
+  const isTraced = async (): Promise<boolean> => {
+    text = await site.shardctl('trace', 'handoff', shard).catch(String)
+    return text.includes('kv1-m1') && text.includes('kv2-m3')
+  }
+  if (!(await eventually(isTraced, TRACE_WAIT_MS, 2_000))) throw new Error(text)
+  return (
+    text + startedAt + (await site.shardctl('trace', 'handoff', shard, '--json')).slice(0, 1500)
+  )
+}
