@@ -68,6 +68,7 @@ export class Deployment extends ManagedCluster {
   private constructor(room: Room, network: Network, { machines, hasFakeClock }: DeploymentLayout) {
     super({
       ...{ parentFolder: room.folder, basePort: 4100, hostPrefix: 'm', machinesMax: machines },
+      sharesSession: true,
       enter: number => [
         ...network.enter(`m${number}`),
         ...(hasFakeClock && number === VICTIM ? withFakeClock(room) : []),

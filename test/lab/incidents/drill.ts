@@ -30,8 +30,8 @@ export type Fault = {
 
 export type Incident<Cluster extends Stage = Stage, Layout = unknown> = {
   readonly summary: string
-  /** Of the finding that must come first. */
-  readonly condition: string
+  /** Of the finding that must come first; null if all is well, and the headline is to name the subject. */
+  readonly condition: string | null
   /** What its action must match. */
   readonly remedy: RegExp
   /** A condition that must appear folded under it. */
@@ -83,7 +83,7 @@ export class Drill {
     await this.options.hold()
     await fault.repair()
     if (!incident.lingers) this.timings.cleared = await this.healthy('after the repair')
-    await this.remembered(incident, fault, since)
+    if (incident.condition !== null) await this.remembered(incident, fault, since)
   }
 
   async attempt(step: () => Promise<unknown>): Promise<void> {
@@ -156,7 +156,7 @@ export class Drill {
       'shardctl health begins with the cause',
       () => this.runHealth(),
       ({ code, text }) =>
-        code !== 0 && [fault.subject, incident.remedy].every(one => one.test(text.split('\n')[0])),
+        (code !== 0 || incident.condition === null) && [fault.subject, incident.remedy].every(one => one.test(text.split('\n')[0])),
       ({ text }) => text,
     )
     show(`shardctl health, after ${seconds.toFixed(1)} s, exit code ${seen.code}`, seen.text)
@@ -219,9 +219,10 @@ export function show(title: string, text: string): void {
 }
 
 /** One fault makes one finding: whatever else it brings about is folded under that. */
-function isDiagnosis({ findings }: Verdict, incident: Incident, fault: Fault): boolean {
+function isDiagnosis({ findings, headline }: Verdict, incident: Incident, fault: Fault): boolean {
   const { condition, second, symptom, gap, isCritical } = incident
   const causes = causesOf({ findings }).flatMap(one => (one.condition === gap ? [] : one.condition))
+  if (condition === null) return causes.length === 0 && fault.subject.test(headline)
   if (causes.join() !== [condition, second ?? []].flat().join()) return false
   const [first] = findings
   if (!isCause(first, incident, fault) || (isCritical && first.level !== 'bad')) return false

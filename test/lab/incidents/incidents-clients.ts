@@ -41,11 +41,11 @@ export const CLIENT_INCIDENTS: DeploymentIncidents = {
   },
   'greedy-client': {
     summary: 'one token sends most of the load',
-    condition: 'ShardglassClientDominant',
+    condition: null,
     remedy: /shardctl clients/,
     cause: async site => ({
-      subject: /crawler/,
-      repair: await sendReads(site, 'crawler', { clients: 60 }),
+      subject: /crawler sends \d+ %/,
+      repair: await sendReads(site, 'crawler', { clients: 15 }),
     }),
   },
   'two-at-once': {
@@ -102,7 +102,7 @@ async function holdLock(site: Deployment): Promise<Fault> {
   const held = await clerk.lock(key, { value: 'worker-7' })
   const wait = async (): Promise<void> => (await clerk.lock(key)).release()
   const waiters = Promise.allSettled(Array.from({ length: 5 }, wait))
-  return { subject: /\b5 (waiters|clients)/, repair: () => held.release().then(() => waiters) }
+  return { subject: /held by reports for \d.* 5 clients/, repair: () => held.release().then(() => waiters) }
 }
 
 async function leakWatches(site: Deployment): Promise<Fault> {

@@ -32,12 +32,12 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
       await site.network.apply(new Map([[site.host(VICTIM), [['-j', 'DROP']]]]))
       await site.kill(VICTIM)
       const repair = () => site.network.heal().then(() => site.start(VICTIM))
-      return { subject: /Machine m3\b/, repair }
+      return { subject: /Machine m3 is unreachable; all groups serve/, repair }
     },
   },
   'agent-frozen': {
     summary: "a machine's agent hangs while its replicas serve",
-    condition: 'ShardglassAgentSilent',
+    condition: 'ShardglassMachineSilent',
     remedy: /restart/i,
     cause: async site => {
       site.agent(VICTIM).signal('SIGSTOP')

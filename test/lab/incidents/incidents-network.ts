@@ -12,7 +12,7 @@ const TRACE_WAIT_MS = 60_000
 export const NETWORK_INCIDENTS: DeploymentIncidents = {
   'followers-cut': {
     summary: "the machines of a group's two followers cannot reach each other",
-    condition: 'ShardglassLinkDown',
+    condition: 'ShardglassLinkBroken',
     remedy: /firewall|network/i,
     cause: async site => {
       const [leader, one, other] = await site.machinesOf(1)
@@ -25,7 +25,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
   },
   'leaders-cut': {
     summary: "a firewall blocks the ports at which two groups' leaders call each other",
-    condition: 'ShardglassLinkDown',
+    condition: 'ShardglassLinkBroken',
     remedy: /firewall|network/i,
     cause: async site => {
       const [one] = await site.machinesOf(1)

@@ -39,6 +39,8 @@ export type Hosting = {
   /** A machine's host is this followed by its number. */
   readonly hostPrefix: string
   readonly machinesMax: number
+  /** Agents stay in this process's session, so that a busy machine can use an idle one's CPU. */
+  readonly sharesSession?: boolean
   /** The prefix that runs a command on the machine. */
   enter(number: number): readonly string[]
 }
@@ -144,7 +146,7 @@ export class ManagedCluster {
    */
   run(folder: string, prefix: readonly string[] = []): Child {
     const command = [...prefix, 'sh', SHARDGLASS, 'run', folder]
-    return this.agentIn(folder).run(command, { NODE: process.execPath }, { detached: true })
+    return this.agentIn(folder).run(command, { NODE: process.execPath }, { detached: !this.hosting.sharesSession })
   }
 
   /** Its output covers all boots, and the machine's children. */
