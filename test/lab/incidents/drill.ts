@@ -156,7 +156,8 @@ export class Drill {
       'shardctl health begins with the cause',
       () => this.runHealth(),
       ({ code, text }) =>
-        (code !== 0 || incident.condition === null) && [fault.subject, incident.remedy].every(one => one.test(text.split('\n')[0])),
+        (code !== 0 || incident.condition === null) &&
+        [fault.subject, incident.remedy].every(one => one.test(text.split('\n')[0])),
       ({ text }) => text,
     )
     show(`shardctl health, after ${seconds.toFixed(1)} s, exit code ${seen.code}`, seen.text)

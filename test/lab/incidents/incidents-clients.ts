@@ -102,7 +102,10 @@ async function holdLock(site: Deployment): Promise<Fault> {
   const held = await clerk.lock(key, { value: 'worker-7' })
   const wait = async (): Promise<void> => (await clerk.lock(key)).release()
   const waiters = Promise.allSettled(Array.from({ length: 5 }, wait))
-  return { subject: /held by reports for \d.* 5 clients/, repair: () => held.release().then(() => waiters) }
+  return {
+    subject: /held by reports for \d.* 5 clients/,
+    repair: () => held.release().then(() => waiters),
+  }
 }
 
 async function leakWatches(site: Deployment): Promise<Fault> {

@@ -92,7 +92,6 @@ async function tracedMove(site: Deployment): Promise<string> {
   await site.moveLeader(1, 1)
   await site.moveLeader(2, VICTIM)
   const shard = `${(await site.shardmasters.query()).shards.indexOf(1)}`
-  const startedAt = performance.now()
   await site.shardctl('move', shard, '2', '--wait')
   let text = ''
   const isTraced = async (): Promise<boolean> => {

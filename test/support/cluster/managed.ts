@@ -146,7 +146,11 @@ export class ManagedCluster {
    */
   run(folder: string, prefix: readonly string[] = []): Child {
     const command = [...prefix, 'sh', SHARDGLASS, 'run', folder]
-    return this.agentIn(folder).run(command, { NODE: process.execPath }, { detached: !this.hosting.sharesSession })
+    return this.agentIn(folder).run(
+      command,
+      { NODE: process.execPath },
+      { detached: !this.hosting.sharesSession },
+    )
   }
 
   /** Its output covers all boots, and the machine's children. */
