@@ -66,8 +66,8 @@ export function serveTls(
         return void socket.end(problemText(problem('tls-required', TLS_REQUIRED)))
       }
       clearTimeout(timer)
+      if (isTls) return unlessAbandoned(socket, bytes, handshake)
       socket.pause().unshift(bytes)
-      if (isTls) return handshake(socket)
       serve(socket)
       socket.resume()
     })
@@ -75,6 +75,24 @@ export function serveTls(
   return () => {
     for (const socket of open) socket.destroy()
   }
+}
+
+/**
+ * Starts the handshake after one more read, unless that shows that the client has given up. A node
+ * that has fallen behind would otherwise spend its CPU on the abandoned connections in its accept
+ * queue. Newer ones would time out meanwhile and be retried, so the queue would never drain.
+ */
+function unlessAbandoned(socket: Socket, hello: Buffer, handshake: (socket: Socket) => void): void {
+  const chunks = [hello]
+  const keep = (chunk: Buffer): void => void chunks.push(chunk)
+  const proceed = (): void => {
+    if (!socket.readable) return void socket.destroy()
+    socket.off('data', keep).pause().unshift(Buffer.concat(chunks))
+    handshake(socket)
+  }
+  socket.on('data', keep)
+  // The event loop polls its sockets between the two callbacks.
+  setImmediate(() => setImmediate(proceed))
 }
 
 function handshaker(

@@ -9,6 +9,13 @@ const by = (test: string) => ({
 
 export const TLS_MUTANTS: readonly Mutant[] = [
   {
+    name: 'tls-abandoned-handshake',
+    file: LISTENER,
+    find: 'setImmediate(() => setImmediate(proceed))',
+    replace: 'proceed()',
+    ...by('abandoned in the accept queue'),
+  },
+  {
     name: 'tls-peer-without-certificate',
     file: 'server/http/peer-endpoint.ts',
     find: 'peerCertificateProblem(request.socket) ??',

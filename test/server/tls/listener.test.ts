@@ -1,13 +1,14 @@
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import '../../support/steady-clock.ts'
 import { rejects } from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { connect as connectTcp, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
+import { Duplex, pipeline } from 'node:stream'
 import { connect } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -61,6 +62,22 @@ async function exchange(port, request, options = {}) {
   for await (const chunk of socket) result.text += chunk
   return result
 }
+
+test('a connection that was abandoned in the accept queue costs no handshake', async () => {
+  const hello = await new Promise(write => connect({ socket: new Duplex({ read() {}, write }) }))
+  const { tls } = await context()
+  await serving(tls, async port => {
+    // The listener reads this property once for each handshake.
+    let [handshakes, { loaded }] = [0, tls]
+    Object.defineProperty(tls, 'loaded', { get: () => ++handshakes && loaded })
+    const client = `const socket = net.connect(${port}, '127.0.0.1')
+      socket.end(fs.readFileSync(0), () => process.exit())`
+    // The server shares this event loop, so it accepts only after the client has exited.
+    execFileSync(process.execPath, ['-e', client], { input: hello })
+    assert.match((await exchange(port, head('GET /healthz'))).text, /^HTTP\/1.1 200/)
+    assert.is(handshakes, 1)
+  })
+})
 
 test('small, large and pipelined requests are served over TLS', async () => {
   await serving((await context()).tls, async port => {
