@@ -1,5 +1,5 @@
 // Measures key history without a cluster: CPU and bytes per write, and the time of a lookup. Two
-// groups get 1,000 puts a second of virtual time, each put in a slot of its own.
+// groups get --rate puts a second of virtual time, each put in a slot of its own.
 
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,9 +9,19 @@ import { HistoryRig } from '../support/traces/history-rig.ts'
 
 const option = (text: string) => ({ type: 'string', default: text }) as const
 const { values } = parseArgs({
-  options: { writes: option('5000000'), shards: option('64'), tokens: option('1') },
+  options: {
+    writes: option('5000000'),
+    shards: option('64'),
+    tokens: option('1'),
+    rate: option('1000'),
+  },
 })
-const [writes, shards, tokens] = [values.writes, values.shards, values.tokens].map(Number)
+const [writes, shards, tokens, rate] = [
+  values.writes,
+  values.shards,
+  values.tokens,
+  values.rate,
+].map(Number)
 const rig = new HistoryRig()
 const batches: Buffer[] = []
 const recorders = [0, 1].map(() => rig.recorder({ send: batch => void batches.push(batch) }))
@@ -30,9 +40,9 @@ function cpuMicros(work: () => void): number {
 }
 
 function recordHalfSecond(): void {
-  for (let left = 500; left > 0; left--) {
+  for (let left = rate / 2; left > 0; left--) {
     const shard = draw(shards)
-    rig.nowMs += 1
+    if (left % (rate / 1000) < 1) rig.nowMs += Math.ceil(1000 / rate)
     const origin = rig.origin(++slots[shard % 2], tokenNames[draw(tokens)])
     recorders[shard % 2].onWrite('put', keys[draw(keys.length)], shard, ++versions[shard], origin)
   }
@@ -42,7 +52,7 @@ function recordHalfSecond(): void {
 const fileBytes = (): number => statSync(join(rig.options.folder, 'key-history.db')).size
 const cpu = { replica: 0, archive: 0 }
 let bytesAtHalf = 0
-for (let done = 0; done < writes; done += 500) {
+for (let done = 0; done < writes; done += rate / 2) {
   cpu.replica += cpuMicros(recordHalfSecond)
   cpu.archive += cpuMicros(() => {
     for (const batch of batches.splice(0)) rig.store.append(batch)
@@ -51,7 +61,7 @@ for (let done = 0; done < writes; done += 500) {
 }
 // The growth in the second half leaves out the fixed space for uncompacted writes.
 const perWrite = (fileBytes() - bytesAtHalf) / (writes / 2)
-const hours = (HISTORY_SHARE * rig.options.bytesMax) / perWrite / 3_600_000
+const hours = (HISTORY_SHARE * rig.options.bytesMax) / perWrite / rate / 3_600
 const lookup = cpuMicros(() => rig.read('never written', { head: versions[0] }))
 for (const [name, micros] of Object.entries(cpu))
   console.log(`CPU per write, ${name}: ${(micros / writes).toFixed(2)} µs`)

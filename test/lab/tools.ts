@@ -100,6 +100,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'ingest and query speed of the trace archive',
     '[--spans N] [--gzip] [--sync full]',
   ],
+  'history-bench': [
+    'run-history-bench.ts',
+    'CPU and bytes per write of key history',
+    '[--writes N] [--rate 1000] [--shards 64] [--tokens 1]',
+  ],
   'metrics-cost': ['run-metrics-cost.ts', 'CPU to count a request and to serve a scrape', ''],
   'put-path': ['run-put-path.ts', 'list the files that a put runs through', ''],
 }

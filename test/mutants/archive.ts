@@ -9,9 +9,24 @@ const OTLP = 'test/ops/archive/otlp.test.ts'
 const HOSTILE = 'test/ops/archive/otlp-hostile.test.ts'
 const ROUTES = 'test/ops/archive/archive-routes.test.ts'
 const LINES = 'test/ops/archive/lines.test.ts'
+const HISTORY = 'test/ops/archive/key-history.test.ts'
 const SILENCE = 'test/ops/archive/circuit-breaker.test.ts'
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'key-history-hides-one-lost-write',
+    file: 'ops/archive/history/runs.ts',
+    find: 'version === this.last + stepOf(kind)',
+    replace: 'version >= this.last + stepOf(kind)',
+    by: { file: HISTORY, test: 'each kind of gap' },
+  },
+  {
+    name: 'key-history-guesses-a-token',
+    file: 'server/shardkv/kv/write-feed.ts',
+    find: 'known === undefined || known === tokenName ? tokenName : null',
+    replace: 'tokenName',
+    by: { file: HISTORY, test: 'two tokens sent' },
+  },
   {
     name: 'retention-evicts-rare-spans',
     file: 'ops/archive/segment-store.ts',

@@ -45,14 +45,14 @@ export class KeyHasher {
       if (step > words) v1 ^= 0xdd
       for (let rounds = step < words ? 2 : 4; rounds > 0; rounds--) {
         v0 = (v0 + v1) | 0
-        v1 = rotate(v1, 5) ^ v0
+        v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0
         v2 = (v2 + v3) | 0
-        v3 = rotate(v3, 8) ^ v2
-        v0 = (rotate(v0, 16) + v3) | 0
-        v3 = rotate(v3, 7) ^ v0
+        v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2
+        v0 = (((v0 << 16) | (v0 >>> 16)) + v3) | 0
+        v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0
         v2 = (v2 + v1) | 0
-        v1 = rotate(v1, 13) ^ v2
-        v2 = rotate(v2, 16)
+        v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2
+        v2 = (v2 << 16) | (v2 >>> 16)
       }
       v0 ^= word
       if (step === words) into.setInt32(at, v1 ^ v3, true)
@@ -63,12 +63,12 @@ export class KeyHasher {
 
 /** Four bytes, little-endian. The last word is padded, and ends with the key's length. */
 function wordAt(key: ByteString, from: number): number {
-  const count = Math.min(4, key.length - from)
-  let word = count < 4 ? key.length << 24 : 0
+  const count = key.length - from
+  if (count >= 4) {
+    const low = key.charCodeAt(from) | (key.charCodeAt(from + 1) << 8)
+    return low | (key.charCodeAt(from + 2) << 16) | (key.charCodeAt(from + 3) << 24)
+  }
+  let word = key.length << 24
   for (let index = 0; index < count; index++) word |= key.charCodeAt(from + index) << (8 * index)
   return word
-}
-
-function rotate(word: number, bits: number): number {
-  return (word << bits) | (word >>> (32 - bits))
 }

@@ -39,6 +39,8 @@ export class WriteRecorder {
   private readonly tokens = new Map<string, number>()
   /** The hasher of the open batch; null while no batch is open. */
   private hasher: KeyHasher | null = null
+  /** The latest hasher, and what it was derived from. Deriving costs as much as many writes. */
+  private derived: { readonly from: string; readonly hasher: KeyHasher } | null = null
   private epoch = 0
   private identity = ''
   private readonly held: Buffer[] = []
@@ -92,7 +94,11 @@ export class WriteRecorder {
     this.epoch = epoch
     this.identity = identity
     this.timer = setTimeout(() => this.flush(), BATCH_MS).unref()
-    this.hasher = KeyHasher.of(this.options.peerToken(), identity)
+    const peerToken = this.options.peerToken()
+    const from = `${identity} ${peerToken}`
+    if (this.derived?.from !== from)
+      this.derived = { from, hasher: KeyHasher.of(peerToken, identity) }
+    this.hasher = this.derived.hasher
     return this.hasher
   }
 

@@ -120,7 +120,11 @@ test('each route admits only its listed roles', async () => {
     assert.is(await may(TOKENS.reader), ['public', 'monitor', 'reader'].includes(role), name)
     assert.is(await may(TOKENS.writer), role !== 'admin', name)
     assert.is(await may(TOKENS.admin), true, name)
-    assert.is(await may(PEER), role === 'public' || path === '/v1/traces', name)
+    assert.is(
+      await may(PEER),
+      role === 'public' || ['/v1/traces', '/v1/archive/writes'].includes(path),
+      name,
+    )
   }
 })
 

@@ -1,0 +1,289 @@
+// The history of keys from end to end: nodes, archive, shardctl and dashboard, all in this process.
+
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Archive } from '../../ops/archive/archive.ts'
+import { createArchiveApp } from '../../ops/archive/archive-app.ts'
+import { DevCluster } from '../../ops/dev/cluster.ts'
+import { freePorts } from '../../ops/local/ports.ts'
+import { declareCommands } from '../../ops/shardctl/commands.ts'
+import { openSession } from '../../ops/shardctl/session.ts'
+import { setProcessToken } from '../../server/client/connections.ts'
+import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
+import { startHttpServer } from '../../server/http/server.ts'
+import { until } from '../support/cluster/cluster.ts'
+import { tabTo } from '../support/dashboard/browser.ts'
+import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
+import { simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { ApiContract } from '../support/http/api-contract.ts'
+
+const test = suite('history of a key')
+const PEER = 'peer-token-0123456789'
+const TOKENS = { ops: TOKEN.admin, billing: TOKEN.writer, tenant: TOKEN.prefixed }
+const folder = mkdtempSync(join(tmpdir(), 'key-history-'))
+const [port] = await freePorts(1)
+let cluster: DevCluster
+let contract: ApiContract
+let rig: DashboardRig
+let stopArchive: () => Promise<void>
+
+async function startArchive() {
+  const fail = error => assert.unreachable(String(error))
+  const archive = await Archive.start({
+    ...{
+      folder: join(folder, 'archive'),
+      sync: 'normal',
+      bytesMax: 2 ** 28,
+      ageMsMax: 604_800_000,
+    },
+    ...{ version: 'test', onNote: fail, onFatal: fail },
+  })
+  const auth = createAuth({ tokens: [], peerTokens: () => [PEER] })
+  const app = createArchiveApp({ archive, auth, version: 'test', onFault: fail, nowMs: Date.now })
+  const server = await startHttpServer({ app, host: '127.0.0.1', port })
+  stopArchive = () => server.close({ graceMs: 100 }).then(() => archive.close())
+}
+
+test.before(async () => {
+  const files = { tokensFile: join(folder, 'tokens.json'), peerTokenFile: join(folder, 'peer') }
+  const tokens = [
+    { name: 'ops', role: 'admin' },
+    { name: 'billing', role: 'writer' },
+    { name: 'tenant', role: 'writer', prefix: 'tenant/' },
+  ].map(one => ({ ...one, hash: hashToken(TOKENS[one.name]) }))
+  writeFileSync(files.tokensFile, JSON.stringify(tokens), { mode: 0o600 })
+  writeFileSync(files.peerTokenFile, PEER, { mode: 0o600 })
+  await startArchive()
+  // A group of one has no elections by chance, which could make a token unknown.
+  const flags = { ...files, traces: 'on', archive: `http://127.0.0.1:${port}` }
+  cluster = await DevCluster.start({ token: TOKEN.admin }, undefined, flags)
+  const { url } = cluster.access
+  contract = new ApiContract(await (await fetch(`${url}/openapi.json`)).json())
+  const view = simulated(16, 2)
+  for (const other of urlsOf(1)) view.statuses.delete(other)
+  view.config = { ...view.config, num: 3, groups: { ...view.config.groups, 1: [url] } }
+  view.statuses.set(url, statusOf(1, 0, []))
+  rig = new DashboardRig(view, null, [{ name: 'kv1a', url }])
+})
+
+test.after(async () => {
+  await rig.stop()
+  await cluster.stop()
+  await stopArchive()
+  rmSync(folder, { recursive: true })
+})
+
+async function send(name: string, line: string, body?: string | object, headers = {}) {
+  const [method, path] = line.split(' ')
+  const type = typeof body === 'object' ? 'application/json' : 'application/octet-stream'
+  const response = await fetch(cluster.access.url + path, {
+    method,
+    body: typeof body === 'object' ? JSON.stringify(body) : body,
+    headers: { authorization: `Bearer ${TOKENS[name]}`, 'content-type': type, ...headers },
+  })
+  if (path.startsWith('/v1/history')) await contract.check('GET', '/v1/history', response)
+  return { status: response.status, headers: response.headers, text: await response.text() }
+}
+
+async function ctl(name: string, ...args: string[]): Promise<string> {
+  const { shardmasters } = cluster.access
+  const json = args.includes('--json')
+  const session = openSession({
+    shardmasters: shardmasters.join(),
+    token: TOKENS[name],
+    timeout: '60',
+    json,
+  })
+  // The nodes share this process, and must keep sending their own token.
+  setProcessToken(null)
+  const { write } = process.stdout
+  let printed = ''
+  process.stdout.write = text => {
+    printed += text
+    return true
+  }
+  try {
+    const run =
+      work =>
+      (...parts) =>
+        work(session, ...parts)
+    await declareCommands(run, assert.unreachable).parseAsync(args, { from: 'user' })
+  } finally {
+    process.stdout.write = write
+    await session.close()
+  }
+  return printed
+}
+
+/** The key's entries, oldest first, once the archive has caught up. */
+async function entriesOf(key: string) {
+  let entries = []
+  await until('the archive has caught up', async () => {
+    entries = JSON.parse(
+      (await send('ops', `GET /v1/history?key=${encodeURIComponent(key)}`)).text,
+    ).entries
+    return entries?.every(({ reason }) => reason !== 'pending' && reason !== 'unconfirmed') === true
+  })
+  return entries.reverse()
+}
+
+async function linesOf(key: string): Promise<string> {
+  const lineOf = one => one.reason ?? `${one.op}${one.isTransaction ? '*' : ''} ${one.token}`
+  return (await entriesOf(key)).map(lineOf).join(', ')
+}
+
+const keysOf = (prefix: string) => Array.from({ length: 12 }, (_, at) => prefix + at)
+
+test('every file that changes a key reports the change', () => {
+  const files = readdirSync('server/shardkv', { recursive: true }).filter(name =>
+    /\.ts$/.test(name),
+  )
+  const calls = (pattern: RegExp) =>
+    files.sort().flatMap(name => {
+      const count = readFileSync(join('server/shardkv', name), 'utf8').match(pattern)?.length
+      return count ? `${name} ${count}` : []
+    })
+  // A new call needs a report, and a case in the tests below.
+  assert.equal(calls(/(?<!function |\.)\b(replace|putBlindly|setExpiry)\(/g), [
+    'atomic/task-applier.ts 2',
+    'kv/expiry.ts 1',
+    'kv/write.ts 3',
+    'restore/loader.ts 2',
+  ])
+  assert.equal(calls(/writeFeed\.add\(/g), [
+    'atomic/task-applier.ts 2',
+    'kv/expiry.ts 1',
+    'kv/writes.ts 1',
+    'restore/loader.ts 1',
+  ])
+})
+
+test('plain writes are listed with token and slot, but duplicates and failures are not', async () => {
+  const gids = new Set()
+  const check = async (key: string) => {
+    const once = { 'idempotency-key': `once-${key.slice(2)}` }
+    await send('billing', `PUT /v1/kv/${key}`, '1', once)
+    await send('ops', `PUT /v1/kv/${key}`, '1', once)
+    await send('ops', `PUT /v1/kv/${key}`, '2', { 'if-none-match': '*' })
+    await send('ops', `POST /v1/add/${key}`, '1')
+    await send('billing', `POST /v1/touch/${key}?ttl=600`)
+    await send('billing', `POST /v1/puthash/${key}`, 'x')
+    const { headers } = await send('ops', `DELETE /v1/kv/${key}`)
+    await send('billing', `DELETE /v1/kv/${key}`)
+    assert.is(
+      await linesOf(key),
+      'put billing, add ops, touch billing, puthash billing, delete ops',
+    )
+    const { gid, slot } = (await entriesOf(key)).at(-1)
+    assert.is(
+      `${gid}/${slot}`,
+      `${headers.get('shardglass-group')}/${headers.get('shardglass-slot')}`,
+    )
+    gids.add(gid)
+  }
+  await Promise.all(keysOf('k/plain').map(check))
+  assert.is(gids.size, 2)
+})
+
+test('batches, transactions across groups and deletes by prefix name their tokens', async () => {
+  const keys = keysOf('k/many')
+  const ops = keys.map(key => ({ op: 'put', key, value: 'v' }))
+  await send('ops', 'POST /v1/batch', { ops })
+  await send('billing', 'POST /v1/atomic', { ops })
+  await send('ops', 'POST /v1/atomic', { ops: keys.map(key => ({ op: 'touch', key, ttl: 600 })) })
+  const failed = await send('ops', 'POST /v1/atomic', {
+    ops,
+    checks: [{ key: 'absent', version: 9 }],
+  })
+  assert.is(failed.status, 412)
+  await send('billing', 'DELETE /v1/keys?prefix=k/many')
+  for (const key of keys)
+    assert.is(await linesOf(key), 'put ops, put* billing, touch* ops, delete billing')
+  assert.is(new Set((await Promise.all(keys.map(entriesOf))).map(([{ gid }]) => gid)).size, 2)
+})
+
+test("a lock names its holder's token, and its expiry names none", async () => {
+  assert.is((await send('billing', 'POST /v1/locks/k/lock?ttl=2')).status, 200)
+  await until('expiry', async () => (await send('ops', 'GET /v1/kv/k/lock')).status === 404)
+  assert.match(await linesOf('k/lock'), /^put billing, (touch billing, )?expire null$/)
+})
+
+test('the history continues across a move, and across an outage of the archive', async () => {
+  const { headers } = await send('billing', 'PUT /v1/kv/k/invoice', 'v')
+  const gid = Number(headers.get('shardglass-group'))
+  await stopArchive()
+  await ctl('ops', 'move', headers.get('shardglass-shard'), String(3 - gid), '--wait')
+  await send('ops', 'PUT /v1/kv/k/invoice', 'v')
+  assert.match(
+    (await send('ops', 'GET /v1/history?key=k/invoice')).text,
+    'archive does not respond',
+  )
+  await startArchive()
+  await until(
+    'both groups resend',
+    async () => (await linesOf('k/invoice')) === 'put billing, put ops',
+  )
+  assert.equal(
+    (await entriesOf('k/invoice')).map(one => one.gid),
+    [gid, 3 - gid],
+  )
+})
+
+test('a restore is listed, between the marks of its start and its end', async () => {
+  await ctl('ops', 'backup', join(folder, 'backup'), '--json')
+  await send('ops', 'DELETE /v1/keys?prefix=k/')
+  await ctl('ops', 'restore', join(folder, 'backup'), '--json')
+  await send('billing', 'DELETE /v1/kv/k/invoice')
+  assert.is(
+    await linesOf('k/invoice'),
+    'put billing, put ops, delete ops, recovery, restore ops, recovery, delete billing',
+  )
+})
+
+test('shardctl says who deleted a key, and a token with a prefix sees only its own keys', async () => {
+  const printed = await ctl('ops', 'key-history', 'k/invoice')
+  assert.match(printed, /^Deleted by billing at .*\nGAP: A forced recovery or a restore/s)
+  const key = 'tenant/ü +&%'
+  await ctl('tenant', 'put', key, 'v')
+  await entriesOf(key)
+  const own = JSON.parse(await ctl('tenant', 'key-history', key, '--json'))
+  assert.equal([own.key, own.entries[0].token], [key, 'tenant'])
+  assert.match(await ctl('tenant', 'key-history', 'k/invoice').catch(String), 'outside the prefix')
+  for (const query of ['', 'key=a&limit=0', 'key=a&limit=1001', 'key=a&before=x']) {
+    assert.is((await send('ops', `GET /v1/history?${query}`)).status, 400, query)
+  }
+  const { cookie } = await rig.login(TOKEN.prefixed)
+  assert.not.match(await (await rig.get('/keys?key=k/invoice', { cookie })).text(), 'billing')
+})
+
+test("a deleted key's page names the token, and links to the instance", async () => {
+  await inBrowser(rig, async open => {
+    const page = await open('/keys?key=k/invoice')
+    assert.match(await page.textContent('main'), 'Deleted by billing')
+    await tabTo(page, '#history a[href*="/instances/"]')
+  })
+  await checkPages(rig, ['/keys?key=k/invoice'])
+})
+
+test('with one group down, the list says so, and its keys still have a history', async () => {
+  const keys = keysOf('k/many')
+  const reads = await Promise.all(keys.map(key => send('ops', `GET /v1/kv/${key}`)))
+  const key = keys[reads.findIndex(({ headers }) => headers.get('shardglass-group') === '2')]
+  await cluster.stopNode(cluster.access.groups[2][0])
+  const { cookie } = await rig.login(TOKEN.admin)
+  await until('the list names the cause', async () =>
+    /cannot be listed: the group that serves shard \d+/.test(
+      await (await rig.get('/keys', { cookie })).text(),
+    ),
+  )
+  assert.match(
+    await ctl('ops', 'key-history', key),
+    /^Deleted by billing.*may hide.*group does not respond/s,
+  )
+})
+
+test.run()
