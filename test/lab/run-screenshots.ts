@@ -1,151 +1,160 @@
-// `npm run screenshots`: every page, light and dark, on a desk and on a phone, of a real cluster that
-// has something to show, into the folder screenshots/. With --readme also the small pictures that the
-// README shows.
+// `npm run screenshots`: pictures of every dashboard page on a deployment of five machines, first
+// under load and then with a dead machine and a revoked token.
 
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser, Page } from 'playwright-core'
-import { ArchiveClient } from '../../ops/archive/client.ts'
-import { nodeViews, progressOf } from '../../ops/views/cluster-view.ts'
 import { until } from '../support/cluster/cluster.ts'
-import { CHROMIUM, launchBrowser, watchedPage } from '../support/dashboard/browser.ts'
-import { DashboardSite } from '../support/dashboard/dashboard-site.ts'
-import { pagesOf } from '../support/dashboard/screenshot-pages.ts'
+import { PATIENCE_MS } from '../support/cluster/managed.ts'
+import {
+  CHROMIUM,
+  launchBrowser,
+  type ViewOptions,
+  watchedPage,
+} from '../support/dashboard/browser.ts'
+import { SHOTS, SHOWN_KEY, type Shot } from '../support/dashboard/screenshot-pages.ts'
+import { missingFor } from './chaos/faults.ts'
+import { inRoom, type Room } from './chaos/isolation.ts'
+import { Deployment } from './incidents/deployment.ts'
+import { CLIENT_INCIDENTS } from './incidents/incidents-clients.ts'
+import { flagsOf } from './usage.ts'
 
-const FOLDER = 'screenshots'
+const USAGE = `npm run screenshots -- [FLAGS]
+
+Saves FOLDER/{load,incident}/PAGE-VIEW.png. Needs Chromium, and root on Linux.
+
+  --out FOLDER          (screenshots)
+  --views LIST          of desktop, dark and phone (all)
+  --pages LIST          such as overview,nodes (all)
+  --seconds N           of load before the first picture (120)
+  --rate N              requests per second, at most (300)
+  --readme              also replace the README's pictures in dashboard/pictures/`
+
+const VIEWS = { desktop: {}, dark: { isDark: true }, phone: { isPhone: true } }
 const PICTURES = 'dashboard/pictures'
-const KEYS = 900
-const LOAD_MS = 22_000
+/** By stage: the picture's name, its page and its height. */
+const README = {
+  load: [
+    ['overview', 'overview', 660],
+    ['instance', 'instance', 660],
+  ],
+  incident: [['incident', 'overview', 760]],
+} as const
+/** Long enough for the incident to show in the trends. */
+const INCIDENT_MS = 20_000
 
-async function main(): Promise<void> {
-  if (CHROMIUM === undefined) throw new Error('Chromium is not installed')
-  rmSync(FOLDER, { recursive: true, force: true })
-  mkdirSync(FOLDER)
-  const site = await DashboardSite.start()
+type Stage = keyof typeof README
+
+const options = {
+  out: { type: 'string', default: 'screenshots' },
+  views: { type: 'string', default: Object.keys(VIEWS).join() },
+  pages: { type: 'string', default: SHOTS.map(([name]) => name).join() },
+  seconds: { type: 'string', default: '120' },
+  rate: { type: 'string', default: '300' },
+  readme: { type: 'boolean', default: false },
+} as const
+const { values } = flagsOf(USAGE, { options }, ['seconds', 'rate'])
+const [views, pages] = [values.views.split(','), values.pages.split(',')]
+const shotOf = (name: string): Shot | undefined => SHOTS.find(([one]) => one === name)
+
+async function main(room: Room): Promise<number> {
+  const site = await Deployment.open(room, { machines: 5, rate: Number(values.rate) })
   const browser = await launchBrowser()
   try {
-    await fill(site)
-    const { config, slot } = await events(site)
-    for (const isDark of [false, true]) {
-      for (const isPhone of [false, true])
-        await shoot(browser, site, { isDark, isPhone, config, slot })
-    }
-    if (process.argv.includes('--readme')) await takePictures(browser, site, slot)
+    await makeHistory(site)
+    // An open overview makes the dashboard sample twice as often.
+    site.traffic.repeat(5_000, () => site.watched.json('/overview.json'))
+    await sleep(1000 * Number(values.seconds))
+    const failures = await shoot(browser, site, 'load')
+    const incident = CLIENT_INCIDENTS['two-at-once']
+    await incident.cause(site)
+    await untilFound(site, [incident.condition, incident.second])
+    await sleep(INCIDENT_MS)
+    return failures + (await shoot(browser, site, 'incident')) === 0 ? 0 : 1
   } finally {
     await browser.close()
-    await site.stop()
+    await site.close()
   }
 }
 
-/** Keys of different sizes, so that the pages have numbers. */
-async function fill(site: DashboardSite): Promise<void> {
-  const clerk = site.cluster.clerk()
-  for (let first = 0; first < KEYS; first += 30) {
-    const keys = Array.from({ length: 30 }, (_, index) => first + index)
-    await Promise.all(
-      keys.map(key => clerk.put(`user/${key}`, 'v'.repeat(200 + ((key * 37) % 1_800)))),
-    )
+/** A key with several writes, a handoff and a backup. */
+async function makeHistory(site: Deployment): Promise<void> {
+  const clerk = await site.application('settings')
+  await clerk.put(SHOWN_KEY, 'The sale begins on Friday')
+  await site.clerk().delete(SHOWN_KEY)
+  await clerk.put(SHOWN_KEY, 'The sale has begun')
+  await site.shardctl('backup', join(site.folder, 'nightly.backup'))
+  const { shards } = await site.shardmasters.query()
+  await site.shardmasters.move(shards.indexOf(1), 2, { reason: 'a hot shard' })
+}
+
+function untilFound(site: Deployment, conditions: readonly string[]): Promise<void> {
+  const areFound = async () => {
+    const { findings } = await site.watched.json('/overview.json')
+    return conditions.every(wanted => findings.some(({ condition }) => condition === wanted))
   }
-  await clerk.put('greeting', 'hello, shards')
+  return until('the overview names the incident', areFound, PATIENCE_MS)
 }
 
-/** Changes, so that there is a past; resolves to a configuration and a slot to open. */
-async function events(site: DashboardSite): Promise<{ config: number; slot: number }> {
-  const masters = site.cluster.shardmasters()
-  const servers = site.cluster.group(3).map(({ url }) => url)
-  await masters.join(3, servers, { reason: 'more room before the sale' })
-  const urls = [1, 2, 3].flatMap(gid => site.cluster.group(gid)).map(({ url }) => url)
-  await until('settled', async () => {
-    const progress = progressOf(await nodeViews(urls, site.token), [1, 2, 3])
-    return progress !== null && progress.config >= 3 && progress.moving === 0
-  })
-  await masters.move(5, 2, { reason: 'hot shard away from group 1' })
-  const archive = new ArchiveClient({ url: site.archiveUrl, token: site.token })
-  let slot = 0
-  await until('an instance and a handoff in the archive', async () => {
-    const found = await archive.instances({ gid: 1, origin: 'own', limit: 1 })
-    const moves = await archive.handoffs({ config: 3, limit: 1 })
-    slot = found.type === 'found' ? (found.value.instances[0]?.slot ?? 0) : 0
-    return slot > 0 && moves.type === 'found' && moves.value.handoffs.length > 0
-  })
-  await archive.close()
-  return { config: 3, slot }
-}
-
-/** Clients that ask for a few keys more than for others. */
-async function load(site: DashboardSite, ms: number): Promise<void> {
-  const clerk = site.cluster.clerk()
-  const until = performance.now() + ms
-  for (let round = 0; performance.now() < until; round++) {
-    const hot = clerk.put(`user/${round % 3}`, `round ${round}`)
-    const reads = [7, 31, 110].map(step => clerk.get(`user/${(round * step) % KEYS}`))
-    await Promise.all([hot, ...reads])
-    await sleep(15)
+/** Resolves to the number of pages that could not be opened. */
+async function shoot(browser: Browser, site: Deployment, stage: Stage): Promise<number> {
+  if (values.readme) await shootForReadme(await logIn(browser, site, { pixelRatio: 1.5 }), stage)
+  let failures = 0
+  for (const view of views) {
+    const page = await logIn(browser, site, { ...VIEWS[view], pixelRatio: 1 })
+    for (const name of pages) {
+      const path = join(values.out, stage, `${name}-${view}.png`)
+      const error = await open(page, shotOf(name)).catch(cause => cause)
+      await page.screenshot({ path, fullPage: name !== 'runbook' })
+      console.log(error ? `FAILED ${path}: ${error.message}` : path)
+      if (error) failures += 1
+    }
+    await page.close()
   }
+  return failures
 }
 
-type View = {
-  readonly isDark: boolean
-  readonly isPhone: boolean
-  readonly config: number
-  readonly slot: number
-}
-
-async function shoot(browser: Browser, site: DashboardSite, view: View): Promise<void> {
-  const { page, context } = await watchedPage(browser, site.url, view)
-  const suffix = `${view.isPhone ? 'phone' : 'desk'}-${view.isDark ? 'dark' : 'light'}`
-  await page.goto(`${site.url}/login`)
-  await page.screenshot({ path: join(FOLDER, `login-${suffix}.png`) })
-  await page.fill('[name=token]', site.token)
-  await page.click('button')
-  await page.locator('.map').waitFor()
-  // Two looks at the metrics make the first point of a chart.
-  if (!view.isDark && !view.isPhone) await load(site, LOAD_MS)
-  for (const [name, path] of pagesOf(view)) {
-    await page.goto(site.url + path)
-    await page.screenshot({ path: join(FOLDER, `${name}-${suffix}.png`), fullPage: true })
-    console.log(`${FOLDER}/${name}-${suffix}.png`)
-  }
-  await context.close()
-}
-
-/** What is at the top of three pages, in a format that keeps them small. */
-async function takePictures(browser: Browser, site: DashboardSite, slot: number): Promise<void> {
+async function shootForReadme(page: Page, stage: Stage): Promise<void> {
   mkdirSync(PICTURES, { recursive: true })
-  const { page, context } = await watchedPage(browser, site.url)
-  await page.goto(`${site.url}/login`)
-  await page.fill('[name=token]', site.token)
-  await page.click('button')
-  await page.locator('.map').waitFor()
-  // So that its lines are of requests, not of the pages that were opened for the pictures.
-  await load(site, LOAD_MS)
-  const session = await context.newCDPSession(page)
-  const wanted = [
-    ['overview', '/', 540],
-    ['plan', '/reconfigure/plan?op=leave&gid=1', 600],
-    ['instance', `/groups/1/instances/${slot}`, 600],
-  ] as const
-  for (const [name, path, height] of wanted) {
-    await page.setViewportSize({ width: 1180, height })
-    await page.goto(site.url + path)
-    await page.locator('main').waitFor()
-    if (name === 'instance') await openQuorum(page, site)
-    const format = { format: 'webp', quality: 55 } as const
-    const { data } = await session.send('Page.captureScreenshot', format)
+  const session = await page.context().newCDPSession(page)
+  for (const [name, shot, height] of README[stage]) {
+    await page.setViewportSize({ width: 1240, height })
+    await open(page, shotOf(shot))
+    const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 75 })
     writeFileSync(join(PICTURES, `${name}.webp`), Buffer.from(data, 'base64'))
     console.log(`${PICTURES}/${name}.webp`)
   }
-  await context.close()
+  await page.close()
 }
 
-/** To the step at which a quorum has it. */
-async function openQuorum(page: Page, site: DashboardSite): Promise<void> {
-  const step = page
-    .locator('tr')
-    .filter({ hasText: /quorum reached/ })
-    .locator('a')
-  await page.goto(`${site.url}${await step.first().getAttribute('href')}`)
+async function logIn(browser: Browser, site: Deployment, view: ViewOptions): Promise<Page> {
+  const { url } = site.watched
+  const { page } = await watchedPage(browser, url, { ...view, hasOwnAuthority: true })
+  await page.goto(`${url}/login`)
+  await page.fill('[name=token]', site.token)
+  await page.click('button')
+  await page.locator('#verdict').waitFor()
+  return page
 }
 
-await main()
+async function open(page: Page, [name, path, link]: Shot): Promise<void> {
+  const response = await page.goto(new URL(path, page.url()).href)
+  if (!response.ok()) throw new Error(`status ${response.status()}`)
+  if (link !== undefined)
+    return open(page, [name, await page.locator(link).first().getAttribute('href')])
+  await page.locator('#pulse:not([data-state=live])').waitFor({ state: 'detached' })
+}
+
+function mistake(): string | null {
+  const unknown =
+    views.find(view => !Object.hasOwn(VIEWS, view)) ?? pages.find(name => !shotOf(name))
+  if (unknown !== undefined) return `unknown view or page "${unknown}"`
+  return CHROMIUM === undefined ? 'needs Chromium' : missingFor({ needs: ['room', 'iptables'] })
+}
+
+if (mistake() !== null) {
+  console.error(`${mistake()}\n\n${USAGE}`)
+  process.exit(2)
+}
+process.exit(await inRoom(main))

@@ -73,7 +73,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'check the alerts against a real Prometheus and Alertmanager',
     '[--minutes 10]',
   ],
-  screenshots: ['run-screenshots.ts', 'save every dashboard page in screenshots/', '[--readme]'],
+  screenshots: ['run-screenshots.ts', 'save every dashboard page, under load and in an incident'],
   load: ['load/run-load.ts', 'generate load on a running cluster'],
   compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
   scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],

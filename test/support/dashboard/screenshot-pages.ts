@@ -1,36 +1,41 @@
-// The pages that are looked at, by the name of their picture.
+// The pages of which `npm run screenshots` takes a picture.
 
-export function pagesOf(at: {
-  readonly config: number
-  readonly slot: number
-}): readonly (readonly [string, string])[] {
-  const { config, slot } = at
-  return [
-    ['overview', '/'],
-    ['timeline', '/timeline?from=15m'],
-    ['requests', '/requests'],
-    ['reconfigure', '/reconfigure'],
-    ['plan', '/reconfigure/plan?op=leave&gid=1'],
-    ['configs', '/configs'],
-    ['config', `/configs/${config}`],
-    ['compare', `/configs/${config - 1}..${config}`],
-    ['groups', '/groups'],
-    ['group', '/groups/2'],
-    ['shards', '/shards'],
-    ['shard', '/shards/5'],
-    ['machines', '/machines'],
-    ['nodes', '/nodes'],
-    ['recovery', '/groups/2/recovery'],
-    ['upgrade', '/upgrade'],
-    ['instances', '/instances'],
-    ['instance', `/groups/1/instances/${slot}?step=7`],
-    ['handoffs', '/handoffs'],
-    ['handoff', `/handoffs/${config}/22`],
-    ['traces', '/traces'],
-    ['audit', '/audit'],
-    ['keys', '/keys?key=greeting'],
-    ['charts', '/charts'],
-    ['settings', '/settings'],
-    ['runbook', '/runbook'],
-  ]
-}
+/** A picture's name and its page. With `link`, the page to which the first such link leads. */
+export type Shot = readonly [name: string, path: string, link?: string]
+
+/** The tool writes and deletes this key, so that it has a history. */
+export const SHOWN_KEY = 'settings/banner'
+
+export const SHOTS: readonly Shot[] = [
+  ['overview', '/'],
+  ['clients', '/clients'],
+  ['client', '/clients?token=checkout'],
+  ['timeline', '/timeline?from=5m'],
+  ['metrics', '/timeline?from=5m&view=groups'],
+  ['requests', '/requests'],
+  ['machines', '/machines'],
+  ['machine', '/machines/m3'],
+  ['drain', '/reconfigure/machines?op=drain&name=m2&for=30min'],
+  ['nodes', '/nodes'],
+  ['group', '/groups/2'],
+  ['recovery', '/groups/2/recovery'],
+  ['upgrade', '/upgrade'],
+  ['network', '/network'],
+  ['shards', '/shards'],
+  ['shard', '/shards/5'],
+  ['configs', '/configs'],
+  ['config', '/configs/2'],
+  ['compare', '/configs/1..2'],
+  ['handoff', '/configs?show=handoffs', 'a[href^="/handoffs/"]'],
+  ['reconfigure', '/reconfigure'],
+  ['plan', '/reconfigure/plan?op=leave&gid=1'],
+  ['traces', '/traces'],
+  ['trace', '/machines', 'a[href^="/traces/"]'],
+  ['instance', '/traces?name=paxos.instance&gid=1&origin=own', 'a[href*="/instances/"]'],
+  ['audit', '/audit'],
+  ['keys', '/keys'],
+  ['key', `/keys?key=${SHOWN_KEY}`],
+  ['settings', '/settings'],
+  ['runbook', '/runbook'],
+  ['login', '/login'],
+]
