@@ -3,6 +3,7 @@
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
+import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
 import { linkBlockers } from '../model/stop-check.ts'
 import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
@@ -31,7 +32,8 @@ export const fleetPlanPage = page<PlanModel>({
       const result = await shardmasters.changeMachines(action, { isPreview: true })
       // The confirmation names the group's id, so that sending it twice adds one group.
       const named = action.op === 'addGroup' ? { ...action, gid: result.gid } : action
-      return { ...result, action: named }
+      const first = action.op === 'drain' ? [drainEffect(action)] : []
+      return { ...result, effects: [...first, ...result.effects], action: named }
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
@@ -85,9 +87,10 @@ export const fleetAction: Action = {
     if (refusal !== null) return failed(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     try {
-      await services.audit.around(session.grant.name, actionText(action), () =>
-        shardmasters.changeMachines(action),
-      )
+      await services.audit.around(session.grant.name, actionText(action), async () => {
+        if (action.op === 'drain') await drainNodes({ shardmasters, token: session.token }, action)
+        await shardmasters.changeMachines(action)
+      })
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return failed(error.status ?? 503, errorText(error))

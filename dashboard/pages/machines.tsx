@@ -279,8 +279,8 @@ function MachineControls({ name, records, at }: MachineModel) {
     <div class="halves">
       <Panel title="Reboot it">
         <p class="dim">
-          A drain holds off repair, so that a reboot moves nothing. To also hand over leadership and
-          check that every group keeps its quorum, use <code>shardctl machine drain</code>.
+          A drain checks that every group keeps its quorum, hands over leadership, and holds off
+          repair, so that a reboot moves nothing.
         </p>
         <FleetForm op="drain" button="Drain" fields={{ name }}>
           <label>

@@ -7,7 +7,15 @@ import { connectedSpare, cutsAmong, cutsText } from '../../server/shardmaster/co
 import { spareOf } from '../../server/shardmaster/survival.ts'
 import { cutsIn } from '../views/group-cuts.ts'
 import { Names } from '../views/names.ts'
-import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
+import {
+  allReplicas,
+  nameOf,
+  postTo,
+  type Replica,
+  type ReplicaAccess,
+  select,
+  withStatus,
+} from './replicas.ts'
 import { CODE, type Session, show } from './session.ts'
 
 const POLL_MS = 200
@@ -34,7 +42,7 @@ export async function drain(
 
 /** Drains some of `all`. Returns why they must not stop, in which case they are left unmarked. */
 export async function drainReplicas(
-  session: Session,
+  session: ReplicaAccess,
   all: readonly Replica[],
   draining: readonly Replica[],
 ): Promise<readonly string[]> {
@@ -44,12 +52,15 @@ export async function drainReplicas(
   return reasons.length > 0 ? reasons : handOver(session, affected, names)
 }
 
-export function undrainReplicas(session: Session, replicas: readonly Replica[]): Promise<void> {
+export function undrainReplicas(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+): Promise<void> {
   return mark(session, replicas, '/v1/drain/undo')
 }
 
 async function handOver(
-  session: Session,
+  session: ReplicaAccess,
   affected: readonly Replica[],
   names: readonly string[],
 ): Promise<readonly string[]> {
@@ -64,7 +75,11 @@ async function handOver(
   return reasons
 }
 
-async function mark(session: Session, replicas: readonly Replica[], path: string): Promise<void> {
+async function mark(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+  path: string,
+): Promise<void> {
   for (const replica of replicas.filter(({ status }) => status !== null)) {
     const error = await postTo(session, replica, path)
     if (error === null) continue
@@ -76,7 +91,7 @@ async function mark(session: Session, replicas: readonly Replica[], path: string
 
 /** Polls until no blocker is left or --timeout has passed. Returns the remaining blockers. */
 async function waitForNoBlockers(
-  session: Session,
+  session: ReplicaAccess,
   replicas: readonly Replica[],
   reasonsIn: (now: readonly Replica[]) => readonly string[],
 ): Promise<readonly string[]> {

@@ -10,7 +10,7 @@ import { warn } from './confirmation.ts'
 import { drainReplicas, undrainReplicas } from './drain.ts'
 import { machineNamed, managedFleet, showResult } from './fleet.ts'
 import { periodIn } from './repair.ts'
-import { allReplicas, nameOf, type Replica, withStatus } from './replicas.ts'
+import { allReplicas, nameOf, type Replica, type ReplicaAccess, withStatus } from './replicas.ts'
 import { CODE, type Session, show } from './session.ts'
 
 export type DrainFlags = { readonly for: string; readonly undo?: boolean }
@@ -28,9 +28,7 @@ export async function drainMachine(
   const { name } = machine
   const action = { op: 'drain', name, forMs } as const
   await shardmasters.changeMachines(action, { isPreview: true })
-  const listed = await allReplicas(session)
-  const all = [...listed, ...(await withStatus(session, pendingRemovalOn(machine, listed)))]
-  const own = all.filter(({ gid, url }) => url === urlAt(machine, gid))
+  const { all, own } = await replicasFor(session, machine)
   if (flags.undo === true) {
     await undrainReplicas(session, own)
     showResult(session, await shardmasters.changeMachines(action))
@@ -48,6 +46,17 @@ export async function drainMachine(
   const hold = `it leads no group, and repair leaves it alone for ${periodText(forMs)}`
   show(session, { ...verdict, forMs }, `${escaped(name)} is safe to reboot: ${hold}`)
   return CODE.ok
+}
+
+/** All replicas that a drain has to consider, and those of them that run on the machine. */
+export async function replicasFor(
+  session: ReplicaAccess,
+  machine: MachineView,
+): Promise<{ readonly all: readonly Replica[]; readonly own: readonly Replica[] }> {
+  const listed = await allReplicas(session)
+  const all = [...listed, ...(await withStatus(session, pendingRemovalOn(machine, listed)))]
+  const own = all.filter(({ gid, url }) => url === urlAt(machine, gid))
+  return { all, own }
 }
 
 /** The machine's replicas that the configuration no longer lists. They may still vote, and lead. */

@@ -7,6 +7,9 @@ import { nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type Session, UsageError } from './session.ts'
 
+/** What it takes to reach the replicas. The dashboard has this too. */
+export type ReplicaAccess = Pick<Session, 'shardmasters' | 'token' | 'timeoutMs'>
+
 export type Replica = {
   readonly gid: number
   readonly replica: number
@@ -20,7 +23,7 @@ export function nameOf({ gid, replica }: Replica): string {
 }
 
 /** The replicas of the configuration, and of departed groups that still hold shards. */
-export async function allReplicas(session: Session): Promise<readonly Replica[]> {
+export async function allReplicas(session: ReplicaAccess): Promise<readonly Replica[]> {
   const groups = await session.shardmasters.members()
   const listed = await withStatus(session, replicasIn(groups))
   const awaited = listed.flatMap(({ status }) => status?.machine.shards ?? [])
@@ -40,7 +43,7 @@ function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readon
 }
 
 export async function withStatus(
-  session: Session,
+  session: ReplicaAccess,
   replicas: readonly Replica[],
 ): Promise<readonly Replica[]> {
   const urls = replicas.map(({ url }) => url)
@@ -64,7 +67,7 @@ export function select(replicas: readonly Replica[], text: string): readonly Rep
 
 /** Posts to a replica. Resolves to the error, or to null on success. */
 export async function postTo(
-  { token, timeoutMs }: Session,
+  { token, timeoutMs }: ReplicaAccess,
   { url }: Replica,
   path: string,
 ): Promise<ShardglassError | null> {

@@ -27,10 +27,11 @@ test.before.each(async () => {
   show(fleetOf(4))
   session = await rig.login(TOKEN.admin)
   sent = []
-  rig.dashboard.services.clients.of(TOKEN.admin).shardmasters.changeMachines = async (
-    action,
-    { isPreview = false } = {},
-  ) => {
+  const { shardmasters } = rig.dashboard.services.clients.of(TOKEN.admin)
+  // No node is drained here: lost-machines.test.ts drains real ones.
+  shardmasters.members = async () => ({})
+  shardmasters.machines = async () => rig.cluster.fleet
+  shardmasters.changeMachines = async (action, { isPreview = false } = {}) => {
     if (action.name === 'm1') {
       const detail = 'no machine can take its replicas: add a machine'
       throw new ShardglassError({ code: 'conflict', status: 409, detail, outcome: 'not_applied' })
@@ -214,9 +215,9 @@ test('every action is previewed, applied as it was shown, and audited', async ()
     assert.equal((await apply(fields)).headers.get('location'), '/machines')
     assert.deepEqual(
       sent.map(([, isPreview]) => isPreview),
-      [true, false],
+      action.op === 'drain' ? [true, true, false] : [true, false],
     )
-    assert.deepEqual(sent[1][0], action)
+    assert.deepEqual(sent.at(-1)[0], action)
     const [{ who, what, result }] = rig.dashboard.services.audit.newest(1)
     assert.deepEqual([who, what, result], ['boss', audited, 'done'])
   }

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Pages } from '../../lab/incidents/dashboard.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
@@ -45,6 +46,30 @@ test('a drained machine may reboot, and a second one may not', async () => {
   assert.match(second, 'must not stop')
   await shardctl(0, 'machine', 'drain', cluster.host(1), '--undo')
   assert.match(await shardctl(4, 'machine', 'decommission', cluster.host(1)), 'add a machine')
+})
+
+test("the dashboard's drain also moves leadership, and refuses a second machine", async () => {
+  const { machines } = await cluster.untilFleet('the machines are known', () => true)
+  const host = machines.find(({ services }) => services.includes('dashboard'))
+  const pages = new Pages({
+    url: cluster.url(cluster.numberOf(host), 'dashboard'),
+    token: cluster.token,
+  })
+  const drain = (number: number, period: string) =>
+    pages.submit(`/reconfigure/machines?op=drain&name=${cluster.host(number)}&for=${period}`)
+  const first = (await statusAt(2, 1)).role === 'leader' ? 2 : 3
+  // On a slow machine the handover may take longer than the dashboard waits.
+  const isDrained = async () => (await drain(first, '5min').catch(() => null))?.status === 303
+  await until('the drain succeeds', isDrained, PATIENCE_MS)
+  for (const gid of [0, 1]) {
+    const { role, isDraining } = await statusAt(first, gid)
+    assert.ok(isDraining && role !== 'leader', `group ${gid}: ${role}`)
+  }
+  const second = await drain(1, '5min')
+  assert.is(second.status, 409)
+  assert.match(second.body, 'must not stop')
+  assert.is((await drain(first, '0')).status, 303)
+  assert.not.ok((await statusAt(first, 1)).isDraining)
 })
 
 test('one recover brings the cluster back from one machine', async () => {

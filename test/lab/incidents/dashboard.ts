@@ -49,6 +49,14 @@ export class Pages {
     return (await this.events(since)).filter(({ kind }) => kind === 'finding')
   }
 
+  /** Opens a confirmation page, and submits its form. */
+  async submit(path: string) {
+    const main = (await this.get(path)).split('<main')[1]
+    const fields = [...main.matchAll(/type="hidden" name="(\w+)" value="(.*?)"/g)]
+    const form = new URLSearchParams(fields.map(([, name, value]) => [name, value]))
+    return this.send(/action="(.*?)"/.exec(main)[1], form)
+  }
+
   /** Logs in when asked to, as after a restart of the dashboard. */
   private async get(path: string): Promise<string> {
     let response = await this.send(path)
