@@ -34,6 +34,22 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassProcessCrashing"']
     target_matchers: ['alertname =~ "ShardglassRestarting|ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassArchiveDown"']
     equal: [cluster, role, group, replica]
+  # A process without its port is down.
+  - source_matchers: ['alertname =~ "ShardglassPortTaken"']
+    target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassArchiveDown"']
+    equal: [cluster, role, group, replica]
+  # Every process on a failed disk exits, again and again.
+  - source_matchers: ['alertname =~ "ShardglassDiskFailed"']
+    target_matchers: ['alertname =~ "ShardglassProcessCrashing|ShardglassReplicaDown|ShardglassArchiveDown"']
+    equal: [cluster, machine]
+  # Each watch holds a file descriptor.
+  - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
+    target_matchers: ['alertname =~ "ShardglassFileDescriptors"']
+    equal: [cluster, role, group, replica]
+  # A watch beyond the limit is refused as overloaded.
+  - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
+    target_matchers: ['alertname =~ "ShardglassOverloaded"']
+    equal: [cluster, role, group]
   # Its agent counts the same restarts.
   - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt|ShardglassDiskFull"']
     target_matchers: ['alertname =~ "ShardglassProcessCrashing"']

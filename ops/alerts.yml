@@ -299,6 +299,30 @@ groups:
           action: "Switch it off."
           panel: "overview: Machines that are not admitted"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassretiredmachineruns"
+      - alert: ShardglassDiskFailed
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_process_is_blocked{obstacle!="port"} unless on (cluster, role, group, replica, instance) up == 0))
+        for: 0s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The data disk of machine {{ $labels.machine }} fails or has turned read-only"
+          description: "Its processes exit with such errors, and restarts do not help. Their groups serve while a majority is up."
+          action: "Read dmesg there, then repair and remount the disk, or run shardctl machine decommission {{ $labels.machine }}."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfailed"
+      - alert: ShardglassPortTaken
+        expr: |
+          max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) ((shardglass_machine_process_is_blocked{obstacle="port"} unless on (cluster, role, group, replica, instance) up == 0)), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} cannot start: another program has its port"
+          description: "Its agent tries again at least once a minute, and at once on SIGHUP."
+          action: "Find that program with ss -ltnp on machine {{ $labels.machine }}, and stop it."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassporttaken"
       - alert: ShardglassProcessCrashing
         expr: |
           max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) ((shardglass_machine_unclean_exits_total unless on (cluster, role, group, replica, instance) up == 0) >= 3), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))
@@ -547,6 +571,18 @@ groups:
           action: "Read the end of its log for the reason."
           panel: "runtime-and-tracing: Uptime"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestarting"
+      - alert: ShardglassWatchesExhausted
+        expr: |
+          (shardglass_watch_usage_ratio unless on (cluster, role, group, replica, instance) up == 0) > 0.9
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is at {{ $value | humanizePercentage }} of its limit of watches and waiting requests"
+          description: "At the limit it refuses further ones. Other requests are not affected."
+          action: "See who holds them with shardctl clients; restart a client that leaks them, or spread them over more nodes."
+          panel: "runtime-and-tracing: Open files and connections"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasswatchesexhausted"
       - alert: ShardglassFileDescriptors
         expr: |
           (process_open_fds{role=~"shardmaster|shardkv|archive|dashboard"} unless on (cluster, role, group, replica, instance) up == 0) / (process_max_fds unless on (cluster, role, group, replica, instance) up == 0) > 0.8
@@ -901,7 +937,7 @@ groups:
         annotations:
           summary: "The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old"
           description: "This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups."
-          action: "Check the job, or run shardctl backup retire if it was stopped on purpose."
+          action: "Check the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose."
           panel: "storage: Age of the last backup"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
       - alert: ShardglassRestoreUnfinished

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline'
 import { crashCount, NO_CRASHES, withCrash } from '../../server/process/crash-streak.ts'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import { OBSTACLES, type Obstacle } from '../../server/shardmaster/fleet/report.ts'
 
 export type ChildOptions = {
   readonly name: string
@@ -26,6 +27,12 @@ const STEADY_MS = 10_000
 const KILL_AFTER_MS = 5_000
 /** Log lines, as text or JSON, already have a time and the process's name. */
 const LOG_LINE = /^(?:\d{4}-\S+Z \S+ (?:error|warn|info|debug) |\{"time":)/
+/** How Node and LMDB name each obstacle in the error that a process logs last. */
+const SIGNS: Readonly<Record<Obstacle, RegExp>> = {
+  port: /\bEADDRINUSE\b/,
+  io: /\bEIO\b|Input\/output error/,
+  'read-only': /\bEROFS\b|read-only file system/i,
+}
 
 /** The pause before a restart, after this many quick exits in a row. */
 export function restartDelayMs(code: number | null, quickExits: number): number {
@@ -40,6 +47,8 @@ export class Child {
   private ended: Promise<void> = Promise.resolve()
   private restartTimer: NodeJS.Timeout | undefined
   private quickExits = 0
+  private startedAt = 0
+  private lastObstacle: Obstacle | null = null
   private startedAs: readonly string[] = []
   private isStopping = false
 
@@ -52,6 +61,12 @@ export class Child {
   /** Falls to 0 after 15 minutes without one. */
   get uncleanExits(): number {
     return crashCount(this.crashes, Date.now())
+  }
+
+  /** The cause of the last exit, if it is a known one and the process has not run steadily since. */
+  get obstacle(): Obstacle | null {
+    const isSteady = this.isRunning && performance.now() - this.startedAt >= STEADY_MS
+    return isSteady ? null : this.lastObstacle
   }
 
   get isRunning(): boolean {
@@ -88,7 +103,7 @@ export class Child {
     clearTimeout(this.restartTimer)
     this.startedAs = command()
     const [program = '', ...args] = this.startedAs
-    const startedAt = performance.now()
+    this.startedAt = performance.now()
     const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     this.process = child
     let lastLine = ''
@@ -107,7 +122,7 @@ export class Child {
       child.on('close', (code, signal) => {
         this.process = null
         resolve()
-        if (performance.now() - startedAt >= STEADY_MS) this.quickExits = 0
+        if (performance.now() - this.startedAt >= STEADY_MS) this.quickExits = 0
         if (!this.isStopping) this.restartLater(code, signal, lastLine)
       })
     })
@@ -115,9 +130,12 @@ export class Child {
 
   private restartLater(code: number | null, signal: string | null, lastLine: string): void {
     const { name, log, onExit } = this.options
+    const hasReason = code === EXIT.failed || code === EXIT.refused
+    this.lastObstacle = OBSTACLES.find(one => hasReason && SIGNS[one].test(lastLine)) ?? null
     // SIGTERM itself ends a process that has not installed its handler yet.
-    if (code !== EXIT.stopped && signal !== 'SIGTERM')
-      this.crashes = withCrash(this.crashes, Date.now())
+    const isClean = code === EXIT.stopped || signal === 'SIGTERM'
+    // Waiting for a port is no crash, and must leave no alert behind once the port is free.
+    if (!isClean && this.lastObstacle !== 'port') this.crashes = withCrash(this.crashes, Date.now())
     const restartMs = restartDelayMs(code, this.quickExits++)
     const fields = { process: name, restartMs }
     if (code === EXIT.refused) log('error', 'a process refuses to start', { ...fields, lastLine })

@@ -130,13 +130,21 @@ export class Children {
   takeReport(): { processes: ReplicaProcess[]; services: ReportedService[] } {
     const processes = [...this.replicas.values()].map(running => {
       const { gid, replica, since } = running.planned
-      const { isRunning, uncleanExits } = running.child
+      const { isRunning, uncleanExits, obstacle } = running.child
       const observed = isRunning && running.status !== null ? observe(running.status) : null
       running.status = null
-      return { gid, replica, since, isRunning, uncleanExits, observed }
+      return {
+        gid,
+        replica,
+        since,
+        isRunning,
+        uncleanExits,
+        observed,
+        ...(obstacle && { obstacle }),
+      }
     })
-    const services = [...this.services].map(([service, { isRunning, uncleanExits }]) => {
-      return { service, isRunning, uncleanExits }
+    const services = [...this.services].map(([service, { isRunning, uncleanExits, obstacle }]) => {
+      return { service, isRunning, uncleanExits, ...(obstacle && { obstacle }) }
     })
     return { processes, services }
   }

@@ -26,6 +26,7 @@ export const DETAIL_QUERIES = {
   movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
   starting: 'cluster:shardglass_starting:max',
+  ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
   machines: 'shardglass_machines > 0',
   runningRepairs: 'shardglass_controller_work{purpose="repair", state="running"} > 0',
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',

@@ -20,7 +20,8 @@ export const BACKUP_ALERTS: readonly Alert[] = [
     summary: 'The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old',
     description:
       'This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups.',
-    action: 'Check the job, or run shardctl backup retire if it was stopped on purpose.',
+    action:
+      'Check the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose.',
     panel: ['storage', 'Age of the last backup'],
   },
   {

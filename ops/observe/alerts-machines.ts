@@ -3,6 +3,7 @@
 
 import { controllerBlocked } from '../health/explanations.ts'
 import { machineSilent } from '../health/machines.ts'
+import { diskFailed, portTaken } from '../health/obstacles.ts'
 import type { Alert } from './alert.ts'
 import { REPLICA_LABELS, REPLICAS_DOWN, UNLESS_STARTING, withMachine } from './recording-rules.ts'
 
@@ -10,6 +11,7 @@ const MACHINE = 'cluster, machine'
 const SILENCE = `max by (${MACHINE}) (shardglass_machine_silence_seconds)`
 const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_seconds)`
 const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
+const BLOCKED = 'shardglass_machine_process_is_blocked'
 const EXITS = 'shardglass_machine_unclean_exits_total'
 /**
  * Hosts with processes of several groups or services, of which none responds while other hosts do.
@@ -108,6 +110,37 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     action: 'Switch it off.',
     page,
     panel: ['overview', 'Machines that are not admitted'],
+  },
+  {
+    name: 'ShardglassDiskFailed',
+    expr: `max by (${MACHINE}) (${BLOCKED}{obstacle!="port"})`,
+    forSeconds: 0,
+    kind: 'fault',
+    severity: 'critical',
+    summary: 'The data disk of machine {{ $labels.machine }} fails or has turned read-only',
+    description:
+      'Its processes exit with such errors, and restarts do not help. Their groups serve while a majority is up.',
+    action:
+      'Read dmesg there, then repair and remount the disk, or run shardctl machine decommission {{ $labels.machine }}.',
+    explain: diskFailed,
+    page,
+    panel: ['overview', 'Unclean exits'],
+  },
+  {
+    name: 'ShardglassPortTaken',
+    expr: asProcess(`${BLOCKED}{obstacle="port"}`),
+    forSeconds: 30,
+    // The child of a killed agent holds its port for a moment.
+    findingSeconds: 4,
+    kind: 'fault',
+    severity: 'warning',
+    summary:
+      '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} cannot start: another program has its port',
+    description: 'Its agent tries again at least once a minute, and at once on SIGHUP.',
+    action: 'Find that program with ss -ltnp on machine {{ $labels.machine }}, and stop it.',
+    explain: portTaken,
+    page,
+    panel: ['overview', 'Unclean exits'],
   },
   {
     name: 'ShardglassProcessCrashing',

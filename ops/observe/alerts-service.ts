@@ -169,6 +169,21 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     panel: ['runtime-and-tracing', 'Uptime'],
   },
   {
+    name: 'ShardglassWatchesExhausted',
+    expr: 'shardglass_watch_usage_ratio > 0.9',
+    forSeconds: 30,
+    findingSeconds: 0,
+    kind: 'workload',
+    severity: 'warning',
+    summary: `${WHO} is at {{ $value | humanizePercentage }} of its limit of watches and waiting requests`,
+    description: 'At the limit it refuses further ones. Other requests are not affected.',
+    action:
+      'See who holds them with shardctl clients; restart a client that leaks them, or spread them over more nodes.',
+    isMerged: true,
+    page: '/clients',
+    panel: ['runtime-and-tracing', 'Open files and connections'],
+  },
+  {
     name: 'ShardglassFileDescriptors',
     expr: `process_open_fds{${OWN_PROCESSES}} / process_max_fds > 0.8`,
     forSeconds: 300,

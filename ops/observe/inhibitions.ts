@@ -95,6 +95,31 @@ export const CAUSES: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
+    why: 'A process without its port is down.',
+    causes: ['ShardglassPortTaken'],
+    effects: ['ShardglassReplicaDown', 'ShardglassArchiveDown'],
+    equal: REPLICA,
+  },
+  {
+    why: 'Every process on a failed disk exits, again and again.',
+    causes: ['ShardglassDiskFailed'],
+    effects: ['ShardglassProcessCrashing', 'ShardglassReplicaDown', 'ShardglassArchiveDown'],
+    equal: ['cluster', 'machine'],
+    matches: isDownWithMachine,
+  },
+  {
+    why: 'Each watch holds a file descriptor.',
+    causes: ['ShardglassWatchesExhausted'],
+    effects: ['ShardglassFileDescriptors'],
+    equal: REPLICA,
+  },
+  {
+    why: 'A watch beyond the limit is refused as overloaded.',
+    causes: ['ShardglassWatchesExhausted'],
+    effects: ['ShardglassOverloaded'],
+    equal: GROUP,
+  },
+  {
     why: 'Its agent counts the same restarts.',
     causes: ['ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
     effects: ['ShardglassProcessCrashing'],

@@ -47,6 +47,7 @@ export function replicaState(machine: MachineView, entry: AssignedReplica): stri
   if (machine.last === null || isSilent(machine)) return null
   const { gid, since } = entry
   const reported = machine.last.replicas.find(one => one.gid === gid && one.since === since)
+  if (reported?.obstacle && !reported.observed) return 'down'
   if (!reported?.observed) return reported?.uncleanExits === 0 ? 'starting' : 'down'
   return reported.observed.role === 'stranger' ? 'learner' : null
 }

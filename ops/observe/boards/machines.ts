@@ -68,7 +68,7 @@ export const MACHINES: Row = {
       {
         title: 'Unclean exits',
         question: 'Which process keeps crashing?',
-        alerts: ['ShardglassProcessCrashing'],
+        alerts: ['ShardglassProcessCrashing', 'ShardglassDiskFailed', 'ShardglassPortTaken'],
         description: 'Exits in the last five minutes, and processes that should run and do not.',
         unit: 'count',
       },
@@ -79,6 +79,10 @@ export const MACHINES: Row = {
       [
         `count by (machine) (${inCluster('machine_process_is_up')} == 0)`,
         '{{machine}} processes down',
+      ],
+      [
+        maxBy('machine, process, obstacle', inCluster('machine_process_is_blocked')),
+        '{{machine}} {{process}}: {{obstacle}}',
       ],
     ),
     panelOf(

@@ -105,14 +105,15 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Open files and connections',
     question: 'Is a process running out of file descriptors?',
-    description: 'File descriptors in use, as a share of the limit.',
+    description: 'File descriptors and watches in use, as shares of their limits.',
     unit: 'ratio',
     width: 8,
     page: '/nodes',
-    alerts: ['ShardglassFileDescriptors'],
+    alerts: ['ShardglassFileDescriptors', 'ShardglassWatchesExhausted'],
     badFrom: 0.8,
     queries: [
       { expr: `${selected('process_open_fds')} / ${selected('process_max_fds')}`, legend: WHO },
+      { expr: selected('watch_usage_ratio'), legend: `watches of ${WHO}` },
     ],
   },
   {

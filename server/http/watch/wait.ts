@@ -5,9 +5,9 @@ import { ambiguityOf, microsIn, SECOND } from '../../base/duration.ts'
 import { WATCH_SHARDS_MAX } from '../../base/limits.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
 import type { Exchange } from '../exchange.ts'
-import { WATCHERS_MAX } from '../gate/bounds.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import type { KvRoutesOptions } from '../routes/kv-replies.ts'
+import { WATCH_CAPACITY, watchUsage } from './capacity.ts'
 
 /** The longest wait. It bounds what a client costs that vanished without closing its connection. */
 const WAIT_MS_MAX = 3_600_000
@@ -38,6 +38,6 @@ export function feedProblem({ cluster, status, traffic }: KvRoutesOptions): Prob
     const detail = `watches support up to ${WATCH_SHARDS_MAX} shards, and this cluster has ${shards}`
     return problem('bad-request', detail)
   }
-  if (traffic.watches.size + traffic.waits.size < WATCHERS_MAX) return null
-  return problem('overloaded', `this node already serves ${WATCHERS_MAX} watches and waits`)
+  if (watchUsage(traffic) < 1) return null
+  return problem('overloaded', `this node already serves ${WATCH_CAPACITY} watches and waits`)
 }

@@ -26,6 +26,10 @@ export type ReplicaObservation = Pick<
   readonly needsRecovery: boolean
 }
 
+/** What a restart cannot cure: a port in use, I/O errors, or a read-only file system. */
+export const OBSTACLES = ['port', 'io', 'read-only'] as const
+export type Obstacle = (typeof OBSTACLES)[number]
+
 /** A replica that has a process or a directory on the machine. */
 export type ReportedReplica = {
   readonly gid: number
@@ -34,6 +38,8 @@ export type ReportedReplica = {
   readonly state: 'running' | 'stopped' | 'set-aside'
   /** Falls to 0 after 15 minutes without one. */
   readonly uncleanExits: number
+  /** The cause of its last exit, until it runs steadily again. */
+  readonly obstacle?: Obstacle
   /** Null unless the process has responded since the previous report. */
   readonly observed: ReplicaObservation | null
 }
@@ -42,6 +48,7 @@ export type ReportedService = {
   readonly service: Service
   readonly isRunning: boolean
   readonly uncleanExits: number
+  readonly obstacle?: Obstacle
 }
 
 /** The one-time orders in a folder from `init`, `add`, `replace` or `convert`. */

@@ -10,6 +10,7 @@ import {
   nullable,
   object,
   oneOf,
+  optional,
   type Schema,
   text,
   uint,
@@ -38,6 +39,7 @@ import type {
   ReportedService,
   Verification,
 } from './report.ts'
+import { OBSTACLES } from './report.ts'
 import {
   type ActionResult,
   type FleetAction,
@@ -136,6 +138,8 @@ export const firstStart = object<FirstStart>({
   replaces: nullable(name),
 })
 
+const obstacle = optional(oneOf(...OBSTACLES))
+
 const conditionFields = {
   replicas: list(
     object<ReportedReplica>({
@@ -144,12 +148,13 @@ const conditionFields = {
       since: uint,
       state: oneOf('running', 'stopped', 'set-aside'),
       uncleanExits: uint,
+      obstacle,
       observed: nullable(observation),
     }),
     MACHINE_REPLICAS_MAX,
   ),
   services: list(
-    object<ReportedService>({ service, isRunning: flag, uncleanExits: uint }),
+    object<ReportedService>({ service, isRunning: flag, uncleanExits: uint, obstacle }),
     SERVICES.length,
   ),
   freeBytes: measured,

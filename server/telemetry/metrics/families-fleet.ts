@@ -3,6 +3,7 @@
 
 import { MANAGED_GID_MAX } from '../../shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
+import { OBSTACLES } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
 import { counter, gauge, type LabelValues, MASTERS } from './metric-family.ts'
 
@@ -53,6 +54,11 @@ export const FLEET_FAMILIES = {
     MASTERS,
     'Unclean exits of such a process; resets after 15 minutes without one',
     { machine, process },
+  ),
+  machine_process_is_blocked: gauge(
+    MASTERS,
+    '1 while a port in use, I/O errors or a read-only file system keep such a process from running',
+    { machine, process, obstacle: OBSTACLES },
   ),
   service_is_running: gauge(MASTERS, '1 if a responding machine runs the service', {
     service: SERVICES,

@@ -59,6 +59,7 @@ export const REQUEST_FAMILIES = {
   requests_in_flight: gauge(NODES, 'Requests in flight, excluding event streams and waits'),
   requests_waiting: gauge(NODES, 'Requests that wait for a change or a lock'),
   request_streams: gauge(NODES, 'Open key and configuration watches'),
+  watch_usage_ratio: gauge(NODES, 'Key watches and waiting requests, as a share of their limit'),
   request_bytes_total: counter(NODES, 'Bytes of request and response bodies', {
     direction: ['in', 'out'],
   }),

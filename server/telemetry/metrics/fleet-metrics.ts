@@ -1,6 +1,7 @@
 // The sources of the metrics on machines and the controller, read from the leader's fleet view.
 
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
+import type { Obstacle } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
 import {
   type FleetView,
@@ -70,6 +71,13 @@ export function fleetSources(
     ),
     machine_process_is_up: byProcess(({ isUp }) => Number(isUp)),
     machine_unclean_exits_total: byProcess(({ uncleanExits }) => uncleanExits),
+    machine_process_is_blocked: of(fleet =>
+      listed(fleet).flatMap(machine =>
+        processesOf(machine).flatMap(({ name: process, obstacle }) =>
+          obstacle ? { labels: { machine: machine.name, process, obstacle }, value: 1 } : [],
+        ),
+      ),
+    ),
     service_is_running: of(fleet => {
       const running = present(fleet)
         .flatMap(processesOf)
@@ -108,7 +116,12 @@ function listed(fleet: FleetView): readonly MachineView[] {
 }
 
 /** `name` holds the labels of the process's own scrape target: `shardkv-1-2`, `archive-0-0`. */
-type Process = { readonly name: string; readonly isUp: boolean; readonly uncleanExits: number }
+type Process = {
+  readonly name: string
+  readonly isUp: boolean
+  readonly uncleanExits: number
+  readonly obstacle: Obstacle | undefined
+}
 
 /** The processes that a machine should run. Empty if it is silent, since its report is stale. */
 function processesOf(machine: MachineView): readonly Process[] {
@@ -122,12 +135,16 @@ function processesOf(machine: MachineView): readonly Process[] {
         name: `${gid === 0 ? 'shardmaster' : 'shardkv'}-${gid}-${replica}`,
         isUp: reported?.state === 'running' && reported.observed !== null,
         uncleanExits: reported?.uncleanExits ?? 0,
+        obstacle: reported?.observed ? undefined : reported?.obstacle,
       }
     })
   const services = machine.services.map(service => {
-    const { isRunning = false, uncleanExits = 0 } =
-      last.services.find(one => one.service === service) ?? {}
-    return { name: `${service}-0-0`, isUp: isRunning, uncleanExits }
+    const {
+      isRunning = false,
+      uncleanExits = 0,
+      obstacle,
+    } = last.services.find(one => one.service === service) ?? {}
+    return { name: `${service}-0-0`, isUp: isRunning, uncleanExits, obstacle }
   })
   return [...replicas, ...services]
 }

@@ -3,13 +3,14 @@
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import { EAGER_HISTOGRAM_NAMES } from '../../base/operations.ts'
 import { isTimed } from '../../http/traffic.ts'
+import { watchUsage } from '../../http/watch/capacity.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
 import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
-type RequestName = Extract<CommonName, `request${string}`>
+type RequestName = 'watch_usage_ratio' | Extract<CommonName, `request${string}`>
 type StorageName = Extract<Exclude<CommonName, HealthName>, `${'wal' | 'store' | 'disk'}_${string}`>
 type HostName = Extract<CommonName, `host_${string}` | `transport_${string}` | 'node_info'>
 type SpanName = Extract<CommonName, `trace_${string}`>
@@ -29,6 +30,7 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
     requests_in_flight: () => traffic.begun - traffic.ended - traffic.waits.size,
     requests_waiting: () => traffic.waits.size,
     request_streams: () => traffic.streams.size - traffic.internalStreams.size,
+    watch_usage_ratio: () => watchUsage(traffic),
     request_bytes_total: () =>
       by('direction', [
         ['in', traffic.bytesIn],

@@ -25,6 +25,8 @@ export type DeploymentLayout = {
   readonly hasFakeClock?: boolean
   /** The data of machine VICTIM is on a file system of its own. */
   readonly hasDisk?: boolean
+  /** `ulimit -n` of machine VICTIM. */
+  readonly filesMax?: number
 }
 
 export type DeploymentIncidents = Readonly<Record<string, Incident<Deployment, DeploymentLayout>>>
@@ -65,12 +67,17 @@ export class Deployment extends ManagedCluster {
     }
   }
 
-  private constructor(room: Room, network: Network, { machines, hasFakeClock }: DeploymentLayout) {
+  private constructor(
+    room: Room,
+    network: Network,
+    { machines, hasFakeClock, filesMax }: DeploymentLayout,
+  ) {
     super({
       ...{ parentFolder: room.folder, basePort: 4100, hostPrefix: 'm', machinesMax: machines },
       sharesSession: true,
       enter: number => [
         ...network.enter(`m${number}`),
+        ...(filesMax && number === VICTIM ? ['prlimit', `--nofile=${filesMax}`] : []),
         ...(hasFakeClock && number === VICTIM ? withFakeClock(room) : []),
       ],
     })

@@ -6,7 +6,7 @@ import { Connections } from '../../../server/client/connections.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { command, pause } from '../chaos/command.ts'
+import { pause } from '../chaos/command.ts'
 import { type Deployment, type DeploymentIncidents, VICTIM } from './deployment.ts'
 import type { Fault } from './drill.ts'
 import { MACHINE_INCIDENTS } from './incidents-machines.ts'
@@ -14,7 +14,6 @@ import { Loops } from './loops.ts'
 
 const TOKEN_TTL_MS = 6_000
 const BACKUP_DEADLINE_SECONDS = 10
-const FILES_MAX = 512
 
 export const CLIENT_INCIDENTS: DeploymentIncidents = {
   'token-expired': {
@@ -36,7 +35,7 @@ export const CLIENT_INCIDENTS: DeploymentIncidents = {
   'lock-held': {
     summary: 'a lock is held for ever, with five waiters',
     condition: 'ShardglassLockStuck',
-    remedy: /shardctl lock/,
+    remedy: /shardctl clients/,
     cause: holdLock,
   },
   'greedy-client': {
@@ -60,10 +59,11 @@ export const CLIENT_INCIDENTS: DeploymentIncidents = {
     },
   },
   'connection-leak': {
-    summary: 'a client leaks watches until a node has no file descriptor left',
-    condition: 'ShardglassFileDescriptors',
+    summary: 'a client leaks watches at a node with a low limit of open files',
+    condition: 'ShardglassWatchesExhausted',
     remedy: /shardctl clients/,
     needs: ['prlimit'],
+    layout: { filesMax: 512 },
     cause: leakWatches,
   },
   'backup-stopped': {
@@ -103,14 +103,13 @@ async function holdLock(site: Deployment): Promise<Fault> {
   const wait = async (): Promise<void> => (await clerk.lock(key)).release()
   const waiters = Promise.allSettled(Array.from({ length: 5 }, wait))
   return {
-    subject: /held by reports for \d.* 5 clients/,
+    subject: /held by reports for .*\d.* 5 clients/,
     repair: () => held.release().then(() => waiters),
   }
 }
 
 async function leakWatches(site: Deployment): Promise<Fault> {
   const headers = { authorization: `Bearer ${await site.createToken('notifier')}` }
-  await command('prlimit', ['--pid', `${site.pidOf(VICTIM, 2)}`, `--nofile=${FILES_MAX}:`])
   const leak = new Loops()
   const options = { headers, ca: site.ca, agent: false, signal: leak.signal }
   let attempts = 0

@@ -1,6 +1,7 @@
 // Incidents of a deployment's links and clocks.
 
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
+import type { HandoffLine } from '../../../server/telemetry/otlp/archive-responses.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { eventually } from '../chaos/command.ts'
 import type { Rule } from '../chaos/network.ts'
@@ -8,6 +9,7 @@ import { type Deployment, type DeploymentIncidents, naming, VICTIM } from './dep
 import type { Fault } from './drill.ts'
 
 const TRACE_WAIT_MS = 60_000
+const TOLERANCE_MS = 1_000
 
 export const NETWORK_INCIDENTS: DeploymentIncidents = {
   'followers-cut': {
@@ -43,6 +45,13 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
       const rule = ['-m', 'statistic', '--mode', 'random', '--probability', '0.3']
       return drop(site, await site.machinesOf(1), () => rule)
     },
+  },
+  'mtu-black-hole': {
+    summary: 'one link passes small packets and drops large ones',
+    condition: 'ShardglassLinkBroken',
+    remedy: /MTU/,
+    cause: async site =>
+      drop(site, await site.machinesOf(1), () => ['-m', 'length', '--length', '1400:65535']),
   },
   'clock-ahead': {
     summary: "one machine's clock jumps 10 minutes ahead",
@@ -92,14 +101,17 @@ async function tracedMove(site: Deployment): Promise<string> {
   await site.moveLeader(1, 1)
   await site.moveLeader(2, VICTIM)
   const shard = `${(await site.shardmasters.query()).shards.indexOf(1)}`
+  const startedAt = Date.now()
   await site.shardctl('move', shard, '2', '--wait')
-  let text = ''
+  let move: HandoffLine | undefined
   const isTraced = async (): Promise<boolean> => {
-    text = await site.shardctl('trace', 'handoff', shard).catch(String)
-    return text.includes('kv1-m1') && text.includes('kv2-m3')
+    const query = `/v1/handoffs?shard=${shard}&limit=1`
+    move = JSON.parse((await site.request(site.url(1, 'archive'), query)).body).handoffs[0]
+    return move?.to === 2 && move.giver !== null && move.taker !== null
   }
-  if (!(await eventually(isTraced, TRACE_WAIT_MS, 2_000))) throw new Error(text)
-  return (
-    text + startedAt + (await site.shardctl('trace', 'handoff', shard, '--json')).slice(0, 1500)
-  )
+  if (!(await eventually(isTraced, TRACE_WAIT_MS, 1_000))) throw new Error('the move has no trace')
+  const text = await site.shardctl('trace', 'handoff', shard)
+  const [from, to] = [move.startMicros / 1000, (move.startMicros + move.durationMicros) / 1000]
+  if (from < startedAt - TOLERANCE_MS || to > Date.now() + TOLERANCE_MS) throw new Error(text)
+  return text
 }

@@ -43,6 +43,22 @@ test('a refusal to start is reported with its reason, and retried ever more rare
   )
 })
 
+test('the last line of a failed process names its obstacle, and a port in use is no crash', async () => {
+  const cases = [
+    ['listen EADDRINUSE: address already in use', 78, 'port', false],
+    ['EIO: i/o error, fdatasync', 70, 'io', true],
+    ['data is on a read-only file system', 78, 'read-only', true],
+    ['a slot is decided once', 70, null, true],
+    ['an earlier warning about EIO', 137, null, true],
+  ]
+  for (const [line, code, ...expected] of cases) {
+    const { child, logged } = start(['sh', '-c', `echo '${line}'; exit ${code}`])
+    await until('an exit', () => logged.length > 1)
+    await child.stop()
+    assert.equal([child.obstacle, child.uncleanExits > 0], expected, line)
+  }
+})
+
 test('SIGHUP is passed on, and a stop outlasts a process that ignores SIGTERM', async () => {
   const script = `process.on('SIGTERM', () => {}).on('SIGHUP', () => console.log('reloaded'))
     console.log('ready'); setTimeout(() => {}, 600_000)`

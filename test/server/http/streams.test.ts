@@ -8,6 +8,7 @@ import { createAuth } from '../../../server/http/gate/auth.ts'
 import { WATCHERS_MAX } from '../../../server/http/gate/bounds.ts'
 import type { Route } from '../../../server/http/route.ts'
 import { BOUNDS } from '../../../server/http/server.ts'
+import { watchCapacityOf } from '../../../server/http/watch/capacity.ts'
 import { AUTH_OPTIONS, TOKENS, withServer } from '../../support/http/kv-node.ts'
 
 const test = suite('streams')
@@ -52,6 +53,13 @@ test('a stream sends nothing more once its token is revoked, or is for other key
 
 test('a node with all its watchers has connections left for requests and peers', () => {
   assert.ok(BOUNDS.connectionsMax - WATCHERS_MAX >= CONNECTIONS_MAX)
+})
+
+test('watchers leave file descriptors free under any limit', () => {
+  const under = files =>
+    watchCapacityOf(`Max processes  99  99\nMax open files  ${files}  ${files}\n`)
+  assert.equal([256, 1_024, 65_536, 'unlimited'].map(under), [128, 768, WATCHERS_MAX, WATCHERS_MAX])
+  assert.is(watchCapacityOf(''), WATCHERS_MAX)
 })
 
 test.run()

@@ -15,6 +15,9 @@ const STANDSTILL = leader('controller_is_at_standstill')
 const applicant = (state: string, values = '1x100') => ({
   [leader('machine_applicants', `machine="m2", state="${state}"`)]: values,
 })
+const blocked = (obstacle: string) => ({
+  [leader('machine_process_is_blocked', `${PROCESS}, obstacle="${obstacle}"`)]: '1x100',
+})
 const work = (state: string) => ({
   [leader('controller_work', `purpose="repair", state="${state}"`)]: '2x100',
 })
@@ -101,6 +104,16 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     stepSeconds: 60,
     fires: { what: 'it was left running', series: applicant('retired'), at: '65m' },
     spares: { what: 'it was just retired', series: applicant('retired'), at: '10m' },
+  },
+  {
+    alert: 'ShardglassDiskFailed',
+    fires: { what: 'it was remounted read-only', series: blocked('read-only'), at: '1m' },
+    spares: { what: 'a port is in use', series: blocked('port'), at: '1m' },
+  },
+  {
+    alert: 'ShardglassPortTaken',
+    fires: { what: 'another program listens', series: blocked('port'), at: '1m' },
+    spares: { what: 'the disk fails', series: blocked('io'), at: '1m' },
   },
   {
     alert: 'ShardglassProcessCrashing',

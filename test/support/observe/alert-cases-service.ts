@@ -246,6 +246,11 @@ export const SERVICE_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassWatchesExhausted',
+    fires: { what: 'a client leaks', series: { [of('watch_usage_ratio')]: '1x100' }, at: '1m' },
+    spares: { what: 'half are free', series: { [of('watch_usage_ratio')]: '0.5x100' }, at: '1m' },
+  },
+  {
     alert: 'ShardglassFileDescriptors',
     fires: {
       what: '900 of 1,024',

@@ -1,0 +1,16 @@
+// Explains what keeps a machine's processes from running, as its agent reports it.
+
+import type { Evidence } from './evidence.ts'
+import type { Explanation } from './explanations.ts'
+
+export function diskFailed({ series, observation }: Evidence): Explanation {
+  const { machine } = series.labels
+  const hasErrors = observation.details('ioErrors').some(one => one.labels.machine === machine)
+  const state = hasErrors ? 'returns I/O errors' : 'is read-only'
+  return { text: `The data disk of machine ${machine} ${state}, so its processes cannot run.` }
+}
+
+export function portTaken({ process, target }: Evidence): Explanation {
+  if (target === undefined) return {}
+  return { text: `${process} cannot start: another program has port ${new URL(target.url).port}.` }
+}
