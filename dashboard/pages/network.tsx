@@ -1,4 +1,4 @@
-// The links between the machines and their clocks: findings, then a matrix, then the faulty links.
+// The links between the machines and their clocks: findings, then the faulty links, then a matrix.
 // A large cluster shows the machines with problems, and each machine has a list of all its links.
 
 import type { Finding } from '../../ops/health/verdict.ts'
@@ -61,23 +61,12 @@ function titleOf({ machine }: NetworkModel): string {
 
 function AllMachines(network: NetworkModel) {
   const { machines, links, unit } = network
-  const shown = machines.slice(0, MATRIX_MAX).sort((a, b) => naturally(a.name, b.name))
-  const some = `${shown.length} of ${machines.length} ${unit}s, chosen by their problems`
+  const shown = machines.slice(0, MATRIX_MAX)
+  const some = `${shown.length} of ${machines.length} ${unit}s, problems first`
   const faulty = links.filter(isFaulty)
   const clocks = machines.toSorted((a, b) => Number(b.isClockOff) - Number(a.isClockOff))
   return (
     <>
-      <div class="network">
-        <Panel title="Round trips" note={shown.length < machines.length ? `ms; ${some}` : 'ms'}>
-          <LinkMatrix network={network} machines={shown} />
-        </Panel>
-        <Panel title="Clocks" note="against the median">
-          <ClockTable
-            machines={shown.length < machines.length ? clocks.slice(0, MATRIX_MAX) : shown}
-            unit={unit}
-          />
-        </Panel>
-      </div>
       {faulty.length > 0 && (
         <Panel
           title="Faulty links"
@@ -90,6 +79,14 @@ function AllMachines(network: NetworkModel) {
           <LinkTable links={faulty.slice(0, FAULTS_MAX)} />
         </Panel>
       )}
+      <div class="network">
+        <Panel title="Round trips" note={shown.length < machines.length ? `ms; ${some}` : 'ms'}>
+          <LinkMatrix network={network} machines={shown} />
+        </Panel>
+        <Panel title="Clocks" note="against the median">
+          <ClockTable machines={clocks.slice(0, MATRIX_MAX)} unit={unit} />
+        </Panel>
+      </div>
     </>
   )
 }

@@ -4,6 +4,7 @@
 // name in the registry, or by its host in a cluster without agents. A dead node cannot report its
 // name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
 
+import { hostnameOf } from '../../server/network/links/report.ts'
 import { type Listener, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineRecord, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 
@@ -75,7 +76,4 @@ export class Names {
   }
 }
 
-/** The host without its port, and without the brackets of an IPv6 address. */
-export function hostnameOf(url: string): string {
-  return URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : url
-}
+export { hostnameOf }

@@ -56,8 +56,8 @@ test('drain lets either end of the link stop', async () => {
 })
 
 test('members refuses to remove the node between the two, and promises no margin', async () => {
-  const error = await printed(() => remove(session, '1/0', {})).catch(thrown => thrown)
-  assert.match(String(error.detail ?? error), /no directly connected majority.*--yes/)
+  const { error } = await printed(() => remove(session, '1/0', {}))
+  assert.match(error.detail ?? '', /no directly connected majority.*--yes/)
   assert.match(memberTable(groups, await nodeViews(urls, '')), 'is broken: 0 more may fail')
 })
 
