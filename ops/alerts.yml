@@ -840,7 +840,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmasterunreachable"
       - alert: ShardglassShardsUnassigned
         expr: |
-          max by (cluster) ((shardglass_master_group_shards{owner="0"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 and on (cluster) max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0
+          max by (cluster) (group:shardglass_configured:max{group="0"}) > 0 and on (cluster) max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster) cluster:shardglass_starting:max
         for: 60s
         labels:
           severity: critical

@@ -27,8 +27,9 @@ groups:
       - record: cluster:shardglass_starting:max
         expr: |
           max by (cluster) (time() - (process_start_time_seconds{role="shardmaster"} unless on (cluster, role, group, replica, instance) up == 0)) < 600
-          and max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) <= 0
-          unless on (cluster) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0) > 0 or (shardglass_data_missing unless on (cluster, role, group, replica, instance) up == 0) > 0)
+          and max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) <= 1
+          unless on (cluster) (shardglass_master_group_shards{owner!="0"} unless on (cluster, role, group, replica, instance) up == 0) > 0
+          unless on (cluster) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0) > 1 or (shardglass_shards unless on (cluster, role, group, replica, instance) up == 0) > 0 or (shardglass_data_missing unless on (cluster, role, group, replica, instance) up == 0) > 0)
       # Groups in the newest configuration known to a reachable shardmaster, with their shard counts.
       - record: group:shardglass_configured:max
         expr: |

@@ -75,7 +75,10 @@ function ReplicaRow({
 }) {
   const { status } = node
   const asSeen = group.leader?.status?.members.find(({ replica }) => replica === status?.replica)
-  const lag = status === null ? null : Math.max(0, (group.decided ?? 0) - status.slots.applied)
+  const lag =
+    status === null || node.error !== null
+      ? null
+      : Math.max(0, (group.decided ?? 0) - status.slots.applied)
   return (
     <tr class={isResponding(node) ? '' : 'aside'}>
       <th scope="row">

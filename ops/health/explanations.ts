@@ -2,7 +2,7 @@
 
 import { plural } from '../views/format.ts'
 import type { Evidence } from './evidence.ts'
-import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
+import { machineOf, SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
 /** Overrides the fields rendered from the alert's templates. */
@@ -114,8 +114,16 @@ export function certificateExpired({ observation: { details, targets } }: Eviden
   if (affected.length >= running.length)
     return { text: 'The certificates have expired, so no client or peer can connect.' }
   return {
+    // Clients fail over from a single machine.
+    impact: new Set(affected.map(machineOf)).size > 1 ? 'failing' : 'slow',
     text: `The certificate has expired on ${namesOf(affected)}, so nobody can connect there.`,
   }
+}
+
+export function probeFailing(evidence: Evidence): Explanation {
+  if (evidence.gid !== 0) return {}
+  const duration = evidence.render('{{ $value | humanizeDuration }}')
+  return { text: `Reads through the shardmasters have been failing for ${duration}.` }
 }
 
 export function controllerBlocked({ series: { labels, value } }: Evidence): Explanation {

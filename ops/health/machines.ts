@@ -20,6 +20,13 @@ export function machineSilent(evidence: Evidence): Explanation {
         'Restart the agent, or check its path to the shardmasters. Replicas that run are not replaced.',
     }
   }
+  if (evidence.isManaged && series.value < 0 && processes.every(({ type }) => type === 'timeout')) {
+    return {
+      nodes,
+      text: `All processes of machine ${machine} time out.`,
+      action: 'Check its load and its network; shardctl machines shows whether its agent reports.',
+    }
+  }
   const text = `Machine ${machine} is unreachable${serviceText(observation)}.`
   return { nodes, text, action: remedy(evidence) }
 }

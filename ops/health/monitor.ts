@@ -128,6 +128,10 @@ function gapsOf({ at: since, targets, details }: Observation): readonly Finding[
   }
   if (details('voters').some(({ labels }) => labels.role === 'shardkv')) return []
   if (targets.some(hasExpired) || details('starting').length > 0) return []
+  if (details('assignedShards').some(({ labels, value }) => labels.group !== '0' && value > 0)) {
+    const text = 'A group has just joined, and has not been checked yet.'
+    return [unknown({ condition: 'Checking', text, since })]
+  }
   const howToAdd = firstGroupAdvice(details('machines').length > 0)
   const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
     ? ['No group is known to have joined, so no keys are served.', howToAdd]

@@ -1,5 +1,6 @@
 // Alerts on the archive's audit, and on the dashboard's prober and recorder.
 
+import { probeFailing } from '../health/explanations.ts'
 import type { Alert } from './alert.ts'
 
 export const CHECK_ALERTS: readonly Alert[] = [
@@ -33,6 +34,7 @@ export const CHECK_ALERTS: readonly Alert[] = [
     description:
       "The dashboard's probe, a linearizable read, fails. Clients are probably affected too.",
     action: 'See the timeline for the error, and check the network from clients to that group.',
+    explain: probeFailing,
     page: '/timeline',
     panel: ['overview', 'Outage duration'],
   },

@@ -162,7 +162,8 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassShardsUnassigned',
-    expr: 'max by (cluster) (shardglass_master_group_shards{owner="0"}) > 0 and on (cluster) max by (cluster) (shardglass_master_config_number) > 0',
+    // Only the newest configuration counts: a shardmaster may not have applied the first join yet.
+    expr: `max by (cluster) (group:shardglass_configured:max{group="0"}) > 0 and on (cluster) max by (cluster) (shardglass_master_config_number) > 0 ${UNLESS_STARTING}`,
     forSeconds: 60,
     findingSeconds: 0,
     impact: 'failing',

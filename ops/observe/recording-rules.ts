@@ -89,10 +89,12 @@ const SHORT_WINDOW_RULES: readonly Recording[] = [
   {
     record: 'cluster:shardglass_starting:max',
     // After a reboot, nodes have a configuration on disk, so an outage is not taken for a start.
+    // Configuration 1 may only record the machines of the shardmasters.
     expr: [
       'max by (cluster) (time() - process_start_time_seconds{role="shardmaster"}) < 600',
-      'and max by (cluster) (shardglass_master_config_number) <= 0',
-      'unless on (cluster) (shardglass_config_number > 0 or shardglass_data_missing > 0)',
+      'and max by (cluster) (shardglass_master_config_number) <= 1',
+      'unless on (cluster) shardglass_master_group_shards{owner!="0"} > 0',
+      'unless on (cluster) (shardglass_config_number > 1 or shardglass_shards > 0 or shardglass_data_missing > 0)',
     ].join('\n'),
     why: 'Age of a new cluster that no group has joined yet, for at most 10 minutes.',
     emptyWhile: 'a group has joined',

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { columns } from '../views/cluster-view.ts'
+import { namesOf } from './names.ts'
 import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
 import { CODE, type Session, sayFailure, show, UsageError, wholeNumber } from './session.ts'
 
@@ -22,7 +23,7 @@ export async function leader(
   }
   if (target.status?.isDraining) {
     throw new UsageError(
-      `${nameOf(target)} is drained: run shardctl drain ${nameOf(target)} --undo`,
+      `${namesOf(replicas).node(target.url)} is drained: run shardctl drain ${nameOf(target)} --undo`,
     )
   }
   const group = replicas.filter(one => one.gid === target.gid)
@@ -46,7 +47,7 @@ async function transfer(
     if (isLate) break
     await sleep(POLL_MS)
   }
-  const detail = `${nameOf(target)} did not become the leader: see shardctl members`
+  const detail = `${namesOf(group).node(target.url)} did not become the leader: see shardctl members`
   sayFailure({ code: 'timeout', outcome: 'unknown', detail }, session.isJson)
   return CODE.unavailable
 }
@@ -56,12 +57,14 @@ function showLeaders(session: Session, replicas: readonly Replica[]): number {
     const found = replicas.find(one => one.gid === gid && isLeading(one))
     return { gid, replica: found?.replica ?? null, url: found?.url ?? null }
   })
+  const names = namesOf(replicas)
   const rows = leaders.map(({ gid, replica, url }) => [
     gid === 0 ? 'masters' : String(gid),
     replica === null ? 'none' : `${gid}/${replica}`,
     url ?? '-',
+    url === null ? '-' : names.node(url),
   ])
-  show(session, { leaders }, columns([['GROUP', 'LEADER', 'ADDRESS'], ...rows]))
+  show(session, { leaders }, columns([['GROUP', 'LEADER', 'ADDRESS', 'NAME'], ...rows]))
   return leaders.every(({ url }) => url !== null) ? CODE.ok : CODE.unavailable
 }
 

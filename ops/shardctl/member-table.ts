@@ -5,12 +5,18 @@ import { connectedSpare, cutsText } from '../../server/shardmaster/connectivity.
 import { isVoting } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
 import { cutsIn } from '../views/group-cuts.ts'
+import type { Names } from '../views/names.ts'
 import type { Snapshot } from '../views/node-status.ts'
+import { namesOf } from './names.ts'
 import { voterStateOf } from './voters.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
-  const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE']
-  const rows = Object.entries(groups).flatMap(([gid, servers]) => rowsOf(gid, servers, views))
+  const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE', 'NAME']
+  const gidOf = (url: string) => Number(Object.keys(groups).find(gid => groups[gid]?.includes(url)))
+  const names = namesOf(views.map(view => ({ ...view, gid: gidOf(view.url) })))
+  const rows = Object.entries(groups).flatMap(([gid, servers]) =>
+    rowsOf(gid, servers, views, names),
+  )
   const lines = Object.entries(groups).map(([gid, servers]) => survivalLine(gid, servers, views))
   return [columns([head, ...rows]), ...lines].join('\n')
 }
@@ -22,11 +28,18 @@ export function learnerLines(views: readonly NodeView[]): readonly string[] {
     .map(view => `${view.url} ${stateOf(view, leaderOf(String(view.status?.gid), views))}`)
 }
 
-function rowsOf(gid: string, servers: readonly string[], views: readonly NodeView[]): string[][] {
+function rowsOf(
+  gid: string,
+  servers: readonly string[],
+  views: readonly NodeView[],
+  names: Names,
+): string[][] {
   const leader = leaderOf(gid, views)
   const rows = [...servers.entries()].flatMap(([id, url]) => {
     const view = views.find(one => one.url === url)
-    return url === '' ? [] : [[nameOf(gid), String(id), url, stateOf(view, leader)]]
+    return url === ''
+      ? []
+      : [[nameOf(gid), String(id), url, stateOf(view, leader), names.node(url)]]
   })
   const leaving = (voterStateOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
   return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'voter, pending removal'])]

@@ -13,13 +13,18 @@ const REGISTRY_MS = 1_000
 
 /** The names of these nodes, including those that did not respond, and of their machines. */
 export async function namesIn(session: Session, nodes: readonly Polled[]): Promise<Names> {
+  return namesOf(nodes, await registeredMachines(session))
+}
+
+/** Like `namesIn`, without a request. It cannot name dead nodes of machines that share a host. */
+export function namesOf(nodes: readonly Polled[], machines: readonly NamedMachine[] = []): Names {
   const local = localCluster().nodes
   const named = nodes.map(({ url, gid, status }) => ({
     url,
     gid: gid ?? status?.gid,
     name: status?.name ?? local.find(node => node.url === url)?.name,
   }))
-  return new Names(named, await registeredMachines(session))
+  return new Names(named, machines)
 }
 
 async function registeredMachines(session: Session): Promise<readonly NamedMachine[]> {

@@ -5,6 +5,7 @@ import { failure } from '../../server/client/connections.ts'
 import { errorOf, readProblem, type ShardglassError } from '../../server/client/problem.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import type { NodeStatus } from '../views/node-status.ts'
+import { namesOf } from './names.ts'
 import { type Session, UsageError } from './session.ts'
 
 /** What it takes to reach the replicas. The dashboard has this too. */
@@ -51,17 +52,24 @@ export async function withStatus(
   return replicas.map((replica, index) => ({ ...replica, status: views[index]?.status ?? null }))
 }
 
-/** The replicas that `text` names: GROUP/REPLICA, a base URL, HOST:PORT, or a whole host. */
+/** The replicas that `text` names: a process name, GROUP/REPLICA, a base URL, HOST:PORT, or a whole host. */
 export function select(replicas: readonly Replica[], text: string): readonly Replica[] {
   const wanted = text.trim().toLowerCase().replace(/\/+$/, '')
+  const known = namesOf(replicas)
   const found = replicas.filter(replica => {
     const { host, hostname } = new URL(replica.url)
-    const names = [nameOf(replica), replica.url.toLowerCase(), host, hostname]
+    const names = [
+      known.node(replica.url).toLowerCase(),
+      nameOf(replica),
+      replica.url.toLowerCase(),
+      host,
+      hostname,
+    ]
     return names.includes(wanted) || hostname === `[${wanted}]`
   })
   if (found.length > 0) return found
   throw new UsageError(
-    `no replica matches "${text}": give GROUP/REPLICA, a URL or a host from shardctl members`,
+    `no replica matches "${text}": give a name, GROUP/REPLICA, a URL or a host from shardctl members`,
   )
 }
 

@@ -49,6 +49,27 @@ export const OBSERVE_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/health/command.test.ts', test: 'a wrong token' },
   },
   {
+    name: 'reboot-called-a-first-start',
+    file: 'ops/observe/recording-rules.ts',
+    find: '(shardglass_master_config_number) <= 1',
+    replace: '(shardglass_master_config_number)',
+    by: { file: 'test/ops/health/machines.test.ts', test: 'a first start' },
+  },
+  {
+    name: 'dead-machine-adopts-other-replicas',
+    file: 'ops/health/machines.ts',
+    find: 'isNew && isRepairing(machine)',
+    replace: 'true',
+    by: { file: 'test/ops/health/machines.test.ts', test: 'on another machine' },
+  },
+  {
+    name: 'unknown-lag-is-a-figure',
+    file: 'server/paxos/peer-status.ts',
+    find: ' && follower.ackedSentAt > Number.NEGATIVE_INFINITY',
+    replace: '',
+    by: { file: 'test/server/paxos/election.test.ts', test: 'reports no lag' },
+  },
+  {
     name: 'lost-quorum-not-told',
     file: 'ops/observe/alerts-groups.ts',
     find: 'group:shardglass_failures_survived:min < 0',

@@ -326,6 +326,8 @@ test('a node is called by its own name, and failed requests are one symptom', ()
 test('shardmasters without any group are not good', () => {
   const it = new Watched()
   it.targets = it.targets.filter(({ gid }) => gid === 0)
+  assert.match(it.scrape().headline, /^A group has just joined/)
+  it.set('sm', { 'master_group_shards{owner="1"}': 0, 'master_group_shards{owner="2"}': 0 })
   assert.deepEqual(names(it.scrape().findings), ['NoGroups'])
 })
 

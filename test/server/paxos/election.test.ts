@@ -186,4 +186,16 @@ test('a leader that names its successor is replaced by that one', () => {
   }
 })
 
+test('a new leader reports no lag for a follower that has not replied yet', () => {
+  const group = ledGroup(3)
+  group.request(0, 'a')
+  group.pass(500)
+  group.campaign(1)
+  group.pass(500, [1, 2])
+  assert.equal(
+    group.status(1).members.map(({ lagSlots }) => lagSlots),
+    [null, null, 0],
+  )
+})
+
 test.run()

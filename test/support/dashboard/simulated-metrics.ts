@@ -13,7 +13,10 @@ export function simulatedScrape(cluster: Simulated, { url, role }: Target): Scra
   if (!isService && (status === undefined || (status.gid === 0 && cluster.isMasterAway)))
     return { type: 'down' }
   const gauges = { ...(status && gaugesOf(cluster, status)), ...cluster.metrics.get(url) }
-  const lines = Object.entries(gauges).map(([name, value]) => `shardglass_${name} ${Number(value)}`)
+  const lines = Object.entries(gauges).map(
+    ([name, value]) =>
+      `${name.startsWith('process_') ? '' : 'shardglass_'}${name} ${Number(value)}`,
+  )
   return { type: 'up', text: lines.join('\n') }
 }
 

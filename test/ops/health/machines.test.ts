@@ -1,0 +1,203 @@
+// Findings about whole machines, certificates, crashes and starts, on a deployment of any size.
+
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { HealthMonitor } from '../../../ops/health/monitor.ts'
+import { roleOf, type ScrapeResult, serviceTarget } from '../../../ops/health/scrape.ts'
+import type { Verdict } from '../../../ops/health/verdict.ts'
+import { verdictText } from '../../../ops/health/verdict-text.ts'
+import { processName } from '../../../ops/views/names.ts'
+import { fleetGauges, fleetOf } from '../../support/dashboard/simulated-fleet.ts'
+import { type Gauges, simulatedScrape } from '../../support/dashboard/simulated-metrics.ts'
+import { simulated } from '../../support/dashboard/simulated-nodes.ts'
+
+const test = suite('findings on a deployment')
+
+/** Group N runs on machines N+1 to N+3, in a ring. The first leads it, and m1 has the archive. */
+function deployment(machines = 5, groups = 2) {
+  const cluster = simulated(groups > 2 ? 1_024 : 16, groups)
+  const nodes = [...cluster.statuses].map(([url, { gid, replica }]) => {
+    const machine = `m${((gid + replica) % machines) + 1}`
+    return { url, gid, replica, machine, role: roleOf(gid), name: processName(gid, machine) }
+  })
+  const targets = [...nodes, { ...serviceTarget('archive', 'archive'), machine: 'm1' }]
+  const results = new Map<string, ScrapeResult>()
+  const matching = (pattern: RegExp) =>
+    targets.filter(one => pattern.test(`${one.name} ${one.machine}`))
+  const dashboard = new HealthMonitor()
+  let at = 0
+  const observe = (monitor: HealthMonitor): Verdict => {
+    at += 5_000
+    const scraped = targets.map(one => ({
+      ...one,
+      ...(results.get(one.url) ?? simulatedScrape(cluster, one)),
+    }))
+    return monitor.observe(at, scraped)
+  }
+  const watch = (monitor = dashboard) => Array.from({ length: 5 }, () => observe(monitor))
+  observe(dashboard)
+  return {
+    cluster,
+    watch,
+    set(pattern: RegExp, gauges: Gauges): void {
+      for (const { url } of matching(pattern))
+        cluster.metrics.set(url, { ...cluster.metrics.get(url), ...gauges })
+    },
+    fail(pattern: RegExp, result: ScrapeResult = { type: 'down' }): void {
+      for (const { url } of matching(pattern)) {
+        results.set(url, result)
+        cluster.statuses.delete(url)
+      }
+    },
+    /** The causes, which a dashboard that has watched and a new observer must agree on. */
+    causes(): string[] {
+      const [watched, fresh] = [watch(), watch(new HealthMonitor())].map(verdicts =>
+        verdicts.at(-1)!.findings.map(({ level, text }) => `${level}: ${text}`),
+      )
+      assert.deepEqual(fresh, watched)
+      return watched
+    },
+  }
+}
+
+const UNASSIGNED = {
+  'master_group_shards{owner="0"}': 16,
+  'master_group_shards{owner="1"}': 0,
+  'master_group_shards{owner="2"}': 0,
+}
+const silent = (name: string) => fleetGauges(fleetOf(5, {}, { [name]: { silentMs: 60_000 } }))
+
+test('a dead machine without an agent is one finding from the first scrape', () => {
+  const it = deployment()
+  it.fail(/m3/)
+  assert.deepEqual(
+    it.watch().map(({ findings }) => findings.length),
+    [1, 1, 1, 1, 1],
+  )
+  assert.deepEqual(it.causes(), [
+    'warn: Machine m3 is unreachable; all groups serve, without margin.',
+  ])
+})
+
+test("the machine of the archive and the shardmasters' leader stays one finding through the election", () => {
+  const it = deployment()
+  it.fail(/m1/)
+  const before = it.watch()
+  it.set(/shardmaster-m2/, { paxos_is_leader: 1, ...silent('m1') })
+  const all = [...before, ...it.watch()]
+  assert.equal(new Set(all.flatMap(({ findings }) => findings.map(({ key }) => key))).size, 1)
+  assert.match(
+    all.at(-1)!.headline,
+    /^Machine m1 is unreachable; all groups serve, without margin in the shardmasters\. Repair begins in 4 min/,
+  )
+})
+
+test('a replica or an archive that is down on another machine is no symptom of a dead one', () => {
+  const it = deployment()
+  it.fail(/m2|kv2-m5|archive/)
+  it.set(/shardmaster-m1/, silent('m2'))
+  const causes = it.causes()
+  assert.equal(causes.length, 3)
+  for (const text of ['Machine m2 is unreachable', 'kv2-m5 does not respond', 'archive is down'])
+    assert.ok(causes.join().includes(text), text)
+})
+
+test('a silent agent whose replicas respond is no unreachable machine', () => {
+  const it = deployment()
+  it.set(/shardmaster-m1/, silent('m2'))
+  assert.match(it.causes().join(), /^warn: The agent of machine m2 does not report/)
+})
+
+test('the incident that clients feel comes first', () => {
+  const it = deployment()
+  it.fail(/kv2-m5/)
+  it.set(/kv2-m4/, { store_quarantine_age_seconds: 7_200 })
+  it.set(/kv1-m2/, { wal_sync_median_seconds: 0.5 })
+  assert.match(it.causes().join(), /^warn: Group 1: kv1-m2 has a slow disk.*corrupt.*not respond/)
+  it.set(/kv1/, { paxos_is_leader: 0, paxos_is_ready: 0 })
+  assert.equal(it.causes()[0], 'bad: Group 1 has no leader.')
+})
+
+test('a lost zone of 33 in 99 machines is one finding of a few lines', () => {
+  const it = deployment(99, 98)
+  it.fail(new RegExp(` m(${Array.from({ length: 33 }, (_, at) => 3 * at + 3).join('|')})$`))
+  const lines = verdictText(it.watch().at(-1)!).split('\n')
+  assert.match(lines[0], /^Warning: Machine m3 is unreachable \(and 32 more like it\); all groups/)
+  assert.ok(lines.length <= 5, lines.join('\n'))
+})
+
+test('expired certificates are one Critical finding, on old connections and without any', () => {
+  const it = deployment()
+  const expected = ['bad: The certificates have expired, so no client or peer can connect.']
+  it.set(/./, { 'tls_expiry_timestamp_seconds{certificate="own"}': 1 })
+  assert.deepEqual(it.causes(), expected)
+  it.fail(/./, { type: 'denied', reason: 'expired', isExpired: true })
+  assert.deepEqual(it.causes(), expected)
+})
+
+test('the expired certificate of one machine is named, and is no dead machine', () => {
+  const it = deployment()
+  it.fail(/m4/, { type: 'denied', reason: 'expired', isExpired: true })
+  assert.deepEqual(it.causes(), [
+    'bad: The certificate has expired on kv1-m4, kv2-m4, so nobody can connect there.',
+  ])
+})
+
+test('a crash loop is one finding, whether the node, its agent or both remember it', () => {
+  const it = deployment()
+  const isLoop = () =>
+    assert.match(it.causes().join('\n'), /^bad: Group 1: kv1-m3 keeps crashing.*$/)
+  it.set(/kv1-m3/, { recent_crashes: 6 })
+  isLoop()
+  it.set(/shardmaster-m1/, { 'machine_unclean_exits_total{machine="m3",process="shardkv-1-1"}': 6 })
+  isLoop()
+  it.fail(/kv1-m3/)
+  isLoop()
+})
+
+test('a first start is no lost quorum, but the same picture after a reboot is', () => {
+  const it = deployment()
+  it.fail(/m[2-5]|archive/)
+  for (const num of [-1, 0, 1]) {
+    it.set(/shardmaster/, {
+      ...UNASSIGNED,
+      process_start_time_seconds: 0,
+      master_config_number: num,
+    })
+    assert.deepEqual(it.causes(), ['unknown: The cluster is starting: no group has joined yet.'])
+  }
+  it.set(/shardmaster/, { master_config_number: 2 })
+  assert.match(it.causes()[0], /^bad: The shardmasters have lost quorum/)
+})
+
+test('a shardmaster that has not applied the first join yet is no outage', () => {
+  const it = deployment()
+  it.set(/shardmaster-m3/, { ...UNASSIGNED, master_config_number: 0 })
+  assert.deepEqual(it.causes(), [])
+})
+
+test('a machine whose agent reports while its scrapes time out is not called unreachable', () => {
+  const it = deployment()
+  it.set(/shardmaster-m1/, fleetGauges(fleetOf(5)))
+  it.fail(/m3/, { type: 'timeout' })
+  assert.deepEqual(it.causes(), ['warn: All processes of machine m3 time out.'])
+})
+
+test('a replica that failed long after it lost the leadership was not the leader', () => {
+  const it = deployment()
+  it.fail(/kv1-m4/)
+  it.set(/kv1-m2/, {
+    'paxos_former_leader_age_seconds{peer="2"}': 56,
+    'paxos_peer_silence_seconds{peer="2"}': 5,
+  })
+  assert.match(it.causes().join(), /kv1-m4 does not respond.* stops it\.$/)
+})
+
+test('the shards of a group that fails during a move are not counted', () => {
+  const it = deployment()
+  it.fail(/kv2-m[45]/)
+  it.set(/kv1/, { 'shards{phase="serving"}': 11 })
+  assert.match(it.causes()[0], /Group 2 has lost quorum.* its keys cannot be served/)
+})
+
+test.run()
