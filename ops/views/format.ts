@@ -14,9 +14,9 @@ export function durationText(micros: number): string {
 
 export function bytesText(bytes: number): string {
   if (bytes < 1024) return `${bytes} B`
-  if (bytes < 1024 ** 2) return `${significant(bytes / 1024)} KB`
-  if (bytes < 1024 ** 3) return `${significant(bytes / 1024 ** 2)} MB`
-  return `${significant(bytes / 1024 ** 3)} GB`
+  if (bytes < 1024 ** 2) return `${significant(bytes / 1024)} KiB`
+  if (bytes < 1024 ** 3) return `${significant(bytes / 1024 ** 2)} MiB`
+  return `${significant(bytes / 1024 ** 3)} GiB`
 }
 
 /** `2026-11-25 10:42:01.123456 UTC`. */

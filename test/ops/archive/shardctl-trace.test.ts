@@ -103,7 +103,7 @@ test('an instance is shown, or the reason why there is none', async () => {
   assert.is(later.out, '')
   assert.match(later.err, /no trace of slot 4711 of group 1/)
   assert.match(later.err, /not decided yet: the newest here is slot 40/)
-  assert.match(later.err, /past retention: the archive starts at .* \(at most 2\.00 GB, 7 days\)/)
+  assert.match(later.err, /past retention: the archive starts at .* \(at most 2\.00 GiB, 7 days\)/)
   assert.match(later.err, /shardglass_trace_spans_total/)
   assert.match((await trace('instance 9/1')).err, /no such group/)
 })

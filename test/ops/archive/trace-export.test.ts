@@ -85,7 +85,7 @@ function trace(...words: string[]) {
 
 test('trace status says how far back each class reaches', async () => {
   const text = String((await trace('status')).out)
-  assert.match(text, 'of 2.00 GB used, retention period 7 days')
+  assert.match(text, 'of 2.00 GiB used, retention period 7 days')
   assert.match(text, /^rare +3 days /m)
   for (const [name, spans] of Object.entries({ failed: 1, slow: 1, ordinary: INSTANCES })) {
     assert.match(text, new RegExp(`^${name} +\\d+ min \\d+ s +\\S+ \\S+ +${spans} `, 'm'))

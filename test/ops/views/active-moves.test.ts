@@ -29,10 +29,10 @@ test('each side says what it waits for; followers and shards that serve say noth
   ])
   assert.is(
     activeMovesText(moves),
-    `handoff in progress: shard 4, configuration 5: group 1 keeps it frozen (3 keys, 2.00 KB): no group owns it
-handoff in progress: shard 9, configuration 5: group 1 is deleting what it sent to group 3 (3 keys, 2.00 KB left)
-handoff in progress: shard 17, configuration 5: group 1 has frozen it (3 keys, 2.00 KB) and waits until group 2 has it
-handoff in progress: shard 17, configuration 5: group 2 waits for it from group 1 (has 3 keys, 2.00 KB of it)
+    `handoff in progress: shard 4, configuration 5: group 1 keeps it frozen (3 keys, 2.00 KiB): no group owns it
+handoff in progress: shard 9, configuration 5: group 1 is deleting what it sent to group 3 (3 keys, 2.00 KiB left)
+handoff in progress: shard 17, configuration 5: group 1 has frozen it (3 keys, 2.00 KiB) and waits until group 2 has it
+handoff in progress: shard 17, configuration 5: group 2 waits for it from group 1 (has 3 keys, 2.00 KiB of it)
 `,
   )
   assert.is(activeMovesText([]), '')

@@ -81,7 +81,7 @@ test('an instance is shown step by step, in words and to scale', () => {
   assert.is(
     text,
     `slot 4711 of group 1: decided after 6.00 ms, applied after 6.25 ms
-12 commands (3.40 KB), its own, ballot 3.0, phase 1 done before, quorum 2 of 3
+12 commands (3.40 KiB), its own, ballot 3.0, phase 1 done before, quorum 2 of 3
 2026-11-25 10:42:01.123456 UTC, led by kv1a, trace ${'a'.repeat(32)}
 
 0.00 ms  the oldest command of the batch arrived                              |*             |
@@ -316,7 +316,7 @@ test('figures have a unit and three digits that matter', () => {
   ]
   for (const [micros, text] of rows) assert.is(durationText(micros), text)
   assert.is(bytesText(512), '512 B')
-  assert.is(bytesText(2 * 1024 ** 3), '2.00 GB')
+  assert.is(bytesText(2 * 1024 ** 3), '2.00 GiB')
   assert.is(timeText(MICROS), '2026-11-25 10:42:01.123456 UTC')
 })
 
