@@ -50,7 +50,7 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
     target_matchers: ['alertname =~ "ShardglassOverloaded"']
     equal: [cluster, role, group]
-  # Its agent counts the same restarts.
+  # A corrupt store or a full disk can end a process.
   - source_matchers: ['alertname =~ "ShardglassReplicaCorrupt|ShardglassDiskFull"']
     target_matchers: ['alertname =~ "ShardglassProcessCrashing"']
     equal: [cluster, role, group, replica]

@@ -287,6 +287,18 @@ groups:
           action: "Stop the stray copy of its folder; shardctl machines gives the reason."
           panel: "overview: Machines that are not admitted"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinerefused"
+      - alert: ShardglassDataKept
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_kept_directories unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 60s
+        labels:
+          severity: info
+        annotations:
+          summary: "Machine {{ $labels.machine }} has data of former replicas in data/kept"
+          description: "It may be the only copy of some writes, so its agent never deletes it."
+          action: "Save what you need with shardctl export --dir, then delete it."
+          panel: "overview: Kept directories"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassdatakept"
       - alert: ShardglassRetiredMachineRuns
         expr: |
           max by (cluster, machine) ((shardglass_machine_applicants{state="retired"} unless on (cluster, role, group, replica, instance) up == 0)) > 0

@@ -161,12 +161,16 @@ export class Agent {
   private async report(): Promise<MachineReport> {
     const { folder, machine, file, tls } = this.options
     const { name, host, basePort, zone, isFilled } = machine
-    let space = { freeBytes: 0, totalBytes: 0 }
+    let space = { freeBytes: 0, totalBytes: 0, keptDirectories: 0 }
     await this.attempt('read the data directory', () => {
       file.checkPresent()
       this.listed = this.directories.list()
       const { bavail, blocks, bsize } = statfsSync(join(folder, FILES.data))
-      space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+      space = {
+        freeBytes: bavail * bsize,
+        totalBytes: blocks * bsize,
+        keptDirectories: this.directories.countKept(),
+      }
     })
     return buildReport(file.state, {
       ...{ name, host, basePort, zone, isFilled, version, ...space },

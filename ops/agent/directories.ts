@@ -69,6 +69,11 @@ export class Directories {
     return move(path, join(this.data, 'kept', basename(path)))
   }
 
+  countKept(): number {
+    const kept = join(this.data, 'kept')
+    return fs.existsSync(kept) ? fs.readdirSync(kept).length : 0
+  }
+
   /** Leaves the deletion to `purge`. Resolves to the new paths of what the replica had quarantined. */
   async discard({ path }: DirectoryOnDisk): Promise<readonly string[]> {
     const kept: string[] = []

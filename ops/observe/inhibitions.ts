@@ -120,7 +120,7 @@ export const CAUSES: readonly Inhibition[] = [
     equal: GROUP,
   },
   {
-    why: 'Its agent counts the same restarts.',
+    why: 'A corrupt store or a full disk can end a process.',
     causes: ['ShardglassReplicaCorrupt', 'ShardglassDiskFull'],
     effects: ['ShardglassProcessCrashing'],
     equal: REPLICA,

@@ -96,5 +96,15 @@ export const MACHINES: Row = {
       },
       [maxBy('service', inCluster('service_is_running')), '{{service}}'],
     ),
+    panelOf(
+      {
+        title: 'Kept directories',
+        question: 'Which machine keeps data that only an operator deletes?',
+        alerts: ['ShardglassDataKept'],
+        description: 'Directories in data/kept.',
+        unit: 'count',
+      },
+      [maxBy('machine', inCluster('machine_kept_directories')), '{{machine}}'],
+    ),
   ],
 }

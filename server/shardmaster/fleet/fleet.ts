@@ -223,7 +223,8 @@ export class Fleet {
     const { replicas, services, freeBytes, totalBytes, certificateEnd, version } = contact.report
     const clockOffsetMs = Math.round(contact.report.wallMs - (now.wallMs - silentMs))
     const last = { replicas, services, freeBytes, totalBytes, certificateEnd, version }
-    return { ...record, silentMs, last: { ...last, clockOffsetMs } }
+    const { keptDirectories = 0 } = contact.report
+    return { ...record, silentMs, last: { ...last, keptDirectories, clockOffsetMs } }
   }
 }
 

@@ -79,6 +79,8 @@ export type MachineReport = MachineAddress & {
   readonly services: readonly ReportedService[]
   readonly freeBytes: number
   readonly totalBytes: number
+  /** The directories in `data/kept/`, which only an operator deletes. Absent means none. */
+  readonly keptDirectories?: number
   readonly wallMs: number
   /** When its certificate expires, in ms since 1970. */
   readonly certificateEnd: number

@@ -159,6 +159,7 @@ const conditionFields = {
   ),
   freeBytes: measured,
   totalBytes: measured,
+  keptDirectories: optional(uint),
   certificateEnd: measured,
   version: text(100),
 }

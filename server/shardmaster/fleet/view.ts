@@ -14,7 +14,13 @@ export type MachineView = MachineRecord & {
   readonly last:
     | (Pick<
         MachineReport,
-        'replicas' | 'services' | 'freeBytes' | 'totalBytes' | 'certificateEnd' | 'version'
+        | 'replicas'
+        | 'services'
+        | 'freeBytes'
+        | 'totalBytes'
+        | 'keptDirectories'
+        | 'certificateEnd'
+        | 'version'
       > & {
         /** How far its clock is ahead of the leader's. */
         readonly clockOffsetMs: number

@@ -40,6 +40,9 @@ export const FLEET_FAMILIES = {
     { machine, state: ['waiting', 'refused', 'retired'] },
   ),
   machine_free_bytes: gauge(MASTERS, "Free space in the machine's data folder", { machine }),
+  machine_kept_directories: gauge(MASTERS, 'Directories in data/kept, for a machine that has any', {
+    machine,
+  }),
   machine_certificate_expiry_timestamp_seconds: gauge(
     MASTERS,
     "When the certificate of the machine's agent expires",

@@ -66,6 +66,7 @@ export function fleetSources(
     }),
     machine_applicants: of(applicantsOf),
     machine_free_bytes: byMachine(({ last }) => last?.freeBytes ?? null),
+    machine_kept_directories: byMachine(({ last }) => last?.keptDirectories || null),
     machine_certificate_expiry_timestamp_seconds: byMachine(({ last }) =>
       last?.certificateEnd ? last.certificateEnd / 1000 : null,
     ),

@@ -79,7 +79,7 @@ export function troubledFleet(): FleetView {
       m2: { silentMs: 310_000 },
       m5: { drainedUntil: FLEET_NOW + 600_000 },
       m6: { state: 'decommissioning' },
-      m7: last(7, { freeBytes: 2 ** 30, clockOffsetMs: 42_000 }),
+      m7: last(7, { freeBytes: 2 ** 30, keptDirectories: 1, clockOffsetMs: 42_000 }),
       m8: last(8, { certificateEnd: FLEET_NOW + 86_400_000 }),
       m9: { state: 'retired', last: null },
     },

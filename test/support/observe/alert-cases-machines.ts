@@ -9,6 +9,7 @@ const PROCESS = 'machine="m2", process="shardkv-1-2"'
 const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
 const ARCHIVE = leader('service_is_running', 'service="archive"')
+const KEPT = leader('machine_kept_directories', 'machine="m2"')
 const PAUSED = leader('controller_is_paused')
 const STANDSTILL = leader('controller_is_at_standstill')
 
@@ -98,6 +99,11 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassMachineRefused',
     fires: { what: 'a copy of its folder runs', series: applicant('refused'), at: '2m' },
     spares: { what: 'it was decommissioned', series: applicant('retired'), at: '2m' },
+  },
+  {
+    alert: 'ShardglassDataKept',
+    fires: { what: 'it was forgotten', series: { [KEPT]: '1x100' }, at: '2m' },
+    spares: { what: 'it was deleted', series: { [KEPT]: '1x15 stale' }, at: '2m' },
   },
   {
     alert: 'ShardglassRetiredMachineRuns',
