@@ -1,3 +1,6 @@
+// The search for spans. Paxos instances get columns of their own, and are read from the leaders
+// while the archive is down.
+
 import { type ReplicaNames, replicaNames } from '../../ops/views/replica-names.ts'
 import { retentionRows, usageText } from '../../ops/views/retention.ts'
 import type { InstancesAnswer, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'

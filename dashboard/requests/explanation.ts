@@ -95,7 +95,7 @@ export function requestPhases(evidence: Evidence): readonly Phase[] {
     const [previous, isLast] = [phases.at(-1), index === parts.length - 1]
     const from = at === undefined || isLast ? (previous?.to ?? 0) : at - startMicros
     const to = isLast ? durationMicros : Math.min(durationMicros, from + micros)
-    const label = cause.replace(/^it waited/, 'waiting')
+    const label = cause.replace(/^it waited/, 'waiting').replace(/^it (?:was )?/, '')
     const tone = isLast && failureOf(evidence.request) === null ? 'work' : 'blocked'
     if (previous?.label === label) phases[phases.length - 1] = { ...previous, to }
     else if (to > from) phases.push({ label, tone, from, to })

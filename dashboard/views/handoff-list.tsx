@@ -7,9 +7,11 @@ import { GroupTag, Table } from './layout.tsx'
 export function HandoffList({
   moving,
   label = 'Shards in transit',
+  isStuck = false,
 }: {
   readonly moving: readonly TrackedHandoff[]
   readonly label?: string
+  readonly isStuck?: boolean
 }) {
   return (
     <Table label={label} head={['Shard', 'From', 'To', 'Phase', 'Sent', ['Rate', 'num']]}>
@@ -24,7 +26,7 @@ export function HandoffList({
           <td>
             <GroupTag gid={entry.to} />
           </td>
-          <td>{phaseText(entry)}</td>
+          <td>{isStuck && entry.phase === 'copying' ? 'stalled' : phaseText(entry)}</td>
           <td>
             <progress
               max={Math.max(1, entry.bytes)}

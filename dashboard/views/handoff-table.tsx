@@ -1,3 +1,5 @@
+// The finished handoffs from the archive, and the form that searches them.
+
 import type { HandoffLine, HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
 import { pageLink, type SearchFields } from '../model/search.ts'

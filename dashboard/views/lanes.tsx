@@ -40,7 +40,7 @@ export function Lanes({ replay, selected }: Props) {
           <li>
             <b>{visible(leaderName)}</b> <small>leader</small>
           </li>
-          {acceptors.map(id => (
+          {lanesOf(replay).map(id => (
             <li>
               <b>{visible(names[id] ?? '')}</b>{' '}
               <small>{id === leader ? 'own acceptor' : 'acceptor'}</small>
@@ -102,8 +102,13 @@ function Background({ replay, selected }: Props) {
   )
 }
 
-function yOf({ acceptors }: Replay, acceptor: number | null): number {
-  return LANE * (acceptor === null ? 0.5 : acceptors.indexOf(acceptor) + 1.5)
+/** The acceptors from top to bottom. The leader's own is next to the leader. */
+function lanesOf({ acceptors, leader }: Replay): readonly number[] {
+  return acceptors.toSorted((one, other) => Number(other === leader) - Number(one === leader))
+}
+
+function yOf(replay: Replay, acceptor: number | null): number {
+  return LANE * (acceptor === null ? 0.5 : lanesOf(replay).indexOf(acceptor) + 1.5)
 }
 
 function Shape({ replay, step }: { readonly replay: Replay; readonly step: Step }) {

@@ -48,7 +48,11 @@ function MovePanel({ move, canPlan, shardsShown = 6 }: Options & { readonly move
           repaired.
         </p>
       )}
-      <HandoffList moving={open.slice(0, shardsShown)} label={`Shards in transit to group ${to}`} />
+      <HandoffList
+        isStuck={isStuck}
+        moving={open.slice(0, shardsShown)}
+        label={`Shards in transit to group ${to}`}
+      />
       {open.length > shardsShown && (
         <Empty>{`and ${plural(open.length - shardsShown, 'more shard')}`}</Empty>
       )}

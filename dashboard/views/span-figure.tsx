@@ -170,7 +170,11 @@ type Placed = { readonly span: ArchivedSpan; readonly depth: number }
  * Orders spans depth-first, siblings by start time. Spans in a parent cycle go last, at depth 0.
  */
 export function inTreeOrder(spans: readonly ArchivedSpan[]): readonly Placed[] {
-  const sorted = [...spans].sort((one, other) => one.startMicros - other.startMicros)
+  // Either side of a handoff may start first, but the source is always drawn above.
+  const rank = ({ attributes }: ArchivedSpan): number => Number(attributes[ATTR.side] === 'taker')
+  const sorted = [...spans].sort(
+    (one, other) => rank(one) - rank(other) || one.startMicros - other.startMicros,
+  )
   const ids = new Set(sorted.map(({ spanId }) => spanId))
   const children = new Map<string | null, ArchivedSpan[]>()
   for (const span of sorted) {

@@ -151,7 +151,12 @@ async function namesFor(session: Session, found: Found<unknown>): Promise<Replic
     [...new Set([...session.givenMasters, ...nodesOf(recent[0])])],
     session.token,
   )
-  return replicaNames({ recent, nodes }, await namesIn(session, nodes))
+  // A dead node's name is derived from its group.
+  const gids = new Map(
+    Object.entries(recent[0].groups).flatMap(([gid, urls]) => urls.map(url => [url, Number(gid)])),
+  )
+  const placed = nodes.map(node => ({ ...node, gid: node.status?.gid ?? gids.get(node.url) ?? 0 }))
+  return replicaNames({ recent, nodes }, await namesIn(session, placed))
 }
 
 /** The moves in progress according to the nodes; empty if they do not respond. */
