@@ -17,3 +17,16 @@ export function incidentSuite(names: readonly string[]) {
   }
   return test
 }
+
+/** Runs a set of the lab command in one go, so that its members share a deployment. */
+export function deploymentSuite(set: string, members: object, claim: string) {
+  const test = suite('incidents on a deployment')
+  test(`${set}: ${claim}`, async () => {
+    const args = [set, ...UNTIMED, '--minutes', '1', '--logs']
+    const output = await chaosProgram('../incidents/run-incident', args)
+    if (output === null) return
+    for (const name of Object.keys(members))
+      assert.match(output, new RegExp(`^${name} .* ok$`, 'm'))
+  })
+  return test
+}

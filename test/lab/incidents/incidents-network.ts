@@ -19,10 +19,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
     cause: async site => {
       const [leader, one, other] = await site.machinesOf(1)
       const fault = await drop(site, [one, other], () => [])
-      // With more machines, one of the others relays once the leader has stopped.
-      return site.numbers.length > 3
-        ? fault
-        : { ...fault, check: () => refusedDrains(site, leader) }
+      return { ...fault, check: () => refusedDrains(site, leader, fault.subject) }
     },
   },
   'leaders-cut': {
@@ -82,15 +79,14 @@ async function drop(
   return { subject: naming(one, other), repair: () => network.heal() }
 }
 
-async function refusedDrains(site: Deployment, number: number): Promise<string> {
-  const others = naming(...site.numbers.filter(one => one !== number))
+async function refusedDrains(site: Deployment, number: number, link: RegExp): Promise<string> {
   const outputs = []
   for (const words of [['drain'], ['machine', 'drain']]) {
     const args = [...words, site.host(number)]
     const { code, out, err } = await runShardctl(args, site.shardctlEnv)
     const output = `shardctl ${args.join(' ')} exits with ${code}: ${out}${err}`
     if (code === 0) await site.shardctl(...args, '--undo')
-    if (code !== 1 || !others.test(output)) throw new Error(output)
+    if (code !== 1 || !link.test(output)) throw new Error(output)
     outputs.push(output)
   }
   return outputs.join('')
