@@ -7,7 +7,7 @@ import { plural } from './format.ts'
 import { visible } from './html.ts'
 
 /** Causes beyond this number are collapsed, so that they do not push the page out of sight. */
-const CAUSES_SHOWN = 6
+const CAUSES_SHOWN = 3
 
 export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {
   const { headline, findings, notes } = props.verdict
@@ -27,7 +27,10 @@ export function VerdictView(props: { readonly verdict: Verdict; readonly notes: 
       ))}
       {folded.length === 0 ? null : (
         <li class="finding">
-          <Folded summary={plural(folded.length, 'more finding')} findings={folded} />
+          <details>
+            <summary>{plural(folded.length, 'more finding')}</summary>
+            <Findings findings={folded} notes={[]} />
+          </details>
         </li>
       )}
       {notes.map(finding => (

@@ -63,7 +63,7 @@ test('no page is cut off in the navigation, however long the names beside it', a
     const page = await opened(browser, rig, cookie)
     await page.goto(`${ORIGIN}/settings`)
     assert.is(await page.locator('.cluster').innerText(), LONG)
-    assert.is(await page.locator('.head nav a').count(), 6)
+    assert.is(await page.locator('.head nav a').count(), 7)
     for (const width of [1920, 1440, 1360, 1280, 1200, 1153, 1152, 1100, 1024, 961]) {
       await page.setViewportSize({ width, height: 800 })
       assert.equal(await page.evaluate(CLIPPED), [], `${width} px`)

@@ -57,6 +57,7 @@ const options = {
 const { values } = flagsOf(USAGE, { options }, ['seconds', 'rate'])
 const [views, pages] = [values.views.split(','), values.pages.split(',')]
 const shotOf = (name: string): Shot | undefined => SHOTS.find(([one]) => one === name)
+let hasFailed = false
 
 async function main(room: Room): Promise<number> {
   const site = await Deployment.open(room, { machines: 5, rate: Number(values.rate) })
@@ -66,12 +67,13 @@ async function main(room: Room): Promise<number> {
     // An open overview makes the dashboard sample twice as often.
     site.traffic.repeat(5_000, () => site.watched.json('/overview.json'))
     await sleep(1000 * Number(values.seconds))
-    const failures = await shoot(browser, site, 'load')
+    await shoot(browser, site, 'load')
     const incident = CLIENT_INCIDENTS['two-at-once']
     await incident.cause(site)
     await untilFound(site, [incident.condition, incident.second])
     await sleep(INCIDENT_MS)
-    return failures + (await shoot(browser, site, 'incident')) === 0 ? 0 : 1
+    await shoot(browser, site, 'incident')
+    return hasFailed ? 1 : 0
   } finally {
     await browser.close()
     await site.close()
@@ -87,6 +89,7 @@ async function makeHistory(site: Deployment): Promise<void> {
   await site.shardctl('backup', join(site.folder, 'nightly.backup'))
   const { shards } = await site.shardmasters.query()
   await site.shardmasters.move(shards.indexOf(1), 2, { reason: 'a hot shard' })
+  await site.shardmasters.move(shards.indexOf(2), 1, { reason: 'keep the groups even' })
 }
 
 function untilFound(site: Deployment, conditions: readonly string[]): Promise<void> {
@@ -97,22 +100,18 @@ function untilFound(site: Deployment, conditions: readonly string[]): Promise<vo
   return until('the overview names the incident', areFound, PATIENCE_MS)
 }
 
-/** Resolves to the number of pages that could not be opened. */
-async function shoot(browser: Browser, site: Deployment, stage: Stage): Promise<number> {
-  if (values.readme) await shootForReadme(await logIn(browser, site, { pixelRatio: 1.5 }), stage)
-  let failures = 0
+async function shoot(browser: Browser, site: Deployment, stage: Stage): Promise<void> {
+  if (values.readme) await shootForReadme(await logIn(browser, site, {}), stage)
   for (const view of views) {
-    const page = await logIn(browser, site, { ...VIEWS[view], pixelRatio: 1 })
+    const page = await logIn(browser, site, VIEWS[view])
     for (const name of pages) {
       const path = join(values.out, stage, `${name}-${view}.png`)
-      const error = await open(page, shotOf(name)).catch(cause => cause)
-      await page.screenshot({ path, fullPage: name !== 'runbook' })
-      console.log(error ? `FAILED ${path}: ${error.message}` : path)
-      if (error) failures += 1
+      await tryOpen(page, name)
+      await page.screenshot({ path, fullPage: name !== 'runbook', scale: 'css' })
+      console.log(path)
     }
     await page.close()
   }
-  return failures
 }
 
 async function shootForReadme(page: Page, stage: Stage): Promise<void> {
@@ -120,8 +119,13 @@ async function shootForReadme(page: Page, stage: Stage): Promise<void> {
   const session = await page.context().newCDPSession(page)
   for (const [name, shot, height] of README[stage]) {
     await page.setViewportSize({ width: 1240, height })
-    await open(page, shotOf(shot))
-    const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 75 })
+    if (!(await tryOpen(page, shot))) continue
+    const clip = { x: 0, y: 0, ...page.viewportSize(), scale: 1.5 }
+    const { data } = await session.send('Page.captureScreenshot', {
+      format: 'webp',
+      quality: 75,
+      clip,
+    })
     writeFileSync(join(PICTURES, `${name}.webp`), Buffer.from(data, 'base64'))
     console.log(`${PICTURES}/${name}.webp`)
   }
@@ -136,6 +140,18 @@ async function logIn(browser: Browser, site: Deployment, view: ViewOptions): Pro
   await page.click('button')
   await page.locator('#verdict').waitFor()
   return page
+}
+
+/** Reports a page that cannot be opened, so that the other pictures are still taken. */
+async function tryOpen(page: Page, name: string): Promise<boolean> {
+  try {
+    await open(page, shotOf(name))
+    return true
+  } catch (error) {
+    console.log(`FAILED: ${name}: ${error.message}`)
+    hasFailed = true
+    return false
+  }
 }
 
 async function open(page: Page, [name, path, link]: Shot): Promise<void> {

@@ -21,7 +21,6 @@ export type ViewOptions = {
   readonly hasScripts?: boolean
   /** Accepts the certificate of a test deployment's own authority. */
   readonly hasOwnAuthority?: boolean
-  readonly pixelRatio?: number
 }
 
 /** A page, and what went wrong on it so far. */
@@ -42,7 +41,7 @@ export async function watchedPage(
     viewport: isPhone ? { width: 390, height: 844 } : { width: 1360, height: 860 },
     colorScheme: isDark ? 'dark' : 'light',
     javaScriptEnabled: hasScripts,
-    deviceScaleFactor: options.pixelRatio ?? (isPhone ? 2 : 1),
+    deviceScaleFactor: isPhone ? 2 : 1,
     ignoreHTTPSErrors: options.hasOwnAuthority ?? false,
   })
   const page = await context.newPage()
