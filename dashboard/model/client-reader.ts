@@ -39,7 +39,7 @@ export function locksOf(access: KeyAccess, name: string | undefined): Promise<Lo
   return fromNodes(access, nodes, (urls, call) => readLocks(urls, { name }, call))
 }
 
-/** Null unless the key was taken or renewed as a lock, or clients wait for it. */
+/** Null unless the key was renewed as a lock, or clients wait for it. */
 export async function lockOfKey(
   access: KeyAccess,
   key: string,

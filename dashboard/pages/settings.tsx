@@ -99,7 +99,7 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
       <h1>Settings</h1>
       {problem === undefined ? null : <Notice level="bad">{visible(problem)}</Notice>}
       {created === undefined ? null : <NewToken {...created} />}
-      <div class="halves">
+      <div class="halves token-panels">
         <Tokens model={model} session={session} />
         <CreateToken model={model} session={session} draft={draft} />
       </div>

@@ -71,10 +71,10 @@ export function LockFacts({
     <>
       {seen?.isStuck && (
         <Notice level="warn">
-          This lock does not move. If its holder hangs, stop that process or delete the key.
+          This lock is stuck. If its holder hangs, stop that process or delete the key.
         </Notice>
       )}
-      <dl class="facts">
+      <dl class="facts lock-facts">
         <dt>Lock held by</dt>
         <dd>{name !== null && hasLinks ? <ClientLink name={name} /> : (name ?? 'unknown')}</dd>
         <dt>Held for</dt>

@@ -66,5 +66,5 @@ export function memoryText(
     missing.length === 0
       ? ''
       : `, as may any at ${plural(missing.length, 'node')} that did not report`
-  return `Nodes forget uses when they restart: a use before ${momentText(since, nowMs)} may be missing${gap}.`
+  return `Last use is kept in the nodes' memory: a use before ${momentText(since, nowMs)} may be missing${gap}.`
 }

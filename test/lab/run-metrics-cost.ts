@@ -142,6 +142,7 @@ const registry = telemetry.registry(
     traces: () => null,
   },
   shardkvSources({
+    locks: { awaited: () => [] },
     status: () => status,
     shardCount: () => SHARDS,
     expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),

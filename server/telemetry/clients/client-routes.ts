@@ -84,7 +84,8 @@ export function clientLocksRoute(activity: LockActivity): Route {
     handle: ({ query, grant }) => {
       const name = query.get('name')
       const rows = activity
-        .all(query.get('key'))
+        .all()
+        .filter(({ key }) => key === (query.get('key') ?? key))
         .filter(({ key }) => key.startsWith(grant?.keyPrefix ?? ''))
         .filter(row => name === undefined || row.holder === name || row.waiters.includes(name))
       const locks = rows.slice(0, LOCKS_LISTED_MAX).map(row => ({ ...row, key: textOf(row.key) }))

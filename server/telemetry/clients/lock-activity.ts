@@ -74,18 +74,14 @@ export class LockActivity {
     return this.rows(this.queues())
   }
 
-  /**
-   * Also lists the locks that were renewed, and the one named `key`. Other keys that were created
-   * with a TTL need not be locks.
-   */
-  all(key?: ByteString): readonly LockRow[] {
+  /** Also lists the locks that were renewed. A key that was only created with a TTL need not be one. */
+  all(): readonly LockRow[] {
     const queues = this.queues()
     const now = this.nowMs()
     for (const [id, holder] of this.holders) {
-      const isWanted = key === undefined ? holder.renewedAt !== null : holder.key === key
-      if (isWanted && holder.expiresAt > now && !queues.has(id)) queues.set(id, [])
+      if (holder.renewedAt !== null && holder.expiresAt > now && !queues.has(id)) queues.set(id, [])
     }
-    return this.rows(queues).filter(row => key === undefined || row.key === key)
+    return this.rows(queues)
   }
 
   private readonly isRelevant = ({ key, write, condition }: KeyWrite): boolean => {

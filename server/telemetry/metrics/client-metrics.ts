@@ -62,9 +62,9 @@ export function clientSources(table: ClientTable): SourcesOf<keyof typeof CLIENT
 }
 
 export function lockSources(
-  locks: LockActivity | undefined,
+  locks: LockActivity,
 ): SourcesOf<keyof typeof LOCK_FAMILIES> {
-  const rows = cachedFor(READING_MS, () => locks?.awaited() ?? [])
+  const rows = cachedFor(READING_MS, () => locks.awaited())
   const stuck = () => rows().find(row => row.isStuck)
   return {
     client_lock_waiters: () => rows().reduce((sum, row) => sum + row.waiting, 0),

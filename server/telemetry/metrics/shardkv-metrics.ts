@@ -17,7 +17,7 @@ export type ShardkvNumbers = KeyNumbers & {
   /** Returns the cluster's number of shards, or 0 before the first configuration. */
   readonly shardCount: () => number
   readonly shards: ShardMetrics
-  readonly locks?: LockActivity
+  readonly locks: LockActivity
 }
 
 export function shardkvSources(numbers: ShardkvNumbers): OwnSources {

@@ -165,9 +165,19 @@ test('a failed request is traced attempt by attempt', () => {
     { afterMs: 1, tookMs: 2, gid: 1, replica: 0, outcome: 'notLeader' },
     { afterMs: 4, tookMs: 900, gid: 1, replica: 2, outcome: 'unreachable' },
   ]
-  requests.keep(answered({ outcome: 'timeout', isFailed: true, attempts, tries: 3, slot: null }))
+  requests.keep(
+    answered({
+      tokenName: 'web',
+      outcome: 'timeout',
+      isFailed: true,
+      attempts,
+      tries: 3,
+      slot: null,
+    }),
+  )
   const [span] = collector.spans
   assert.is(span?.attributes['shardglass.attempts'], 3, 'the last one was cut off')
+  assert.is(span?.attributes['shardglass.token'], 'web')
   assert.is(span?.status, 'error')
   assert.equal(
     span?.events.map(({ at, attributes }) => [

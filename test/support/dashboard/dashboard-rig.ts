@@ -50,15 +50,17 @@ export class DashboardRig {
     writeFileSync(tokenFile, TOKEN.admin, { mode: 0o600 })
     this.auth = createAuth({ tokens: readTokens(this.tokensFile), peerTokens: () => [] })
     this.create = () =>
-      createDashboard({
-        ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
-        ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
-        nowMs: () => this.nowMs,
-        ownToken: () => this.ownToken,
-        onFault: error => void this.faults.push(error),
-        loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
-        source: this.cluster.source,
-      })
+      withoutSimulatedAddresses(
+        createDashboard({
+          ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
+          ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
+          nowMs: () => this.nowMs,
+          ownToken: () => this.ownToken,
+          onFault: error => void this.faults.push(error),
+          loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
+          source: this.cluster.source,
+        }),
+      )
     this.dashboard = this.create()
   }
 
@@ -112,4 +114,15 @@ export class DashboardRig {
   private async send(request: Request): Promise<Response> {
     return this.dashboard.app.hono.fetch(request)
   }
+}
+
+/** Pages that call nodes directly get no response from a simulated one, and open no connection. */
+function withoutSimulatedAddresses(dashboard: AssembledDashboard): AssembledDashboard {
+  const { connections } = dashboard.services
+  const exchange = connections.exchange.bind(connections)
+  connections.exchange = async (url, ...rest) =>
+    MASTERS.includes(url) || url.endsWith(':4000')
+      ? { type: 'failed', reason: 'unreachable', isDefinite: true, cause: new Error('simulated') }
+      : exchange(url, ...rest)
+  return dashboard
 }

@@ -41,6 +41,7 @@ function shardkv(shardCount: number): ReadonlyMap<string, AnySource> {
     isSafeToStop: false,
   }
   const { sources } = shardkvSources({
+    locks: { awaited: () => [] },
     status: () => status,
     shardCount: () => shardCount,
     shards: new ShardMetrics(1),

@@ -156,6 +156,7 @@ function fresh(kind: 'shardkv' | 'shardmaster') {
     kind === 'shardmaster'
       ? shardmasterSources({ config: () => null, sessions: () => 0, events: shards })
       : shardkvSources({
+          locks: { awaited: () => [] },
           status: () => IDLE,
           shardCount: () => 0,
           expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),
