@@ -4,7 +4,7 @@
 import type { Finding } from '../../ops/health/verdict.ts'
 import { loadText, memoryText, percentText, refusalText } from '../../ops/views/client-text.ts'
 import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/clients.ts'
-import { CLIENT_ORDERS } from '../../server/http/clients/client-report.ts'
+import { CLIENT_ORDERS } from '../../ops/views/clients.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
 import { Missing, type PageContext, page } from '../page.ts'

@@ -2,7 +2,7 @@
 
 import { percentText } from '../../ops/views/client-text.ts'
 import type { Client, ClientQuery } from '../../ops/views/clients.ts'
-import type { ClientOrder } from '../../server/http/clients/client-report.ts'
+import type { ClientOrder } from '../../ops/views/clients.ts'
 import { ago, bytes, short, whole } from './format.ts'
 import { Time } from './layout.tsx'
 

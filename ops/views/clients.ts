@@ -24,6 +24,8 @@ import {
 import { groupBy } from '../health/promql/series.ts'
 import { type Coverage, readReports } from './node-reports.ts'
 
+export { CLIENT_ORDERS, type ClientOrder } from '../../server/http/clients/client-report.ts'
+
 type Call = Omit<NodeCall, 'path'>
 
 export type ClientQuery = {

@@ -61,9 +61,7 @@ export function clientSources(table: ClientTable): SourcesOf<keyof typeof CLIENT
   }
 }
 
-export function lockSources(
-  locks: LockActivity,
-): SourcesOf<keyof typeof LOCK_FAMILIES> {
+export function lockSources(locks: LockActivity): SourcesOf<keyof typeof LOCK_FAMILIES> {
   const rows = cachedFor(READING_MS, () => locks.awaited())
   const stuck = () => rows().find(row => row.isStuck)
   return {
