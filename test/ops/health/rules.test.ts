@@ -43,7 +43,8 @@ for (const { alert: name, stepSeconds, fires, spares, sparesToo = [] } of CASES)
       targets: [],
       details: () => [],
     }).findings
-    assert.match(`${text} ${action}`, /^[A-Z\d].*\. [A-Z].*\.$/)
+    // A token's name keeps its case at the start of a sentence.
+    assert.match(`${text} ${action}`, /^(?:[A-Z\d]|billing: ).*\. [A-Z].*\.$/)
     assert.doesNotMatch(text + action, /[{}<>]|undefined|null|NaN| {2}/)
   })
 }

@@ -76,7 +76,10 @@ if (hasPromtool) {
   test('a case that does not hold is reported', () => {
     const [first] = CASES
     const swapped = { alert: first!.alert, fires: first!.spares, spares: first!.fires }
-    assert.not(run(ALERT_GROUPS[0]!, [swapped], 5).ok)
+    const group = ALERT_GROUPS.find(({ alerts }) =>
+      alerts.some(({ name }) => name === first!.alert),
+    )
+    assert.not(run(group!, [swapped], 5).ok)
   })
 } else {
   console.log('SKIPPED: alerts in made-up situations: promtool (prometheus) is not installed')
