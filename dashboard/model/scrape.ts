@@ -2,8 +2,7 @@
 // in server/telemetry/metrics/metric-catalog.ts.
 
 import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
-import { REFUSALS } from '../../server/http/traffic.ts'
-import { FAILURE_CODES } from '../../server/telemetry/metrics/families-requests.ts'
+import { FAILURE_CODES, REFUSAL_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
 /** A histogram: a bucket's upper bound in seconds → the number of observations at or below it. */
 export type Buckets = ReadonlyMap<number, number>
@@ -39,7 +38,7 @@ export type Disk = {
 }
 
 const FAILED: ReadonlySet<string | undefined> = new Set(FAILURE_CODES)
-const REFUSED: ReadonlySet<string | undefined> = new Set(REFUSALS)
+const REFUSED: ReadonlySet<string | undefined> = new Set(REFUSAL_CODES)
 const BATCHED = 'shardglass_batch_operations_total'
 const REQUESTS = 'shardglass_requests_total'
 const LATENCY = 'shardglass_request_duration_seconds_bucket'

@@ -1,8 +1,7 @@
 // The table of clients, whose headings sort it.
 
 import { percentText } from '../../ops/views/client-text.ts'
-import type { Client, ClientQuery } from '../../ops/views/clients.ts'
-import type { ClientOrder } from '../../ops/views/clients.ts'
+import type { Client, ClientOrder, ClientQuery } from '../../ops/views/clients.ts'
 import { ago, bytes, short, whole } from './format.ts'
 import { Time } from './layout.tsx'
 

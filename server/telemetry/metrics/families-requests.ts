@@ -5,6 +5,7 @@ import {
   FAILURES,
   GROUP_OPS,
   isTimed,
+  REFUSALS,
   REQUEST_OPS,
   RESPONSE_CODES,
 } from '../../http/traffic.ts'
@@ -22,6 +23,7 @@ import {
 } from './metric-family.ts'
 
 export const FAILURE_CODES: readonly string[] = FAILURES
+export const REFUSAL_CODES: readonly string[] = REFUSALS
 
 const ON_MASTERS = [
   'config',
