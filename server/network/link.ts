@@ -24,6 +24,8 @@ export type Pong = {
   readonly wallMs?: number
   /** The longest that the ping may have waited in the peer's process. */
   readonly waitedMicros?: number
+  /** The running total of the peer's stalls. */
+  readonly stalledMicros?: number
 }
 
 type OnPong = (pong: Pong, roundTripMicros: number) => void

@@ -74,7 +74,11 @@ const PADDING = ' '.repeat(1_500)
 /** The messages that check whether a connection is alive, and measure it. */
 const PING_MESSAGES = {
   ping: message<Ping>({ isExamining: optional(flag), padding: optional(text(PADDING.length)) }),
-  pong: message<Pong>({ wallMs: optional(uint), waitedMicros: optional(uint) }),
+  pong: message<Pong>({
+    wallMs: optional(uint),
+    waitedMicros: optional(uint),
+    stalledMicros: optional(uint),
+  }),
 }
 const pingSchema = messagesOf(PING_MESSAGES)
 

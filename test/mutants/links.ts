@@ -6,9 +6,9 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'links-stall-taken-for-loss',
     file: 'server/network/links/probe.ts',
-    find: 'null : local + remote',
-    replace: 'null : 0',
-    by: { file: 'test/server/network/links/monitor.test.ts', test: 'if the process stalls' },
+    find: 'sample.waitedMicros + stalledMicros - sample.stalledMicros',
+    replace: 'sample.waitedMicros',
+    by: { file: 'test/server/network/links/probe.test.ts', test: 'before it writes' },
   },
   {
     name: 'links-new-ping-to-an-old-peer',

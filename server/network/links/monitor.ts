@@ -71,9 +71,9 @@ export class LinkMonitor {
   /** The response to a peer's measuring ping. */
   pong(isExamining: boolean): Pong {
     if (isExamining) this.readDelay.extend()
-    const waitedMicros = this.readDelay.micros
+    const { stalledMicros, micros: waitedMicros } = this.readDelay
     const wallMs = Math.max(0, Math.floor(this.options.measuring?.wallMs() ?? Date.now()))
-    return waitedMicros === null ? { wallMs } : { wallMs, waitedMicros }
+    return waitedMicros === null ? { wallMs } : { wallMs, waitedMicros, stalledMicros }
   }
 
   sweep(): void {

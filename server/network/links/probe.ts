@@ -37,12 +37,16 @@ const EXAMINATION_SWEEPS = SAMPLES_MAX / PINGS_PER_SWEEP
 const BULK_BYTES = 256 * 1024
 const CLOCK_STEP_MS = 100
 
+/** A suspicious round trip, with the time that it waited in both processes as far as known. */
+type Unsettled = Required<Omit<Pong, 'wallMs'>> & { readonly micros: number }
+
 export class LinkProbe {
   readonly peer: Peer
   clock: ClockOffset | null = null
   private readonly options: ProbeOptions
   private quality = new LinkQuality()
   private channel: PeerChannel | null = null
+  private unsettled: Unsettled | null = null
   private sweeps = 0
   private dueAt: number
   private examinedUntil = 0
@@ -154,10 +158,12 @@ export class LinkProbe {
   }
 
   private ping(channel: PeerChannel, link: PeerLink, count: number): void {
-    const { carriedBytes } = this
+    const { carriedBytes, isExamining } = this
+    const { readDelay } = this.options
+    const stalledBefore = readDelay.stalledMicros
     // A large packet that never arrives blocks its connection, so only idle ones are given one.
     const routine = link.carriedBytes === carriedBytes ? PADDED_PING : CLOCK_PING
-    const measuring = this.isExamining ? EXAMINING_PING : routine
+    const measuring = isExamining ? EXAMINING_PING : routine
     this.pending = { link, since: this.sweeps }
     const onPong = (pong: Pong, micros: number): void => {
       if (channel.link !== link) return
@@ -166,17 +172,34 @@ export class LinkProbe {
       if (channel.relay !== null) return
       this.failingSince = null
       this.inbound = null
+      this.settle(pong)
+      const read = isExamining ? readDelay.micros : null
+      const local = read === null ? null : read + readDelay.stalledMicros - stalledBefore
       const isQueued = link.carriedBytes - carriedBytes > BULK_BYTES
-      if (!isQueued || !this.quality.isSuspicious(micros)) this.onSample(pong, micros)
-      if (count > 1 && channel.suspectSince === null) this.ping(channel, link, count - 1)
+      if (!isQueued || !this.quality.isSuspicious(micros)) this.onSample(pong, micros, local)
+      const isFollowed = count > (this.unsettled === null ? 1 : 0)
+      if (isFollowed && channel.suspectSince === null) this.ping(channel, link, count - 1)
     }
     link.ping(onPong, link.presence.versions.wire >= MEASURING_WIRE ? measuring : PING)
   }
 
-  private onSample({ waitedMicros: remote }: Pong, micros: number): void {
-    const local = this.options.readDelay.micros
-    const waited = local === null || remote === undefined ? null : local + remote
-    if (this.quality.add(micros, waited)) this.examine()
+  /** `localMicros` bounds this process's share of the round trip; null if that is unknown. */
+  private onSample(pong: Pong, micros: number, localMicros: number | null): void {
+    const { waitedMicros, stalledMicros } = pong
+    const isTimed =
+      localMicros !== null && waitedMicros !== undefined && stalledMicros !== undefined
+    if (isTimed && this.quality.isSuspicious(micros))
+      this.unsettled = { micros, waitedMicros: localMicros + waitedMicros, stalledMicros }
+    else if (this.quality.add(micros, null)) this.examine()
+  }
+
+  /** The peer may have stalled between filling in a pong and writing it. Its next pong tells. */
+  private settle({ stalledMicros = -1 }: Pong): void {
+    const sample = this.unsettled
+    this.unsettled = null
+    if (sample === null || stalledMicros < sample.stalledMicros) return
+    const waited = sample.waitedMicros + stalledMicros - sample.stalledMicros
+    if (this.quality.add(sample.micros, waited)) this.examine()
   }
 
   private onClock(wallMs: number, micros: number): void {

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { EXAMINING_PING, PADDED_PING } from '../../../../server/network/messages.ts'
 import { startPeer } from '../../../support/network/peer-node.ts'
 import { SilentLinks } from '../../../support/network/silent-links.ts'
 import { useVirtualTime } from '../../../support/steady-clock.ts'
@@ -112,8 +113,11 @@ test('a dead peer is unreachable, and soon costs only one connection per interva
 
 test('retransmission delays make a link lossy until they end', async () => {
   const { links, reach, first } = await triangle()
-  const isLost = sometimes()
-  links.delayMs = (from, to) => (isHit(from, to) && isLost() ? 200 : 0)
+  // Each end loses its own share of pings, however the pings of the two interleave.
+  const isLost = { 'kv1-0': sometimes(), 'kv1-1': sometimes() }
+  const isPing = (bytes: number) => bytes === PADDED_PING.size || bytes === EXAMINING_PING.size
+  links.delayMs = (from, to, bytes) =>
+    isHit(from, to) && isPing(bytes) && isLost[from]() ? 200 : 0
   await reach('lossy ok, lossy ok, ok ok', 25)
   assert.ok(first().lossRatio > 0.2 && first().roundTripMicros < 20_000)
   links.delayMs = () => 0
