@@ -134,6 +134,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkLossy|ShardglassLinkSlow"']
     target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassReplicaSilent|ShardglassReplicaLagging|ShardglassReplicaNotReady|ShardglassLeaderFlapping|ShardglassDuellingProposers|ShardglassMasterUnreachable"']
     equal: [cluster, role, group]
+  # An observer at one end of a broken link cannot scrape the other end.
+  - source_matchers: ['alertname =~ "ShardglassLinkBroken"']
+    target_matchers: ['alertname =~ "ShardglassMachineSilent|ShardglassReplicaDown"']
+    equal: [cluster, hosts]
   # Requests that cross a faulty link are slow, or time out.
   - source_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkLossy|ShardglassLinkSlow"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassSlowRequests"']

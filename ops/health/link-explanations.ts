@@ -71,6 +71,25 @@ export function isRefusedByClock(clock: Evidence, { series, observation }: Evide
     )
 }
 
+const farEnds = new WeakMap<Observation, ReadonlySet<string>>()
+
+/**
+ * Whether a machine or a node seems down only to this observer. A link is reported as broken only
+ * while its far end runs, so an observer that misses that end is itself behind the cut.
+ */
+export function isBehindCut(_: Evidence, { series, target, observation }: Evidence): boolean {
+  const running =
+    farEnds.get(observation) ??
+    new Set(
+      faultsIn(observation, 'brokenLinks', nodesIn(observation)).flatMap(({ to }) => [
+        to.url,
+        to.machine,
+      ]),
+    )
+  farEnds.set(observation, running)
+  return running.has(target?.url ?? series.labels.machine ?? '')
+}
+
 /** Builds the sentence once per scrape: a partition can match the rule thousands of times. */
 function explaining(
   query: keyof typeof LINK_QUERIES,
@@ -79,13 +98,7 @@ function explaining(
   const built = new WeakMap<Observation, Explanation>()
   const build = (observation: Observation): Explanation => {
     const nodes = nodesIn(observation)
-    const byAddress = new Map(nodes.map(node => [`${node.gid}/${node.replica}`, node]))
-    const faults = observation.details(query).flatMap(({ labels, value }): Fault[] => {
-      const own = `${labels.group}/${labels.replica}`
-      const peer = labels.link?.split(' ').find(end => end !== own) ?? ''
-      const [from, to] = [byAddress.get(own), byAddress.get(peer)]
-      return from && to ? [{ from, to, state: labels.state ?? '', value }] : []
-    })
+    const faults = faultsIn(observation, query, nodes)
     if (faults.length === 0) return {}
     const urls = new Set(faults.flatMap(({ from, to }) => [from.url, to.url]))
     return { text: textOf(faults, nodes), nodes: [...urls] }
@@ -95,6 +108,20 @@ function explaining(
     built.set(observation, explanation)
     return explanation
   }
+}
+
+function faultsIn(
+  observation: Observation,
+  query: keyof typeof LINK_QUERIES,
+  nodes: readonly End[],
+): readonly Fault[] {
+  const byAddress = new Map(nodes.map(node => [`${node.gid}/${node.replica}`, node]))
+  return observation.details(query).flatMap(({ labels, value }): Fault[] => {
+    const own = `${labels.group}/${labels.replica}`
+    const peer = labels.link?.split(' ').find(end => end !== own) ?? ''
+    const [from, to] = [byAddress.get(own), byAddress.get(peer)]
+    return from && to ? [{ from, to, state: labels.state ?? '', value }] : []
+  })
 }
 
 function nodesIn({ targets }: Observation): readonly End[] {
@@ -108,7 +135,8 @@ function neededNodes(faults: readonly Fault[], nodes: readonly End[]): readonly 
   const internal = faults.filter(({ from, to }) => from.gid === to.gid)
   const needed = groupBy(internal, ({ from }) => String(from.gid)).flatMap(own => {
     const group = nodes.filter(({ gid }) => gid === own[0].from.gid)
-    const up = group.filter(({ type }) => type === 'up').map(({ replica }) => replica)
+    const runs = (node: End): boolean => node.type === 'up' || own.some(({ to }) => to === node)
+    const up = group.filter(runs).map(({ replica }) => replica)
     const cuts = own.map(({ from, to }): Cut => [from.replica, to.replica])
     const servesWith = (ids: readonly number[]) => connectedSpare(ids, group.length, cuts) >= 0
     if (!servesWith(up)) return []

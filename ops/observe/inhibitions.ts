@@ -2,7 +2,7 @@
 // their cause, and Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
 import type { Evidence } from '../health/evidence.ts'
-import { isRefusedByClock } from '../health/link-explanations.ts'
+import { isBehindCut, isRefusedByClock } from '../health/link-explanations.ts'
 import { isDownWithMachine, isShortOfMachine } from '../health/machines.ts'
 import { ALERTS } from './alert-rules.ts'
 
@@ -290,6 +290,14 @@ export const CAUSES: readonly Inhibition[] = [
       'ShardglassMasterUnreachable',
     ],
     equal: GROUP,
+  },
+  {
+    why: 'An observer at one end of a broken link cannot scrape the other end.',
+    causes: ['ShardglassLinkBroken'],
+    effects: ['ShardglassMachineSilent', 'ShardglassReplicaDown'],
+    // These alerts have no hosts label, so Alertmanager suppresses none.
+    equal: ['cluster', 'hosts'],
+    matches: isBehindCut,
   },
   {
     why: 'Requests that cross a faulty link are slow, or time out.',

@@ -357,4 +357,15 @@ test('a busy client is no finding, but the first line names it, also under load'
   assert.doesNotMatch(it.scrape().headline, / sends /)
 })
 
+test('an observer behind a cut names the link, and still reports a node that is really down', () => {
+  const it = new Watched()
+  it.set('kv1b', { 'link_is_failing{link="1/1 1/2",hosts="b and c",state="relayed"}': 1 })
+  it.results[it.urls('kv1c')[0]] = { type: 'timeout' }
+  const { findings } = it.restart().at(-1)
+  assert.deepEqual(names(findings), ['LinkBroken'])
+  assert.match(findings[0].text, /kv1b and kv1c is cut.* Do not stop kv1a:/)
+  it.kill('kv2c')
+  assert.deepEqual(names(it.scrape().findings).sort(), ['LinkBroken', 'ReplicaDown'])
+})
+
 test.run()
