@@ -8,7 +8,6 @@ import {
   type NetworkMachine,
 } from '../../ops/views/network.ts'
 import { cellText, clockText, faultsText, linkFinder } from '../../ops/views/network-text.ts'
-import { isFailing } from '../../server/network/links/report.ts'
 import { visible } from './html.ts'
 import { Empty, Table } from './layout.tsx'
 
@@ -100,5 +99,5 @@ function MachineName({ name }: { readonly name: string }) {
 function toneOf(link: MachineLink | undefined): string {
   if (link?.state === 'ok') return 'link-ok'
   if (link === undefined || !isFaulty(link)) return 'link-unknown'
-  return isFailing(link.state) ? 'link-bad' : 'link-warn'
+  return link.state === 'lossy' || link.state === 'slow' ? 'link-warn' : 'link-bad'
 }

@@ -227,8 +227,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'preview-counts-on-the-dead',
     file: 'server/shardmaster/survival.ts',
-    find: 'wanted.length - silent.length',
-    replace: 'wanted.length',
+    find: 'wanted.filter(id => !silent.includes(id))',
+    replace: 'wanted',
     by: { file: 'test/server/shardmaster/survival.test.ts', test: 'the wrong replica is removed' },
   },
   {

@@ -22,7 +22,7 @@ const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
 
 /** The checks on a change of replicas, which the shardmasters and the dashboard's preview share. */
-const MEMBERSHIP = ['survival', 'member-changes', 'undo-replace'].map(
+const MEMBERSHIP = ['survival', 'connectivity', 'member-changes', 'undo-replace'].map(
   name => `server/shardmaster/${name}.ts`,
 )
 
@@ -74,7 +74,7 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/log/', ['log-writer.ts', 'files.ts']],
   ['server/storage/lmdb/', ['lmdb-store.ts']],
   ['server/network/post/', ['posts.ts', 'receiver.ts']],
-  ['server/network/', ['transport.ts', 'counters.ts', 'vote-history.ts']],
+  ['server/network/', ['transport.ts', 'counters.ts', 'vote-history.ts', 'links/report.ts']],
   ['server/http/fast/', ['plain-connections.ts']],
 ]
 
