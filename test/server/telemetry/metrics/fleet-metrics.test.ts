@@ -22,7 +22,12 @@ test('a follower, and a cluster without agents, export no series', () => {
 
 test('every gauge has series, with the labels of the catalog', () => {
   const fleet = troubledFleet()
-  Object.assign(fleet.machines[0].last.replicas[0], { state: 'stopped', obstacle: 'port' })
+  Object.assign(fleet.machines[0].last.replicas[0], {
+    state: 'stopped',
+    observed: null,
+    uncleanExits: 3,
+    obstacle: 'port',
+  })
   const names = Object.keys(fleetGauges(fleet))
   for (const [family, { labels }] of Object.entries(FLEET_FAMILIES)) {
     if (family === 'controller_steps_total') continue // counted from events
