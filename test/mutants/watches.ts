@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const FEED = 'test/server/http/watch/cluster-feed.test.ts'
 const EVENTS = 'test/server/http/watch/key-events.test.ts'
+const FOLLOWED = 'test/server/http/watch/followed-shards.test.ts'
 const LISTING = 'test/server/http/watch/listing.test.ts'
 
 export const WATCH_MUTANTS: readonly Mutant[] = [
@@ -97,5 +98,61 @@ export const WATCH_MUTANTS: readonly Mutant[] = [
     find: '[...earlier, ',
     replace: '[',
     by: { file: 'test/server/shardkv/recent-changes.test.ts', test: 'its earlier stay' },
+  },
+  {
+    name: 'feed-follows-all-for-a-wait',
+    file: 'server/http/watch/key-listener.ts',
+    find: 'feed.join(this, shard)',
+    replace: 'feed.join(this)',
+    by: { file: FOLLOWED, test: 'no bytes' },
+  },
+  {
+    name: 'feed-drops-a-needed-shard',
+    file: 'server/http/watch/cluster-feed.ts',
+    find: '!this.demand.has(null) && !this.demand.has(shard)',
+    replace: '!this.demand.has(changed) && run.followed.has(shard)',
+    by: { file: FOLLOWED, test: 'come and go' },
+  },
+  {
+    name: 'feed-seeks-no-moved-shard',
+    file: 'server/http/watch/followed-shards.ts',
+    find: 'location.gid = null',
+    replace: '',
+    by: { file: FOLLOWED, test: 'has not heard of' },
+  },
+  {
+    name: 'feed-seeks-no-missing-change',
+    file: 'server/http/watch/followed-shards.ts',
+    find: 'if (this.positions.hasGaps) return null',
+    replace: '',
+    by: { file: FOLLOWED, test: 'left and returned' },
+  },
+  {
+    name: 'feed-waits-out-its-long-poll',
+    file: 'server/http/watch/group-poller.ts',
+    find: '    this.onRefresh()\n',
+    replace: '',
+    by: { file: FOLLOWED, test: 'open long poll' },
+  },
+  {
+    name: 'feed-forgets-a-silent-group',
+    file: 'server/http/watch/cluster-feed.ts',
+    find: ' || sources.isUnresponsive(gid)',
+    replace: '',
+    by: { file: FOLLOWED, test: 'was down' },
+  },
+  {
+    name: 'feed-waits-for-a-frozen-group',
+    file: 'server/http/watch/cluster-feed.ts',
+    find: ' || isOwnerMissing',
+    replace: '',
+    by: { file: FOLLOWED, test: 'is frozen' },
+  },
+  {
+    name: 'feed-leaves-old-cursors-empty',
+    file: 'server/http/watch/key-events.ts',
+    find: ' && !sources.hasOldNodes()',
+    replace: '',
+    by: { file: FOLLOWED, test: 'older nodes' },
   },
 ]

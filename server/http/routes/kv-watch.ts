@@ -13,7 +13,7 @@ import { contentHeaders, type Route } from '../route.ts'
 import { readChanges } from '../watch/change-page.ts'
 import { ClusterFeed } from '../watch/cluster-feed.ts'
 import { CURSOR_BYTES_MAX, clusterTag, parseCursor, START } from '../watch/cursor.ts'
-import { keyEvents, type Watched, type WatchSources } from '../watch/key-events.ts'
+import { keyEvents, shardToFollow, type Watched, type WatchSources } from '../watch/key-events.ts'
 import { KeyListener } from '../watch/key-listener.ts'
 import { lingering } from '../watch/linger.ts'
 import { Permits, permitsByNumber } from '../watch/permits.ts'
@@ -72,7 +72,7 @@ export class Watches {
   private readonly feed: ClusterFeed
   private readonly pagePermits = new Permits(PAGES_MAX)
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
-  private readonly linger: () => void
+  private readonly linger: (shard: number | null) => void
   private name: string | null = null
   private clusterVersion = 0
   private versionReadAt = Number.NEGATIVE_INFINITY
@@ -99,15 +99,17 @@ export class Watches {
     const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
     return exchange.wait(signal => {
-      this.linger()
-      return readChanges(this.sourcesOf(watched), watched, { ...routing, waitMs, signal })
+      const sources = this.sourcesOf(watched)
+      this.linger(shardToFollow(sources, watched))
+      return readChanges(sources, watched, { ...routing, waitMs, signal })
     })
   }
 
   /** The caller must close the listener. */
   listen(key: ByteString, signal: AbortSignal): KeyListener {
-    if (!signal.aborted) this.linger()
-    return new KeyListener(this.feed, key, this.options.describe(key).shard, signal)
+    const { shard } = this.options.describe(key)
+    if (!signal.aborted) this.linger(shard)
+    return new KeyListener(this.feed, key, shard, signal)
   }
 
   private sourcesOf({ prefix, isExact }: Watched): WatchSources {

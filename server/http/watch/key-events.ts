@@ -71,6 +71,11 @@ export function keyEvents(
   )
 }
 
+/** The one shard that a watch needs from the feed; null if it needs all, as an old cursor does. */
+export function shardToFollow(sources: WatchSources, { prefix, isExact }: Watched): number | null {
+  return isExact && !sources.hasOldNodes() ? sources.shardOf(prefix) : null
+}
+
 class Watch {
   private readonly sources: WatchSources
   private readonly watched: Watched
@@ -142,7 +147,7 @@ class Watch {
   private begin(subscription: Subscription, after: Cursor | null): Origin {
     const { feed, cluster } = this.sources
     const { hasListing } = this.watched
-    feed.join(subscription)
+    feed.join(subscription, shardToFollow(this.sources, this.watched))
     this.isCurrentDue = true
     const origin = { cluster, epoch: feed.epoch }
     const mismatch = after === null ? null : mismatchOf(after, origin, subscription)

@@ -29,7 +29,7 @@ export class KeyListener implements Listener {
     this.feed = feed
     this.shard = shard
     this.signal = signal
-    feed.join(this)
+    feed.join(this, shard)
     this.wasFed = this.isFed
     signal.addEventListener('abort', this.interrupt)
   }
@@ -45,7 +45,7 @@ export class KeyListener implements Listener {
    */
   async next(): Promise<readonly EncodedChange[] | null> {
     for (;;) {
-      // A feed that has just started skips the changes before its first position.
+      // The feed skips the changes before its first position in the shard.
       if (this.isFed && !this.wasFed) this.isReadDue = true
       if (this.isReadDue || this.changes.length > 0 || this.signal.aborted) break
       await this.sleep()

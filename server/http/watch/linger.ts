@@ -1,5 +1,5 @@
-// Keeps the node's feed running between the requests of a client that waits in a loop. Each restart
-// of the feed would cost a round trip, and leave a long poll behind at every group.
+// Keeps the node's feed on a shard between the requests of a client that waits in a loop. Each new
+// start would cost a round trip, and leave a long poll behind at the group.
 
 import type { Traffic } from '../traffic.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
@@ -9,22 +9,29 @@ const LINGER_MS = 2_000
 /** No key has this prefix, which is not valid UTF-8. */
 const IDLE: Listener = { prefix: '\xff', onChanges: () => undefined, onLost: () => undefined }
 
-/** Returns a function that keeps the feed running for LINGER_MS, or until the server closes. */
-export function lingering(feed: ClusterFeed, { streams, internalStreams }: Traffic): () => void {
-  let timer: NodeJS.Timeout | undefined
-  const start = (): NodeJS.Timeout => {
+/**
+ * Returns a function that makes the feed follow a shard (null: all shards) for LINGER_MS, or until
+ * the server closes.
+ */
+export function lingering(
+  feed: ClusterFeed,
+  { streams, internalStreams }: Traffic,
+): (shard: number | null) => void {
+  const timers = new Map<number | null, NodeJS.Timeout>()
+  const start = (shard: number | null): NodeJS.Timeout => {
     const control = new AbortController()
+    const listener = { ...IDLE }
     for (const set of [streams, internalStreams]) set.add(control)
-    feed.join(IDLE)
+    feed.join(listener, shard)
     control.signal.addEventListener('abort', () => {
       for (const set of [streams, internalStreams]) set.delete(control)
-      clearTimeout(timer)
-      timer = undefined
-      feed.leave(IDLE)
+      clearTimeout(timers.get(shard))
+      timers.delete(shard)
+      feed.leave(listener)
     })
     return setTimeout(() => control.abort(), LINGER_MS).unref()
   }
-  return () => {
-    timer = timer?.refresh() ?? start()
+  return shard => {
+    timers.set(shard, timers.get(shard)?.refresh() ?? start(shard))
   }
 }

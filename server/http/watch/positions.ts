@@ -42,6 +42,16 @@ export class Positions {
     return [...this.versions].filter(([, version]) => version !== UNKNOWN)
   }
 
+  /** Whether some shard's next change is missing at its owner. */
+  get hasGaps(): boolean {
+    return this.gaps.size > 0
+  }
+
+  forget(shard: number): void {
+    this.versions.delete(shard)
+    this.gaps.delete(shard)
+  }
+
   /** Applies a group's reply to the request that was sent at `sentAt`. */
   advance(gid: number, reply: ChangesReply, sentAt: number): Progress {
     const changes = reply.changes.filter(change => this.accept(change))

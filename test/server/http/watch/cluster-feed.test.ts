@@ -34,7 +34,7 @@ async function assertHeard(
   const feed = new ClusterFeed({ gateway: { call }, cluster, departedMs: DEPARTED_MS })
   let heard = 0
   const listener = { prefix: '', onChanges: () => (heard += 1), onLost: () => undefined }
-  void feed.join(listener, new AbortController().signal)
+  feed.join(listener)
   const hasHeard = await eventually(() => heard >= changes, 10_000)
   feed.leave(listener)
   assert.ok(hasHeard, `${heard} changes`)

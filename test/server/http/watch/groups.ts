@@ -29,6 +29,8 @@ export class Groups {
   recent = { 1: [], 2: [] }
   gids = [1, 2]
   owners = [1, 2]
+  /** The owners according to the node's configuration, which may lag. */
+  configured = [1, 2]
   versions = [0, 0]
   epoch = 0
   values = new Map()
@@ -43,7 +45,12 @@ export class Groups {
   beforeReply = _request => undefined
 
   constructor(options = {}) {
-    const cluster = () => ({ shards: 2, gids: this.gids, epoch: this.epoch })
+    const cluster = () => ({
+      shards: 2,
+      gids: this.gids,
+      owners: this.configured,
+      epoch: this.epoch,
+    })
     const gateway = { call: async request => ({ reply: await this.reply(request) }) }
     this.feed = new ClusterFeed({ gateway, cluster, stallMs: 60_000, ...options })
   }
