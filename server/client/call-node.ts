@@ -6,6 +6,7 @@ export type NodeCall = {
   readonly method?: 'GET' | 'POST'
   readonly path: string
   readonly token?: string
+  readonly headers?: Readonly<Record<string, string>>
   readonly timeoutMs: number
   /** The pool to use. Without one, only GET requests over TLS keep their connection open. */
   readonly connections?: Connections
@@ -22,7 +23,10 @@ export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
   const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls : null)
   const connections = pool ?? new Connections({ perNode: 1 })
-  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+  const headers = {
+    ...call.headers,
+    ...(token !== undefined && { authorization: `Bearer ${token}` }),
+  }
   const answer = await connections.exchange(url, { method, path, headers }, { timeoutMs })
   if (pool === null) await connections.close()
   return answer

@@ -142,4 +142,18 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
       test: 'when all shardmasters are gone',
     },
   },
+  {
+    name: 'omitted-addresses-replace-known-ones',
+    file: 'server/runtime/discovery/addresses.ts',
+    find: 'if (report.omitted) return',
+    replace: '',
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'and keeps them' },
+  },
+  {
+    name: 'known-addresses-sent-again',
+    file: 'server/runtime/discovery/addresses.ts',
+    find: 'this.config > Number(known)',
+    replace: 'this.config >= Number(known)',
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'the same size' },
+  },
 ]

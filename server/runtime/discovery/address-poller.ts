@@ -5,6 +5,9 @@
 // may then adopt no configuration for minutes, and so miss that the other side has moved. That poll
 // goes to one shardmaster only, since each poll costs both ends a new connection, and dozens of
 // them would delay clients. A configuration without the cluster's identity causes one such poll too.
+//
+// A poll names the configuration that the node knows, and gets addresses only from a later one.
+// Otherwise an idle cluster's traffic would grow with the square of its size.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
 import type { BackgroundTask } from '../../process/lifecycle.ts'
@@ -79,13 +82,16 @@ export class AddressPoller {
     const { addresses, caller } = this.options
     const masters = (addresses.of(0) ?? []).filter(url => url !== '')
     const next = this.turn++ % masters.length
-    return fetchMembers(masters.slice(next, next + 1), caller)
+    return fetchMembers(masters.slice(next, next + 1), {
+      ...caller,
+      knownConfig: addresses.knownConfig,
+    })
   }
 
   private fetchFromMany(nowMs: number): Promise<MemberAddresses | null> {
     const { addresses, caller } = this.options
     this.fetchManyAt = nowMs + jittered(REFRESH_MS)
-    return fetchMembers(urlsToPoll(addresses), caller)
+    return fetchMembers(urlsToPoll(addresses), { ...caller, knownConfig: addresses.knownConfig })
   }
 }
 

@@ -16,9 +16,21 @@
 // guard against wrong ones. `GET /v1/members` (below) and targets-route.ts publish the result.
 
 import type { Address } from '../../base/contract.ts'
+import type { Exchange, HttpResponse } from '../../http/exchange.ts'
+import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
 import type { ClusterIdentity } from '../../shardmaster/identity.ts'
+
+/** A header rather than a query parameter, which nodes of earlier releases would reject. */
+export const KNOWN_CONFIG_HEADER = 'shardglass-known-config'
+const KNOWN_CONFIG_PARAMETER = {
+  name: 'Shardglass-Known-Config',
+  in: 'header',
+  description:
+    'leave `groups` and `moved` empty unless the node has a later configuration than this',
+  schema: { type: 'integer', minimum: 0 },
+} as const
 
 export type AddressSources = {
   readonly cluster: string
@@ -48,6 +60,8 @@ export type MemberAddresses = {
   /** The replica id of the reporting node, if it is a shardmaster. */
   readonly shardmaster?: number
   readonly identity?: ClusterIdentity
+  /** `groups` and `moved` are empty, since the requester knows this configuration or a later one. */
+  readonly omitted?: boolean
 }
 
 /** A shardmaster whose base URL in the configuration differs from the one in this node's flags. */
@@ -69,6 +83,8 @@ export class Addresses {
   fallbacks: readonly MovedShardmaster[] = []
   private readonly sources: AddressSources
   private reported: MemberAddresses | null = null
+  /** The highest configuration number in any report, with or without addresses. */
+  private reportedNum = 0
   private reportedIdentity: ClusterIdentity | undefined
 
   constructor(sources: AddressSources) {
@@ -120,8 +136,10 @@ export class Addresses {
 
   /** Records another node's report. A report from a lagging node does not replace a newer one. */
   onReport(report: MemberAddresses): void {
-    if (this.reported === null || report.config >= this.reported.config) this.reported = report
     this.reportedIdentity ??= report.identity
+    this.reportedNum = Math.max(this.reportedNum, report.config)
+    if (report.omitted) return
+    if (this.reported === null || report.config >= this.reported.config) this.reported = report
   }
 
   /**
@@ -134,7 +152,7 @@ export class Addresses {
 
   /** Whether this replica's configuration may be a copy without the identity, as far as it knows. */
   get mayLackIdentity(): boolean {
-    return this.identity === undefined && this.config > (this.reported?.config ?? 0)
+    return this.identity === undefined && this.config > this.reportedNum
   }
 
   /**
@@ -168,10 +186,10 @@ export class Addresses {
         description: 'only groups whose membership or addresses changed',
       },
     }
-    const { cluster, shardmaster } = this.sources
     const optional = {
       shardmaster: { type: 'integer', description: 'its id, if it is one' },
       identity: { type: 'object', description: 'as in /v1/config' },
+      omitted: { type: 'boolean', description: 'see Shardglass-Known-Config' },
     }
     const schema = {
       type: 'object',
@@ -190,21 +208,34 @@ export class Addresses {
         operationId: 'members',
         summary:
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
+        parameters: [KNOWN_CONFIG_PARAMETER],
         responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
       },
-      handle: () =>
-        jsonResponse({
-          cluster,
-          ...this.all(),
-          shardmaster,
-          identity: this.sources.config()?.identity,
-        }),
+      handle: exchange => this.respond(exchange),
     }
+  }
+
+  private respond(exchange: Exchange): HttpResponse | Problem {
+    const { cluster, shardmaster, config } = this.sources
+    const known = exchange.header(KNOWN_CONFIG_HEADER) ?? null
+    if (known !== null && !/^\d{1,16}$/.test(known)) {
+      return problem('bad-request', 'Shardglass-Known-Config must be a configuration number')
+    }
+    const isNews = known === null || this.config > Number(known)
+    const members = isNews
+      ? this.all()
+      : { config: this.config, groups: {}, moved: {}, omitted: true }
+    return jsonResponse({ cluster, ...members, shardmaster, identity: config()?.identity })
   }
 
   /** False while the node has only its flags, which may name shardmasters that have since moved. */
   get hasConfig(): boolean {
-    return Math.max(this.config, this.reported?.config ?? -1) >= 0
+    return this.knownConfig >= 0
+  }
+
+  /** The newest configuration whose addresses this node has; −1 if none. */
+  get knownConfig(): number {
+    return Math.max(this.config, this.reported?.config ?? -1)
   }
 
   private get config(): number {

@@ -30,7 +30,8 @@ export class FallbackAddresses {
   }
 
   private async isWrong({ id, configured, given }: MovedShardmaster): Promise<boolean> {
-    const isAt = async (url: string) => (await fetchMembers([url], this.caller))?.shardmaster === id
+    const caller = { ...this.caller, knownConfig: this.addresses.knownConfig }
+    const isAt = async (url: string) => (await fetchMembers([url], caller))?.shardmaster === id
     return !(await isAt(configured)) && (await isAt(given))
   }
 }

@@ -9,7 +9,7 @@ import { readProblem } from '../../client/problem.ts'
 import { TlsError } from '../../client/tls-error.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { identitySchema } from '../../shardmaster/identity.ts'
-import type { MemberAddresses } from './addresses.ts'
+import { KNOWN_CONFIG_HEADER, type MemberAddresses } from './addresses.ts'
 
 export type Caller = { readonly cluster: string; readonly peerTokenFile: string }
 
@@ -22,16 +22,18 @@ const BATCH_SIZE = 8
 
 /**
  * Queries the URLs in batches, and returns the newest view from the first batch that yields one;
- * null if none does. Fills `reasons` with why each URL failed.
+ * null if none does. Fills `reasons` with why each URL failed. A node that has no later
+ * configuration than `knownConfig` may omit the addresses.
  */
 export async function fetchMembers(
   urls: readonly string[],
-  caller: Caller,
+  { knownConfig = -1, ...caller }: Caller & { readonly knownConfig?: number },
   reasons = new Map<string, string>(),
 ): Promise<MemberAddresses | null> {
   const call = {
     path: '/v1/members',
     token: readPeerTokens(caller.peerTokenFile)[0],
+    headers: knownConfig < 0 ? {} : { [KNOWN_CONFIG_HEADER]: String(knownConfig) },
     timeoutMs: ATTEMPT_MS,
   }
   const fetchFrom = async (url: string): Promise<MemberAddresses | null> => {
@@ -70,6 +72,10 @@ function membersIn(response: Answer, cluster: string): MemberAddresses | string 
   const moved = decodeMembers({ groups: value.moved }) ?? {}
   const sender = typeof shardmaster === 'number' ? { shardmaster } : {}
   const identity = decodeOrNull(identitySchema, value.identity)
-  const optional = { ...sender, ...(identity && { identity }) }
+  const optional = {
+    ...sender,
+    ...(identity && { identity }),
+    ...(value.omitted === true && { omitted: true }),
+  }
   return { config: typeof config === 'number' ? config : -1, groups, moved, ...optional }
 }

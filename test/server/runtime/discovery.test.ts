@@ -114,6 +114,67 @@ test('a node whose configuration has no identity asks a shardmaster for it, once
   }
 })
 
+/** A node of group 1 at configuration `num`, in a cluster in which every other group has moved. */
+function addressesAt(num: number, groupCount: number, identity?: object): Addresses {
+  const urls = nodes.map(({ url }) => url)
+  const groups = Object.fromEntries(
+    Array.from({ length: groupCount - 1 }, (_, index) => [index + 2, urls.slice(1)]),
+  )
+  const config = () => ({ num, groups, addresses: groups, identity })
+  const given = { gid: 1, shardmasters: urls.slice(0, 3), peers: urls.slice(3) }
+  return new Addresses({ ...given, cluster: 'test', config })
+}
+
+/** Polls once, while all other nodes serve `remote`. Returns the bytes of their responses. */
+async function pollBytes(addresses: Addresses, remote: Addresses): Promise<number> {
+  let bytes = 0
+  for (const node of nodes) {
+    node.answer = ({ headers }) => {
+      const { status, body } = remote.route().handle({ header: name => headers[name] })
+      bytes += body.length
+      return { status, body }
+    }
+  }
+  await new AddressPoller({ caller, addresses, status: () => ({ isReady: true }) }, 0).poll(60_000)
+  return bytes
+}
+
+test("an idle node's poll has the same size at 10, 100 and 300 groups", async () => {
+  const sizes = []
+  for (const groups of [10, 100, 300]) {
+    sizes.push(await pollBytes(addressesAt(5, groups), addressesAt(5, groups)))
+  }
+  assert.ok(sizes[0] > 0)
+  assert.equal(sizes, Array(3).fill(sizes[0]))
+})
+
+test('a lagging node fetches newer addresses once, and keeps them', async () => {
+  const [lagging, current] = [addressesAt(4, 1), addressesAt(5, 100)]
+  const idleBytes = await pollBytes(current, lagging)
+  assert.ok((await pollBytes(lagging, current)) > idleBytes)
+  assert.is(await pollBytes(lagging, current), idleBytes)
+  assert.equal(lagging.of(2), current.all().groups[2])
+})
+
+test('a response without addresses still settles whether there is an identity', async () => {
+  for (const identity of [{ id: '0123456789abcdef', bornAt: 5 }, undefined]) {
+    const addresses = addressesAt(5, 2)
+    await pollBytes(addresses, addressesAt(5, 2, identity))
+    assert.equal([addresses.identity, addresses.mayLackIdentity], [identity, false])
+  }
+})
+
+test('a known configuration that is not a number is refused', () => {
+  for (const known of ['', '-1', '"5"', 'latest']) {
+    assert.match(
+      addressesAt(5, 2)
+        .route()
+        .handle({ header: () => known }).detail,
+      'must be a configuration number',
+    )
+  }
+})
+
 const [OWN, FIRST, NEXT] = [1, 2, 3].map(port => `http://127.0.0.1:${port}`)
 /** The replica's address as saved in the directory and as listed now, and what the node concludes. */
 const CLAIMS = {
