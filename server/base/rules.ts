@@ -110,6 +110,8 @@ export type Rules = {
   readonly touchPassesChecks: boolean
   /** Leaders serve snapshot reads (shardkv/snapshot/), and a transaction may contain a get. */
   readonly readsAtOnce: boolean
+  /** Groups receive and log configurations as deltas (shardmaster/config-delta.ts). */
+  readonly hasConfigDeltas: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
   /** Beyond this many retired machines, the registry forgets the oldest. */
@@ -161,6 +163,7 @@ const VERSION_0 = {
   wakesWaiters: false,
   touchPassesChecks: false,
   readsAtOnce: false,
+  hasConfigDeltas: false,
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
@@ -210,6 +213,7 @@ const VERSION_4 = {
   wakesWaiters: true,
   touchPassesChecks: true,
   readsAtOnce: true,
+  hasConfigDeltas: true,
   machinesMax: 1_000,
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,

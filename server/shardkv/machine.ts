@@ -20,6 +20,7 @@ import { TaskRunner } from './atomic/task-runner.ts'
 import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
 import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
+import { type Adoption, expandAdoption } from './config/adoption.ts'
 import { Reporter } from './config/reporter.ts'
 import { ConfigTracker } from './config/tracker.ts'
 import { ArrivalChecksums } from './handoff/arrivals.ts'
@@ -319,8 +320,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       }
       case 'config':
       case 'configExcept':
-        this.moves.adopt(command, applied, transaction, context)
-        this.applier.inDoubt.onConfig(command.config, transaction)
+      case 'configDelta':
+        this.adopt(command, applied, transaction, context)
         return null
       case 'recovery':
         this.applyRecovery(command.step, transaction, context)
@@ -379,6 +380,18 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       default:
         return unreachable(command)
     }
+  }
+
+  private adopt(
+    adoption: Adoption,
+    applied: Applied,
+    transaction: StoreTransaction,
+    context: Context,
+  ): void {
+    const command = expandAdoption(this.state.config, adoption)
+    if (command === null) return
+    this.moves.adopt(command, applied, transaction, context)
+    this.applier.inDoubt.onConfig(command.config, transaction)
   }
 
   private applyRecovery(step: RecoveryStep, store: StoreReader, context: Context): void {

@@ -258,7 +258,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     }
     if (!isTrusted) return
     if (isUnknown) return this.subscribers.rejectPoll(from, message, context)
-    this.subscribers.onPoll({ gid: from.gid, replica: from.replica }, message.after, context)
+    this.subscribers.onPoll({ gid: from.gid, replica: from.replica }, message, context)
   }
 
   private onCancelled(report: CancelReport, context: Context): void {

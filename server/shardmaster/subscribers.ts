@@ -6,6 +6,8 @@ import type { Address, Message } from '../base/contract.ts'
 import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { isSupersededBy } from '../paxos/forced-recovery.ts'
+import type { Config } from './config.ts'
+import { deltaOf } from './config-delta.ts'
 import type { EmptyStarts } from './empty-start.ts'
 import type { ConfigHistory } from './history.ts'
 import { readIncarnation } from './incarnations.ts'
@@ -14,6 +16,7 @@ import { type Waiter, WaitList } from './wait-list.ts'
 
 type Context = MachineContext<ShardmasterReply>
 type Poll = Extract<Message, { type: 'configPoll' }>
+type Poller = { readonly address: Address; readonly takesDeltas: boolean }
 
 /** Watching clients and polling groups of one replica. */
 export class Subscribers {
@@ -22,7 +25,9 @@ export class Subscribers {
   /** The waiting clients, by request id. */
   private readonly watches = new WaitList<number, number>(WATCHES_MAX)
   /** The waiting replicas of groups, by `gid/replica`. */
-  private readonly polls = new WaitList<string, Address>(CONFIG_POLLS_MAX)
+  private readonly polls = new WaitList<string, Poller>(CONFIG_POLLS_MAX)
+  /** Each configuration's delta, which is computed once for all groups; null if it has none. */
+  private readonly deltas = new WeakMap<Config, Uint8Array | null>()
   /** The newest configuration that waiting subscribers were notified of. */
   private notifiedNum = -1
 
@@ -64,9 +69,9 @@ export class Subscribers {
    * Responds to a group's replica with the configurations after `after`, now or once they exist.
    * The poll replaces that replica's earlier one.
    */
-  onPoll(requester: Address, after: number, context: Context): void {
+  onPoll(requester: Address, { after, takesDeltas = false }: Poll, context: Context): void {
     const key = `${requester.gid}/${requester.replica}`
-    const waiter = { requester, after: Math.max(after, -1) }
+    const waiter = { requester: { address: requester, takesDeltas }, after: Math.max(after, -1) }
     if (waiter.after < this.history.latestNum) {
       this.polls.delete(key)
       if (waiter.after === -1) this.answerFirstPoll(requester, context)
@@ -108,7 +113,7 @@ export class Subscribers {
   private dismissPolls({ send }: Context): void {
     const latest = this.history.latestNum
     for (const { requester, after } of this.polls.takeBehind(latest)) {
-      send([requester], { type: 'configs', after, configs: [], latest })
+      send([requester.address], { type: 'configs', after, configs: [], latest })
     }
   }
 
@@ -139,19 +144,34 @@ export class Subscribers {
     context.send([requester], from > 0 ? { ...answer, data: 'lost' } : answer)
   }
 
-  /** Sends one message to all replicas that lack the same configurations. */
-  private answerPolls(polls: readonly Waiter<Address>[], context: Context): void {
-    const addresses = new Map<number, Address[]>()
+  /** Sends one message to all replicas that lack the same configurations, in the same encoding. */
+  private answerPolls(polls: readonly Waiter<Poller>[], context: Context): void {
+    const batches = new Map<string, { after: number; takesDeltas: boolean; to: Address[] }>()
     for (const { requester, after } of polls) {
-      const others = addresses.get(after)
-      if (others === undefined) addresses.set(after, [requester])
-      else others.push(requester)
+      const { address, takesDeltas } = requester
+      const key = `${after}/${takesDeltas}`
+      const batch = batches.get(key)
+      if (batch === undefined) batches.set(key, { after, takesDeltas, to: [address] })
+      else batch.to.push(address)
     }
     // Reporting configuration 0 before it exists is harmless, since it assigns no shard.
     const latest = Math.max(this.history.latestNum, 0)
-    for (const [after, to] of addresses) {
+    for (const { after, takesDeltas, to } of batches.values()) {
       const configs = this.history.after(context.store, after)
-      context.send(to, { type: 'configs', after, configs, latest })
+      const deltas = takesDeltas && configs.length > 0 ? this.deltasOf(configs, context) : null
+      const content = deltas === null ? { configs } : { configs: [], deltas }
+      context.send(to, { type: 'configs', after, ...content, latest })
     }
+  }
+
+  /** The delta of each configuration; null if any of them must go whole. */
+  private deltasOf(configs: readonly Config[], { store }: Context): readonly Uint8Array[] | null {
+    const deltas = configs.flatMap(config => {
+      if (!this.deltas.has(config)) {
+        this.deltas.set(config, deltaOf(this.history.read(store, config.num - 1), config))
+      }
+      return this.deltas.get(config) ?? []
+    })
+    return deltas.length === configs.length ? deltas : null
   }
 }

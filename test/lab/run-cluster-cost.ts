@@ -6,21 +6,21 @@ import { flagsOf } from './usage.ts'
 
 const USAGE = `npm run lab -- cluster-cost [flags]
 
-  --groups LIST    cluster sizes, in groups of three replicas: 2 to the number of shards (10,100)
-  --shards N       256 at most, since the simulation places a key by its first byte (256)
+  --groups LIST    cluster sizes, in groups of three replicas: 2 to 1000 (10,100,300)
+  --shards N       shards for each group: 2 to 1000 (4)
   --by-type        a row for each type of message`
 
 const { values } = flagsOf(USAGE, {
   options: {
-    groups: { type: 'string', default: '10,100' },
-    shards: { type: 'string', default: '256' },
+    groups: { type: 'string', default: '10,100,300' },
+    shards: { type: 'string', default: '4' },
     'by-type': { type: 'boolean', default: false },
   },
 })
 
 const shards = Number(values.shards)
 const sizes = values.groups.split(',').map(Number)
-if (![...sizes, shards].every(n => Number.isInteger(n) && n >= 2 && n <= Math.min(shards, 256))) {
+if (![...sizes, shards].every(n => Number.isInteger(n) && n >= 2 && n <= 1000)) {
   console.error(USAGE)
   process.exit(2)
 }

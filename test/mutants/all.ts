@@ -12,6 +12,7 @@ import { BULK_MUTANTS } from './bulk.ts'
 import { CANCEL_MUTANTS } from './cancel.ts'
 import { CAPTURE_MUTANTS } from './capture.ts'
 import { CLIENT_MUTANTS } from './clients.ts'
+import { CONFIG_DELTA_MUTANTS } from './config-deltas.ts'
 import { CONTENTION_MUTANTS } from './contention.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
@@ -80,6 +81,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...PATH_MUTANTS,
   ...LINK_MUTANTS,
   ...SHARD_MUTANTS,
+  ...CONFIG_DELTA_MUTANTS,
   ...COPYING_MUTANTS,
   ...BULK_MUTANTS,
   ...MOVE_MUTANTS,

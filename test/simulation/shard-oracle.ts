@@ -18,6 +18,7 @@ import { countChange, NONE_COUNTED } from '../../server/shardkv/kv/shard-counts.
 import { decodeShard, isServed } from '../../server/shardkv/shard.ts'
 import type { Config } from '../../server/shardmaster/config.ts'
 import type { AnyNode } from './node.ts'
+import { SentConfigs } from './sent-configs.ts'
 import { Violation, type World } from './world.ts'
 
 type Seen = {
@@ -33,6 +34,7 @@ export class ShardOracle {
   readonly serving = new Map<number, number>()
   /** All configurations seen, by number. */
   readonly configs = new Map<number, Config>()
+  private readonly sent = new SentConfigs()
   private readonly world: World
   /** Of atomic changes, by request: whether they have happened. */
   private readonly outcomes = new Map<string, boolean>()
@@ -107,7 +109,7 @@ export class ShardOracle {
   }
 
   onSend(message: Message): void {
-    if (message.type === 'configs') for (const config of message.configs) this.onConfig(config)
+    for (const config of this.sent.configsIn(message, this.configs)) this.onConfig(config)
   }
 
   onEvent(node: AnyNode, event: Event): void {

@@ -13,11 +13,41 @@ export const SHARDMASTERS = 'to or from shardmasters'
 const NOTHING: Cost = { messages: 0, bytes: 0 }
 const VALUE = 'v'.repeat(256)
 const PUTS = 500
+/** The numbers of groups and shards take more digits in a larger cluster. */
+const TOLERANCE = 1.05
 /** Groups poll more often for up to 9 s after a configuration. Also the period of the slowest timers. */
 const WINDOW_MS = 10_000
 
-export function measureTraffic(groups: number, shardCount: number) {
-  return Scenario.play({ groups, shardCount, shardmasters: 3 }, measure, { startsLate: true })
+export function measureTraffic(groups: number, shardsPerGroup = 4) {
+  const shardCount = groups * shardsPerGroup
+  return Scenario.play({ groups, shardCount, shardmasters: 3 }, measure, { joinsAtOnce: true })
+}
+
+/**
+ * Measures clusters of ascending sizes, and describes each cost per group that exceeds that of the size before. The
+ * messages that carry a configuration are also compared alone, since polls would hide their growth in a small cluster.
+ */
+export async function superlinearCosts(sizes: readonly number[]): Promise<string[]> {
+  const found: string[] = []
+  let smaller: Record<string, number> | null = null
+  for (const groups of sizes) {
+    const { idle, configuration } = await measureTraffic(groups)
+    const perGroup = (traffic: Traffic, name: string) =>
+      Math.round(traffic.get(name)!.bytes / groups)
+    const costs = {
+      'an idle second': perGroup(idle, ALL),
+      'a configuration': perGroup(configuration, ALL),
+      'its delivery': perGroup(configuration, 'configs'),
+      'its log entries': perGroup(configuration, 'accept'),
+    }
+    console.log(`bytes for each of ${groups} groups: ${JSON.stringify(costs)}`)
+    for (const [name, bytes] of Object.entries(costs)) {
+      if (smaller === null || bytes <= smaller[name] * TOLERANCE) continue
+      found.push(`${name}: ${bytes} bytes for each of ${groups} groups, up from ${smaller[name]}`)
+    }
+    smaller = costs
+  }
+  return found
 }
 
 async function measure(scenario: Scenario) {
@@ -59,7 +89,8 @@ async function trafficOf(
   cluster.onTransmit = (from, to, message) => {
     const { length } = encodeFrame(message)
     add(ALL, 1, length)
-    add(message.type, 1, length)
+    const isEmpty = message.type === 'configs' && (message.deltas ?? message.configs).length === 0
+    add(isEmpty ? 'configs, empty' : message.type, 1, length)
     if (from.gid === 0 || to.gid === 0) add(SHARDMASTERS, 1, length)
   }
   const startedAt = cluster.world.now

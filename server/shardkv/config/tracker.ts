@@ -10,6 +10,7 @@ import type { Rules } from '../../base/rules.ts'
 import { withHolders } from '../../shardmaster/cancel.ts'
 import { isPresent } from '../../shardmaster/change.ts'
 import type { Config } from '../../shardmaster/config.ts'
+import { applyDeltas, canBeBase } from '../../shardmaster/config-delta.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
@@ -17,9 +18,10 @@ import type { Loads } from '../load/loads.ts'
 import { isNewRecovery } from '../recovery/reconciler.ts'
 import { changeOf, isReadyFor, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
-import { type Command, encodeCommand } from '../wire/command.ts'
+import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage, ShardSize } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
+import { adoptionOf } from './adoption.ts'
 import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 import { ShardmasterRotation } from './shardmaster-rotation.ts'
@@ -51,6 +53,8 @@ export class ConfigTracker {
   private proposed = -1
   /** Consecutive polls that brought no configuration. */
   private quietPolls = 0
+  /** A delta has failed, so polls ask for whole configurations until one arrives. */
+  private needsWhole = false
   private wake = Number.POSITIVE_INFINITY
   /** The time of the last response, or else of the first poll, in µs. */
   private contactAt: number | null = null
@@ -95,6 +99,7 @@ export class ConfigTracker {
     this.cancellations.clear()
     this.openPoll = null
     this.proposed = -1
+    this.needsWhole = false
     this.quietPolls = 0
     this.wake = Number.POSITIVE_INFINITY
     this.contactAt = null
@@ -173,10 +178,7 @@ export class ConfigTracker {
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
     const config = cannotStoreIdentity(context) ? belowVersion4(next) : next
     if (!canAdopt(this.state, config, rules, skipped)) return
-    const command: Command =
-      skipped.size === 0
-        ? { type: 'config', config }
-        : { type: 'configExcept', config, skipped: [...skipped] }
+    const command = adoptionOf(this.state.config, { config, skipped: [...skipped] }, rules)
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
 
@@ -207,10 +209,11 @@ export class ConfigTracker {
 
   private extendedFields(
     after: number,
-    { life, now, answerMicros }: MachineContext<ShardkvReply>,
+    { life, now, answerMicros, rules }: MachineContext<ShardkvReply>,
   ): object {
     const { rates } = this.sources.source
     rates.noteRoundTrip(answerMicros)
+    const takesDeltas = rules.current.hasConfigDeltas && canBeBase(this.newest) && !this.needsWhole
     return {
       pace: rates.at(now.micros),
       ...(this.newest === null ? {} : { at: this.newest.at }),
@@ -218,6 +221,7 @@ export class ConfigTracker {
       ...(after <= 0 && this.mayBeginEmpty ? { isNew: true } : {}),
       ...(this.mayBeginEmpty === 'once' ? { hasFlag: true } : {}),
       ...(this.state.shards.size > 0 ? { settled: this.settled } : {}),
+      ...(takesDeltas ? { takesDeltas } : {}),
     }
   }
 
@@ -261,8 +265,12 @@ export class ConfigTracker {
     context: MachineContext<ShardkvReply>,
   ): void {
     if (from.gid !== 0 || this.openPoll === null || this.openPoll.after !== message.after) return
+    const { deltas } = message
+    const configs = deltas === undefined ? message.configs : applyDeltas(this.newest, deltas)
+    const { length: sent } = deltas ?? configs
+    if (sent > 0) this.needsWhole = configs.length < sent
     // Each accepted response starts a new poll, so ignore an empty one from an earlier recipient.
-    if (message.configs.length === 0 && from.replica !== this.shardmasters.current.replica) return
+    if (sent === 0 && from.replica !== this.shardmasters.current.replica) return
     this.isSuperseded = message.isSuperseded === true
     if (this.isSuperseded && context.rules.current.recovers) return
     if (message.data === 'other') return this.onDataMismatch(context)
@@ -271,8 +279,8 @@ export class ConfigTracker {
     this.isDataMissing = false
     this.openPoll = null
     this.contactAt = context.now.micros
-    this.quietPolls = message.configs.length === 0 ? this.quietPolls + 1 : 0
-    for (const config of message.configs) {
+    this.quietPolls = sent === 0 ? this.quietPolls + 1 : 0
+    for (const config of configs) {
       // A new group may skip early configurations, but must not start with one that already
       // includes it: the group would serve its shards as empty. That is right only if its data was
       // declared lost.

@@ -50,6 +50,12 @@ export type Command =
    * Like `config`, without the moves of the `skipped` shards, which a later configuration voided.
    */
   | { readonly type: 'configExcept'; readonly config: Config; readonly skipped: readonly number[] }
+  /** Like `configExcept`, with only the difference from the adopted configuration. */
+  | {
+      readonly type: 'configDelta'
+      readonly delta: Uint8Array
+      readonly skipped: readonly number[]
+    }
   /**
    * The source will never hand the shard over in this move. `isForced`: even if the shard is
    * frozen.
@@ -168,6 +174,7 @@ const KINDS = [
   'backup',
   'restore',
   'discardRestore',
+  'configDelta',
 ] as const
 
 /** The initial buffer size for a large command, which avoids copying as the buffer grows. */
@@ -189,9 +196,9 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'config':
       return writer.bytes(encodeConfig(command.config)).done()
     case 'configExcept':
-      writer.bytes(encodeConfig(command.config)).uint(command.skipped.length)
-      for (const shard of command.skipped) writer.uint(shard)
-      return writer.done()
+      return writeShards(writer.bytes(encodeConfig(command.config)), command.skipped).done()
+    case 'configDelta':
+      return writeShards(writer.bytes(command.delta), command.skipped).done()
     case 'cancel':
       writer.uint(command.config).uint(command.shard)
       return writer.u8(Number(command.isRequested)).u8(Number(command.isForced)).done()
@@ -231,9 +238,7 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'forget':
       return writeFinished(writer, command.finished).done()
     case 'lapse':
-      writer.uint(command.time).uint(command.shards.length)
-      for (const shard of command.shards) writer.uint(shard)
-      return writer.done()
+      return writeShards(writer.uint(command.time), command.shards).done()
   }
 }
 
@@ -257,10 +262,10 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, step: readRebaseStep(reader) }
     case 'config':
       return { type, config: decodeConfig(reader.bytes()) }
-    case 'configExcept': {
-      const config = decodeConfig(reader.bytes())
-      return { type, config, skipped: Array.from({ length: reader.uint() }, () => reader.uint()) }
-    }
+    case 'configExcept':
+      return { type, config: decodeConfig(reader.bytes()), skipped: readShards(reader) }
+    case 'configDelta':
+      return { type, delta: reader.bytes(), skipped: readShards(reader) }
     case 'cancel': {
       const move = { config: reader.uint(), shard: reader.uint() }
       return { type, ...move, isRequested: reader.u8() === 1, isForced: reader.u8() === 1 }
@@ -298,7 +303,7 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type, finished: readFinished(reader) }
     case 'lapse': {
       const time = reader.uint()
-      return { type, time, shards: Array.from({ length: reader.uint() }, () => reader.uint()) }
+      return { type, time, shards: readShards(reader) }
     }
     default:
       throw new DecodeError('command of an unknown kind')
@@ -313,6 +318,16 @@ function readStoreCopyChunk(reader: ByteReader): StoreCopyChunkCommand {
   const deleted: ByteString[] = []
   for (let left = reader.uint(); left > 0; left--) deleted.push(reader.byteString())
   return { type: 'storeCopyChunk', ...of, at, next, entries, deleted, total: readTotal(reader) }
+}
+
+function writeShards(writer: ByteWriter, shards: readonly number[]): ByteWriter {
+  writer.uint(shards.length)
+  for (const shard of shards) writer.uint(shard)
+  return writer
+}
+
+function readShards(reader: ByteReader): readonly number[] {
+  return Array.from({ length: reader.uint() }, () => reader.uint())
 }
 
 function writeEntries(writer: ByteWriter, entries: readonly StoreEntry[]): ByteWriter {

@@ -4,6 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { CONFIGS_PER_POLL, SHARDS_MAX } from '../../base/limits.ts'
 import {
+  bytes,
   flag,
   list,
   type MessageOf,
@@ -140,11 +141,15 @@ type Poll = {
   readonly hasFlag?: boolean
   /** The group has finished the moves of all configurations up to this one. */
   readonly settled?: number
+  /** The response may have `deltas`. */
+  readonly takesDeltas?: boolean
 }
 
 type Configs = {
   readonly after: number
   readonly configs: readonly Config[]
+  /** Sent in place of `configs`, which is then empty: shardmaster/config-delta.ts. */
+  readonly deltas?: readonly Uint8Array[]
   readonly latest: number
   readonly data?: 'other' | 'lost'
   /** Set with `data: 'other'` if a recovery has replaced the group's log. */
@@ -187,6 +192,7 @@ export const SHARDKV_MESSAGES = {
       isNew: optional(flag),
       hasFlag: optional(flag),
       settled: optional(uint),
+      takesDeltas: optional(flag),
     },
     ['configs', 'survey'],
   ),
@@ -201,6 +207,7 @@ export const SHARDKV_MESSAGES = {
   configs: message<Configs>({
     after: uintOrBefore,
     configs: list(config, CONFIGS_PER_POLL),
+    deltas: optional(list(bytes, CONFIGS_PER_POLL)),
     latest: uint,
     data: optional(oneOf('other', 'lost')),
     isSuperseded: optional(flag),

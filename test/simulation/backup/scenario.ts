@@ -10,6 +10,7 @@ import { Admin } from '../admin.ts'
 import { AsyncWorld } from '../async-world.ts'
 import { Clerk, type ClerkOptions, type Ended } from '../clerk.ts'
 import { Cluster, type ClusterOptions } from '../cluster.ts'
+import { joinAtOnce } from '../joint-start.ts'
 import { CALM } from '../network.ts'
 import { BackupProcess, type ProcessOptions } from './process.ts'
 
@@ -43,22 +44,25 @@ export class Scenario {
     this.clerk = this.newClerk([])
   }
 
-  /** Runs the script once all groups have joined. `startsLate`: each then skips the configurations before its join. */
+  /** Runs the script once all groups have joined. `joinsAtOnce`: see joint-start.ts. */
   static play<T>(
     options: Partial<ClusterOptions>,
     script: (scenario: Scenario) => Promise<T>,
-    { startsLate = false } = {},
+    { joinsAtOnce = false } = {},
   ): Promise<T> {
     const scenario = new Scenario(options)
-    return scenario.tasks.run(scenario.joinAll(startsLate).then(() => script(scenario)))
+    return scenario.tasks.run(scenario.joinAll(joinsAtOnce).then(() => script(scenario)))
   }
 
-  private async joinAll(startsLate: boolean): Promise<void> {
-    const { masters, nodes, kv } = this.cluster
-    for (const node of startsLate ? masters : nodes) node.start()
-    for (const gid of this.gids)
-      await this.change({ op: 'join', gid, servers: this.cluster.servers(gid) })
-    if (startsLate) for (const node of kv.values()) node.start()
+  private async joinAll(joinsAtOnce: boolean): Promise<void> {
+    const { cluster, gids } = this
+    const join = (gid: number) => this.change({ op: 'join', gid, servers: cluster.servers(gid) })
+    for (const node of cluster.nodes) node.start()
+    if (joinsAtOnce) {
+      // By then the shardmasters are at the newest cluster version, so the join creates an identity.
+      await this.tasks.sleep(3_000)
+      await joinAtOnce(cluster, () => join(1).then(() => this.tasks.sleep(1_000)))
+    } else for (const gid of gids) await join(gid)
     await this.settled()
     await this.tasks.sleep(1_000)
   }

@@ -9,6 +9,7 @@ import type { GroupState } from '../../../server/shardkv/state.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import type { Cluster } from '../cluster.ts'
 import type { AnyNode } from '../node.ts'
+import { SentConfigs } from '../sent-configs.ts'
 import { Violation } from '../world.ts'
 
 /** A log as of the highest slot that any replica has applied. */
@@ -23,6 +24,7 @@ export class Invariants {
   private readonly cluster: Cluster
   private readonly shards: readonly number[]
   private readonly configs = new Map<number, Config>()
+  private readonly sent = new SentConfigs()
   private readonly checked = new WeakSet<Config>()
   /** By formation id. */
   private readonly logs = new Map<string, Log>()
@@ -39,7 +41,7 @@ export class Invariants {
   }
 
   onSend(message: Message): void {
-    if (message.type === 'configs') for (const config of message.configs) this.onConfig(config)
+    for (const config of this.sent.configsIn(message, this.configs)) this.onConfig(config)
   }
 
   /** Any configuration that a shardmaster has given to a group or a client. */

@@ -93,6 +93,7 @@ export const MESSAGES: readonly Message[] = [
   { type: 'survey', reservation: { num: 2000, by: 'a-b' } },
   { type: 'configPoll', after: 0, sizes: [{ shard: 0, keys: 1, bytes: 2 }] },
   { type: 'configs', after: 0, configs: [initialConfig(4, 'first-byte'), CONFIG], latest: 3 },
+  { type: 'configs', after: 1, configs: [], deltas: [ALL_BYTES, ALL_BYTES], latest: 3 },
   {
     type: 'receiveShard',
     config: 1,

@@ -27,6 +27,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/lmdb/stretches.test',
     '/chaos/kill-leader.test',
     '/machines/scale.test',
+    '/growth-small.test',
     '/links/leader-links.test',
   ],
   // Long runs, downloads of other runtimes, and tests of the benchmark tools.
