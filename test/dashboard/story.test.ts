@@ -201,7 +201,7 @@ test('a handoff is opened, and an instance replayed step by step with the keyboa
   assert.ok(seen.filter(text => /synced it to disk/.test(text)).length >= 2, told)
   assert.match(told, /quorum reached with 2 acceptors/)
   assert.match(told, /the value is decided/)
-  assert.match(told, /applied the commands/)
+  assert.match(told, /applied the batch/)
 })
 
 test('a killed leader and its successor are shown without a reload', async () => {
