@@ -10,7 +10,7 @@ import type { PeerTokens } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { type ArchivedHistory, archivedHistory, type HistoryRange } from './history-model.ts'
 import { KeyHasher } from './key-hasher.ts'
-import { WRITES_BODY_BYTES_MAX, WRITES_PATH } from './write-batch.ts'
+import { decodeBatches, RECORD_BYTES, WRITES_BODY_BYTES_MAX, WRITES_PATH } from './write-batch.ts'
 
 export type ArchiveLinkOptions = {
   /** The archive's current base URL; null while there is none. */
@@ -25,6 +25,8 @@ const CALL_MS = 3_000
 const RETRY_MS = 1_000
 
 export class ArchiveLink {
+  /** Writes that a full queue has dropped. */
+  droppedWrites = 0
   private readonly options: ArchiveLinkOptions
   private readonly connections = new Connections({ perNode: 4 })
   private readonly queue: Buffer[] = []
@@ -39,10 +41,13 @@ export class ArchiveLink {
 
   send(batch: Buffer): void {
     if (this.isStopped) return
-    this.queue.push(batch)
+    // Join small batches: each is a slice of Node's buffer pool, and would keep a whole slab alive.
+    const isLastSmall = (this.queue.at(-1)?.length ?? Buffer.poolSize) < Buffer.poolSize
+    this.queue.push(isLastSmall ? Buffer.concat([...this.queue.splice(-1), batch]) : batch)
     this.queuedBytes += batch.length
     if (this.queuedBytes > QUEUE_BYTES_MAX) {
-      this.take()
+      for (const { records } of this.take().flatMap(decodeBatches))
+        this.droppedWrites += records.length / RECORD_BYTES
       if (!this.isDropping) this.options.log('warn', 'key history queue is full: dropping records')
       this.isDropping = true
     }

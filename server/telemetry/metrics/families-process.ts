@@ -100,6 +100,10 @@ export const PROCESS_FAMILIES = {
     }),
     { shardkv: LOST, shardmaster: LOST },
   ),
+  trace_history_dropped_writes_total: counter(
+    NODES,
+    'Writes left out of key history because the queue for the archive was full',
+  ),
   trace_queue_spans: gauge(NODES, 'Spans queued for export'),
   trace_export_duration_seconds: histogram(
     NODES,

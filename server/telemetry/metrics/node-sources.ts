@@ -123,6 +123,7 @@ function* messages(counters: NodeNumbers['transport']['counters']): Iterable<Sam
 export function spanSources({ traces }: NodeNumbers): SourcesOf<SpanName> {
   return {
     trace_spans_total: () => spanResults(traces()),
+    trace_history_dropped_writes_total: () => traces()?.droppedWrites ?? 0,
     trace_queue_spans: () => traces()?.queued ?? 0,
     trace_export_duration_seconds: () => {
       const all = new Histogram(LATENCY_SECONDS)

@@ -48,6 +48,8 @@ export type TracingOptions = {
 export type TraceCounters = {
   readonly spans: SpanCounters
   readonly queued: number
+  /** Writes that the queue of key history has dropped. */
+  readonly droppedWrites: number
   /** Per receiver: the duration of each export, in seconds. */
   readonly sendings: readonly Histogram[]
 }
@@ -114,7 +116,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
       hashKey: key => requests.hash(key),
     }),
     correctClock: offset => context.time.correct(offset),
-    counters: () => countersOf(exports, events.missed),
+    counters: () => countersOf(exports, events.missed, history?.archive.droppedWrites ?? 0),
     reportOwnership: attest => {
       if (options.archive === null) return
       reporting = setInterval(() => ownership.tick(attest), OWNERSHIP_TICK_MS).unref()
@@ -149,7 +151,11 @@ function startHistory(options: TracingOptions, { time, clock }: SpanContext): Tr
  * Sums the counters of all receivers. `missed` instances, which ended while tracing was paused,
  * count as dropped.
  */
-function countersOf(exports: readonly SpanExport[], missed: number): TraceCounters {
+function countersOf(
+  exports: readonly SpanExport[],
+  missed: number,
+  droppedWrites: number,
+): TraceCounters {
   const spans = emptySpanCounters()
   spans[SPAN.instance].dropped = missed
   for (const { queue } of exports) {
@@ -164,6 +170,7 @@ function countersOf(exports: readonly SpanExport[], missed: number): TraceCounte
   const total = (of: (one: SpanExport) => number) => exports.reduce((sum, one) => sum + of(one), 0)
   return {
     spans,
+    droppedWrites,
     queued: total(({ waiting }) => waiting),
     sendings: exports.map(({ sendings }) => sendings),
   }
