@@ -573,7 +573,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassprocessorstarved"
       - alert: ShardglassRestarting
         expr: |
-          (shardglass_recent_crashes unless on (cluster, role, group, replica, instance) up == 0) >= 3
+          (shardglass_recent_crashes unless on (cluster, role, group, replica, instance) up == 0) >= 3 or (changes(process_start_time_seconds{role=~"shardmaster|shardkv|archive|dashboard"}[15m]) >= 3 unless changes(shardglass_recent_crashes[15m]))
         for: 0s
         labels:
           severity: critical

@@ -45,7 +45,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     description:
       'At this rate the monthly error budget (0.1 % of requests) is exhausted in two days. Measured over both 1 hour and 5 minutes.',
     action: 'Look up the error codes of the failed requests in the runbook.',
-    page: '/charts',
+    page: '/timeline?view=groups',
     panel: ['overview', 'Error rate'],
   },
   {
@@ -60,7 +60,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     description:
       'At this rate the monthly error budget is exhausted in five days. Measured over both 6 hours and 30 minutes.',
     action: 'Find out when the errors began, and what changed then.',
-    page: '/charts',
+    page: '/timeline?view=groups',
     panel: ['overview', 'Error rate'],
   },
   {
@@ -73,7 +73,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     description:
       'Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %.',
     action: 'Look for a recurring cause, such as elections or nightly load.',
-    page: '/charts',
+    page: '/timeline?view=groups',
     panel: ['overview', 'Error rate'],
   },
   {
@@ -87,7 +87,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     description:
       'The threshold is 0.25 s, or 2 s for batches, lists and restores. Instance latency by phase shows whether the time goes to a disk, a peer or the queue.',
     action: 'Run shardctl trace slow to see where the time goes.',
-    page: '/charts',
+    page: '/timeline?view=groups',
     panel: ['overview', 'Latency by operation'],
   },
   {
@@ -101,7 +101,7 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     summary: '{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests',
     description: '{{ $value | humanize }} requests per second are rejected without taking effect.',
     action: 'Run shardctl balance --by load, or add a group.',
-    page: '/charts',
+    page: '/timeline?view=groups',
     panel: ['overview', 'Errors by code'],
   },
 ]
@@ -158,7 +158,8 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassRestarting',
-    expr: 'shardglass_recent_crashes >= 3',
+    // The dashboard and older releases record no crashes, so each of their restarts counts as one.
+    expr: `shardglass_recent_crashes >= 3 or (changes(process_start_time_seconds{${OWN_PROCESSES}}[15m]) >= 3 unless changes(shardglass_recent_crashes[15m]))`,
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',

@@ -37,7 +37,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
       'This must never happen: the source freezes a shard before the destination serves it. A partitioned leader may claim the shard only until it steps down.',
     action: 'Stop the group with the older configuration, keep its data and report a bug.',
     isMerged: true,
-    page: '/handoffs',
+    page: '/configs?show=handoffs',
     panel: ['shards-and-handoff', 'Groups serving each shard'],
   },
   {
@@ -53,7 +53,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
       'Its keys cannot be read or written. Its group is down, its handoff is stuck, or it is unassigned.',
     action: 'Run shardctl trace handoff {{ $labels.shard }} to see where it is.',
     isMerged: true,
-    page: '/handoffs',
+    page: '/configs?show=handoffs',
     panel: ['shards-and-handoff', 'Groups serving each shard'],
   },
   {
@@ -71,7 +71,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
     action:
       'Check the network and addresses between the groups, or undo the move with shardctl cancel.',
     isMerged: true,
-    page: '/handoffs',
+    page: '/configs?show=handoffs',
     explain: handoffStuck,
     panel: ['shards-and-handoff', 'Age of the oldest handoff'],
   },

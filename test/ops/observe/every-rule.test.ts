@@ -33,6 +33,7 @@ const NOT_REPLICAS = { all: ROLES, omitted: ['archive', 'dashboard'] }
 const LISTS = {
   'up role': NOT_REPLICAS,
   'shardglass_build_info role': NOT_REPLICAS,
+  'process_start_time_seconds role': { all: ROLES, omitted: [] },
   'process_open_fds role': { all: ROLES, omitted: [] },
   'shardglass_trace_spans_total result': {
     all: valuesOf('trace_spans_total', 'result'),

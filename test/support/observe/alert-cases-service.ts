@@ -209,8 +209,12 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassRestarting',
     fires: {
-      what: 'it crashed six times before the first scrape',
-      series: { [of('recent_crashes')]: '6x100' },
+      what: 'one node crashed before the first scrape, and one of an older release keeps restarting',
+      series: {
+        [of('recent_crashes')]: '6x100',
+        [of('process_start_time_seconds', { replica: 1 })]: '0+5x100',
+      },
+      firing: 2,
       at: '1m',
     },
     spares: {
