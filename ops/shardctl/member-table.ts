@@ -4,7 +4,7 @@ import type { ConfigView } from '../../server/client/clerk.ts'
 import { connectedSpare, cutsText } from '../../server/shardmaster/connectivity.ts'
 import { isVoting } from '../../server/shardmaster/survival.ts'
 import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
-import { cutsIn } from '../views/group-cuts.ts'
+import { confirmedCutsIn } from '../views/group-cuts.ts'
 import type { Names } from '../views/names.ts'
 import type { Snapshot } from '../views/node-status.ts'
 import { namesOf } from './names.ts'
@@ -83,7 +83,7 @@ function survivalLine(gid: string, servers: readonly string[], views: readonly N
       return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
     })
   })
-  const cuts = cutsIn(Number(gid), views)
+  const cuts = confirmedCutsIn(Number(gid), views)
   const spare = connectedSpare(healthy, voters.length, cuts)
   const head = `${name}: ${healthy.length} of ${voters.length} vote`
   if (cuts.length > 0) {

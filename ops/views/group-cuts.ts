@@ -11,13 +11,25 @@ import type { NodeStatus } from './node-status.ts'
 export function cutsIn(
   gid: number,
   nodes: readonly { readonly status: NodeStatus | null }[],
+  isBroken = isCut,
 ): readonly Cut[] {
   const group = nodes.flatMap(({ status }) => (status?.gid === gid ? [status] : []))
   return group.flatMap(one =>
     group
-      .filter(other => one.replica < other.replica && isCut(one, other))
+      .filter(other => one.replica < other.replica && isBroken(one, other))
       .map((other): Cut => [one.replica, other.replica]),
   )
+}
+
+/** Like `cutsIn`, without the links of which one end knows nothing yet, as just after its start. */
+export function confirmedCutsIn(
+  gid: number,
+  nodes: readonly { readonly status: NodeStatus | null }[],
+): readonly Cut[] {
+  return cutsIn(gid, nodes, (one, other) => {
+    const states = [stateOf(one, other), stateOf(other, one)]
+    return states.some(provesCut) || states.every(isFailing)
+  })
 }
 
 function isCut(one: NodeStatus, other: NodeStatus): boolean {

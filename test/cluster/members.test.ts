@@ -66,7 +66,11 @@ test('the nodes restart without the removed replicas', async () => {
 
 test('a plan says what the group would survive, and changes nothing', async () => {
   const before = await shardctl('members')
-  const said = await shardctl('members', 'remove', '1/1', '--plan', '--wait')
+  let said = ''
+  await until('the restarted nodes have measured their links', async () => {
+    said = await shardctl('members', 'remove', '1/1', '--plan', '--wait')
+    return !said.includes('is broken')
+  })
   assert.match(said, '1/1 is removed')
   assert.match(said, 'now 1, during the change 0, afterwards 0')
   const places = (text: string) => text.match(/http:\S+/g)

@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { drain } from '../../../ops/shardctl/drain.ts'
+import { leader } from '../../../ops/shardctl/leader.ts'
 import { memberTable } from '../../../ops/shardctl/member-table.ts'
 import { remove } from '../../../ops/shardctl/members.ts'
 import { network } from '../../../ops/shardctl/network.ts'
@@ -91,6 +92,23 @@ test('a group of five keeps a margin while some voter reaches a majority', () =>
     ['01', '01 10', '01 02', '03 04 13 14 23 24', '02 03 04 12 13 14 24 34'].map(spare),
     [2, 2, 1, 0, -1],
   )
+})
+
+test('members calls no link broken that a restarted replica has yet to measure', () => {
+  const tableWith = (...states: string[]) =>
+    memberTable(
+      groups,
+      IDS.map(id => ({ url: urls[id], status: bodyOf(id, states[id]) })),
+    )
+  assert.not.match(tableWith('ok', 'unreachable', 'unknown'), 'is broken')
+  assert.match(tableWith('ok', 'unreachable', 'silent'), 'is broken')
+})
+
+test("drain and leader --to take a node's name", async () => {
+  assert.match((await printed(() => drain(session, ' KV1B', {}))).out, '1/1 may stop')
+  const { code, out } = await printed(() => leader(session, undefined, { to: 'kv1a' }))
+  assert.is(code, CODE.ok)
+  assert.match(out, /1\/0 +http\S+ +kv1a/)
 })
 
 test.run()
