@@ -235,7 +235,7 @@ function ValuePanel({ model, hasLinks }: KeyProps) {
       ) : null}
       {lock === null ? null : <LockFacts lock={lock} hasLinks={hasLinks} />}
       {found.value === null || isBareLock ? null : <ValueView value={found.value} form={form} />}
-      <KeyFacts model={model} hasLinks={hasLinks} />
+      <KeyDetails model={model} hasLinks={hasLinks} />
       {hasLinks ? (
         <p>
           <a href={`/requests?key=${encodeURIComponent(key)}`}>
@@ -247,7 +247,7 @@ function ValuePanel({ model, hasLinks }: KeyProps) {
   )
 }
 
-function KeyFacts({ model, hasLinks }: KeyProps) {
+function KeyDetails({ model, hasLinks }: KeyProps) {
   const { key, found, written } = model
   const { shard, group, config } = found.place
   const link = (text: string | null, href: string) => {

@@ -258,7 +258,7 @@ export const machinePage = page<MachineModel>({
     machine: ({ records, fleet, at }) => (
       <>
         {records.map(machine => (
-          <Panel title={`Id ${machine.id}`} note={visible(factsText(machine))}>
+          <Panel title={`Id ${machine.id}`} note={visible(detailsText(machine))}>
             <MachineTable label={`Id ${machine.id}`} machines={[machine]} fleet={fleet} at={at} />
           </Panel>
         ))}
@@ -267,7 +267,7 @@ export const machinePage = page<MachineModel>({
   },
 })
 
-function factsText({ host, basePort, last }: MachineView): string {
+function detailsText({ host, basePort, last }: MachineView): string {
   const reported = last === null ? '' : `, version ${last.version}, disk ${bytes(last.totalBytes)}`
   return `${host}, base port ${basePort}${reported}`
 }

@@ -107,7 +107,7 @@ export const shardPage = page<ShardModel>({
     </>
   ),
   parts: {
-    facts: model => <Facts {...model} />,
+    facts: model => <ShardDetails {...model} />,
     keys: ({ top }) => <TopKeys top={top} hasShardColumn={false} />,
   },
 })
@@ -161,7 +161,7 @@ function placementOf(
   return { isServed: true, state: `served by ${leader.name}${move}`, size }
 }
 
-function Facts({ gid, isPinned, isServed, state, size, top }: ShardModel) {
+function ShardDetails({ gid, isPinned, isServed, state, size, top }: ShardModel) {
   const { reads, writes } = top.shards[0] ?? emptyStats()
   const about = size !== null && size.keys >= SHARD_EXACT_KEYS ? 'about ' : ''
   return (

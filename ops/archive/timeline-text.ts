@@ -15,7 +15,7 @@ export function timelineText(span: ArchivedSpan): string {
       return electionText(span, phrase, outcome)
     case SPAN.leadership: {
       const ballot = phrase(ATTR.ballot, ' with ballot ')
-      return `replica ${span.replica ?? '?'} stepped down${ballot}: ${outcome}`
+      return `${span.node} stepped down${ballot}: ${outcome}`
     }
     case SPAN.members: {
       const before = phrase(ATTR.votersBefore, '; before: ')
@@ -60,7 +60,7 @@ export function timelineText(span: ArchivedSpan): string {
 type Phrase = (key: string, before?: string, after?: string) => string
 
 function electionText(span: ArchivedSpan, phrase: Phrase, outcome: string): string {
-  const who = `replica ${span.replica ?? '?'}${phrase(ATTR.ballot, ', ballot ', ',')}`
+  const who = `${span.node}${phrase(ATTR.ballot, ', ballot ', ',')}`
   const isWon = outcome === 'won' || span.events.some(({ name }) => name === EVENT.won)
   if (!isWon)
     return `${who} did not become leader: ${outcome}${phrase(ATTR.attempts, ', attempt ')}`

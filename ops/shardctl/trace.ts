@@ -12,6 +12,7 @@ import { columns, nodeViews } from '../views/cluster-view.ts'
 import { bytesText, durationText, timeText } from '../views/format.ts'
 import { NO_NAMES, type ReplicaNames, replicaNames } from '../views/replica-names.ts'
 import { retentionText } from '../views/retention.ts'
+import { durationFormat } from '../views/time-scale.ts'
 import { handoffText, instanceText, requestText, slowestPart } from '../views/trace-text.ts'
 import { locateArchive } from './archive-location.ts'
 import { namesIn } from './names.ts'
@@ -204,14 +205,15 @@ function handoffTable(handoffs: readonly HandoffLine[]): string {
 }
 
 function slowTable(instances: readonly InstanceLine[], namesOf: ReplicaNames): string {
+  const duration = durationFormat(Math.max(...instances.map(line => line.durationMicros)))
   const rows = instances.map(line => [
-    durationText(line.durationMicros),
+    duration(line.durationMicros),
     `${line.gid}/${line.slot}`,
     timeText(line.startMicros),
     escaped(line.node),
     String(line.commands ?? '-'),
     escaped(line.origin ?? '-'),
-    slowestPart(line, namesOf),
+    slowestPart(line, namesOf, duration),
   ])
   const head = ['TOOK', 'INSTANCE', 'STARTED', 'LEADER', 'COMMANDS', 'ORIGIN', 'MOST OF IT']
   return columns([head, ...rows])

@@ -18,14 +18,17 @@ export function cancellationText({
   handoffs,
 }: ConfigView['cause']): string | null {
   if (op === 'cancel') {
-    const which =
-      Array.isArray(shards) && shards.length > 0 ? `moves of shards ${ranges(shards)}` : 'all moves'
+    const which = Array.isArray(shards) && shards.length > 0 ? movesText(shards) : 'all moves'
     return `cancel ${which}${gid === 0 ? '' : ` to group ${gid}`}${force === true ? ', forced' : ''}`
   }
   if (op !== 'cancelled' || !Array.isArray(handoffs)) return null
   const moves = handoffs.filter(isRecord)
   const destinations = [...new Set(moves.map(({ to }) => `group ${to}`))].join(' and ')
-  return `cancelled moves of shards ${ranges(moves.map(({ shard }) => Number(shard)))} from group ${gid} to ${destinations}`
+  return `cancelled ${movesText(moves.map(({ shard }) => Number(shard)))} from group ${gid} to ${destinations}`
+}
+
+function movesText(shards: readonly number[]): string {
+  return `${shards.length === 1 ? 'the move of shard' : 'moves of shards'} ${ranges(shards)}`
 }
 
 /**

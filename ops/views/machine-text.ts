@@ -5,6 +5,7 @@ import type { AssignedReplica } from '../../server/shardmaster/fleet/registry.ts
 import type { HistoryEntry } from '../../server/shardmaster/fleet/step.ts'
 import { type FleetView, isSilent, type MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { bytesText, plural } from './format.ts'
+import { processName } from './names.ts'
 
 const DAY_MS = 86_400_000
 
@@ -30,13 +31,13 @@ export function contactText({ state, last, silentMs }: MachineView): string {
   return state === 'retired' ? '-' : `none in ${periodText(silentMs)}`
 }
 
-/** Each replica as GROUP/REPLICA, with its state unless it simply runs. */
+/** Each replica by its process name, with its state unless it simply runs. */
 export function replicasText(machine: MachineView): string {
   const texts = machine.replicas
     .toSorted((one, other) => one.gid - other.gid)
     .map(entry => {
       const state = replicaState(machine, entry)
-      return `${entry.gid}/${entry.replica}${state === null ? '' : ` (${state})`}`
+      return `${processName(entry.gid, machine.name)}${state === null ? '' : ` (${state})`}`
     })
   return texts.join(' ') || '-'
 }

@@ -5,7 +5,7 @@
 // name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
 
 import { hostnameOf } from '../../server/network/links/report.ts'
-import { type Listener, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { type Listener, processName, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineRecord, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 
 /** `name` is the name that the node reported, or that a flag gave it. */
@@ -16,14 +16,6 @@ export type NamedNode = {
 }
 
 export type NamedMachine = Pick<MachineRecord, 'name' | 'host' | 'basePort' | 'state' | 'replicas'>
-
-const NAME_LENGTH_MAX = 64
-
-/** The name that a deployment gives to the replica of group `gid` on a machine. */
-export function processName(gid: number, machine: string): string {
-  const program = gid === 0 ? 'shardmaster' : `kv${gid}`
-  return `${program}-${machine.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX)
-}
 
 /** Looks up names by base URL. */
 export class Names {
@@ -76,4 +68,4 @@ export class Names {
   }
 }
 
-export { hostnameOf }
+export { hostnameOf, processName }

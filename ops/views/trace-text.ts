@@ -121,41 +121,46 @@ function originText(origin: string): string {
 }
 
 /** Describes the part of a Paxos instance that took the most time. */
-export function slowestPart(line: InstanceLine, namesOf: ReplicaNames = NO_NAMES): string {
+export function slowestPart(
+  line: InstanceLine,
+  namesOf: ReplicaNames = NO_NAMES,
+  duration: DurationFormat = durationText,
+): string {
+  const style = { duration, namesOf }
   const { proposedMicros, decidedMicros, appliedMicros, durationMicros } = line
   if (decidedMicros === null) return `not decided: ${escaped(line.outcome ?? '?')}`
   const proposed = Math.min(proposedMicros ?? 0, decidedMicros)
   const applied = Math.max(decidedMicros, appliedMicros ?? decidedMicros)
   const parts = [
-    { took: proposed, text: () => `waiting for a slot, ${durationText(proposed)}` },
+    { took: proposed, text: () => `waiting for a slot, ${duration(proposed)}` },
     {
       took: decidedMicros - proposed,
-      text: () => quorumText(line, decidedMicros - proposed, namesOf),
+      text: () => quorumText(line, decidedMicros - proposed, style),
     },
     {
       took: applied - decidedMicros,
-      text: () => `applying, ${durationText(applied - decidedMicros)}`,
+      text: () => `applying, ${duration(applied - decidedMicros)}`,
     },
-    { took: durationMicros - applied, text: () => lateText(line, decidedMicros, namesOf) },
+    { took: durationMicros - applied, text: () => lateText(line, decidedMicros, style) },
   ]
   const most = parts.reduce((one, other) => (other.took > one.took ? other : one))
   return most.text()
 }
 
 /** Names the acceptor that completed the quorum, and whether its disk caused the delay. */
-function quorumText(line: InstanceLine, took: number, namesOf: ReplicaNames): string {
+function quorumText(line: InstanceLine, took: number, { duration, namesOf }: Style): string {
   const quorum = line.acceptors.find(({ madeQuorum }) => madeQuorum)
-  if (quorum === undefined) return `the quorum, ${durationText(took)}`
+  if (quorum === undefined) return `the quorum, ${duration(took)}`
   const { acceptor, durableMicros } = quorum
   const isDisk = durableMicros !== null && durableMicros * 2 > took
-  const where = isDisk ? `its disk ${durationText(durableMicros)}` : 'not its disk'
-  return `the quorum, by ${escaped(acceptorName(line, acceptor, namesOf))}, ${durationText(took)} (${where})`
+  const where = isDisk ? `its disk ${duration(durableMicros)}` : 'not its disk'
+  return `the quorum, by ${escaped(acceptorName(line, acceptor, namesOf))}, ${duration(took)} (${where})`
 }
 
-function lateText(line: InstanceLine, decidedMicros: number, namesOf: ReplicaNames): string {
+function lateText(line: InstanceLine, decidedMicros: number, { duration, namesOf }: Style): string {
   const id = line.acceptors.at(-1)?.acceptor
   const late = id === undefined ? 'an acceptor' : escaped(acceptorName(line, id, namesOf))
-  return `a late response from ${late}; decided after ${durationText(decidedMicros)}`
+  return `a late response from ${late}; decided after ${duration(decidedMicros)}`
 }
 
 export function handoffText(

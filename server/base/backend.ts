@@ -3,7 +3,7 @@
 
 import type { Address, ReplicaStatus } from './contract.ts'
 
-/** Who waits for a request, and for how long. Admission (node/admission/) queues requests by these. */
+/** A request's token and timeout, by which admission (node/admission/) queues it. */
 export type Requester = {
   /** The name of the client's token. */
   readonly tokenName: string

@@ -21,7 +21,7 @@ type Sent = { readonly ended: Promise<void>; readonly keys: ReadonlyMap<string, 
 export class Batches {
   /** Operations completed so far. */
   done = 0
-  /** Those of them that found no key. */
+  /** Completed operations that found no key. */
   absent = 0
   /** The number of batches that were sent and not entirely rejected. */
   private effective = 0

@@ -54,6 +54,19 @@ test('probes are not client traffic, and a rejected token is no outage', async (
   assert.equal(await round('unknown'), { 0: null })
 })
 
+test('a token that may not read is tried again after ten minutes, and another at once', async () => {
+  const { node, round } = fixture()
+  const requests = () =>
+    [...node.app.shared.traffic.responseCounts()].reduce((sum, { count }) => sum + count, 0)
+  assert.equal(await round(TOKENS.prefixed), { 0: null })
+  const refused = requests()
+  for (let seconds = 5; seconds < 600; seconds += 5) await round(TOKENS.prefixed)
+  assert.is(requests(), refused)
+  await round(TOKENS.prefixed)
+  assert.ok(requests() > refused)
+  assert.equal(await round(), { 0: null, 1: null, 2: null })
+})
+
 test('a probe key is found for one shard of 10,000, and by first byte', () => {
   const { config } = simulated(10_000, 1)
   assert.is(shardOfKey(probeKeyIn(new Set([9_999]), config), config), 9_999)

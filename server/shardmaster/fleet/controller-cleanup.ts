@@ -17,6 +17,7 @@ import {
   observationOf,
   otherDiskOf,
 } from './controller-survey.ts'
+import { processName } from './ports.ts'
 
 /** A second report must confirm a removal this much later, as a promotion may be under way, µs. */
 const CONFIRM_MICROS = 1_000_000
@@ -155,8 +156,8 @@ function take(round: Round, op: 'stop' | 'delete' | 'forget', entry: Entry, why:
   round.take({ op, machine: machine.record.id, gid, since }, 'clean-up', `${nameOf(entry)} ${why}`)
 }
 
-function nameOf({ gid, replica, machine }: Entry): string {
-  return `replica ${gid}/${replica} on ${machine.record.name}`
+function nameOf({ gid, machine }: Entry): string {
+  return processName(gid, machine.record.name)
 }
 
 function keyOf({ machine, gid, since }: Entry): string {

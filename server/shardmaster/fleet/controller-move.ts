@@ -6,7 +6,7 @@ import { withReplica } from '../member-changes.ts'
 import type { Round } from './controller-round.ts'
 import type { Group, Machine, Seat } from './controller-survey.ts'
 import type { Need } from './placement.ts'
-import { urlAt } from './ports.ts'
+import { processName, urlAt } from './ports.ts'
 import type { Purpose } from './step.ts'
 
 /** Replica ids run from 0 to 8. */
@@ -34,7 +34,7 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
   const isInPlace = seat.machine?.address === target.address
   const replica = given.replica ?? (isInPlace ? seat.replica : freeId(round, group))
   if (replica === undefined) {
-    const reason = `replica ${gid}/${seat.replica} cannot move, as its group has no free replica id: remove a replica`
+    const reason = `${nodeName(gid, seat)} cannot move, as its group has no free replica id: remove a replica`
     return round.report('blocked', purpose, gid, reason)
   }
   const edited = (list: readonly string[], added: string): readonly string[] =>
@@ -42,8 +42,8 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
   const servers = edited(group.servers, urlAt(target.record, gid))
   const seats = edited(machineIdsOf(group), target.record.id)
   const effect = isInPlace
-    ? `replica ${gid}/${replica} is rebuilt there`
-    : `${gid}/${replica} on ${target.record.name} replaces replica ${gid}/${seat.replica}`
+    ? `${nodeName(gid, seat)} is rebuilt in place`
+    : `${processName(gid, target.record.name)} replaces ${nodeName(gid, seat)}`
   round.take({ op: 'place', gid, servers, seats }, purpose, `${cause}, so ${effect}`)
   round.report('running', purpose, gid, effect)
   round.remember(`purpose ${gid}`, purpose)
@@ -69,4 +69,10 @@ function freeId({ survey }: Round, { gid, servers, leader }: Group): number | un
 
 export function machineName({ machine, machineId }: Seat): string {
   return machine?.record.name ?? `the unknown machine ${machineId}`
+}
+
+/** The process name of the replica in a seat, or its id if the machine is unknown. */
+export function nodeName(gid: number, seat: Seat): string {
+  const machine = machineName(seat)
+  return seat.machine ? processName(gid, machine) : `replica ${gid}/${seat.replica} on ${machine}`
 }

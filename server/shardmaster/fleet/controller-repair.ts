@@ -1,7 +1,7 @@
 // Replaces replicas that are lost, and moves replicas off machines that are being decommissioned.
 
 import type { Loss } from './controller-losses.ts'
-import { type Move, machineName, move, needOf } from './controller-move.ts'
+import { type Move, machineName, move, needOf, nodeName } from './controller-move.ts'
 import type { Round } from './controller-round.ts'
 import {
   type Group,
@@ -54,7 +54,7 @@ export function repair(round: Round, group: Group, losses: readonly Loss[]): voi
     const until = down.machine?.isDrained
       ? 'its machine is drained'
       : `repair begins in ${seconds} s`
-    const reason = `replica ${gid}/${down.replica} on ${machineName(down)} is down: ${until}`
+    const reason = `${nodeName(gid, down)} is down: ${until}`
     round.report('waiting', 'repair', gid, reason)
   }
 }
@@ -106,7 +106,7 @@ function isChanging(round: Round, group: Group, isAlive: (seat: Seat) => boolean
     ? `${groupName(gid)} has yet to adopt its newest configuration`
     : learner === undefined
       ? `${groupName(gid)} is removing a voter`
-      : `replica ${gid}/${learner.replica} on ${machineName(learner)} is catching up`
+      : `${nodeName(gid, learner)} is catching up`
   round.report('running', purpose, gid, reason)
   return true
 }
@@ -204,5 +204,5 @@ function causeOf(
   if (isLeaving(seat)) return `${name} is being decommissioned`
   if (hasOtherDisk(round, seat)) return `${name} has lost its disk`
   if (state === 'stalled') return `the copy of ${groupName(gid)} to ${name} makes no progress`
-  return `replica ${gid}/${seat.replica} on ${name} has been down for ${round.repairAfter / 1e6} s`
+  return `${nodeName(gid, seat)} has been down for ${round.repairAfter / 1e6} s`
 }

@@ -1,4 +1,4 @@
-// The ports of a machine, which all derive from its base port.
+// The ports of a machine, which all derive from its base port, and the names of its processes.
 
 import type { MachineAddress, Service } from './registry.ts'
 
@@ -22,4 +22,12 @@ export function urlAt(
 ): string {
   const { host } = machine
   return `https://${host.includes(':') ? `[${host}]` : host}:${portOf(machine, listener)}`
+}
+
+const NAME_LENGTH_MAX = 64
+
+/** The name that a deployment gives to the replica of group `gid` on a machine. */
+export function processName(gid: number, machine: string): string {
+  const program = gid === 0 ? 'shardmaster' : `kv${gid}`
+  return `${program}-${machine.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX)
 }

@@ -1,7 +1,7 @@
 // What an operator's action would do, worked out with the controller's own placement. The machines
 // that a preview names may differ from those that are chosen when the replicas move.
 
-import { needOf } from './controller-move.ts'
+import { needOf, nodeName } from './controller-move.ts'
 import { heirsOf } from './controller-repair.ts'
 import {
   type ControllerInputs,
@@ -46,7 +46,7 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
     }
     target.load += 1
     const { zone } = target.record
-    effects.push(`replica ${group.gid}/${seat.replica} moves to ${target.record.name}`)
+    effects.push(`${nodeName(group.gid, seat)} moves to ${target.record.name}`)
     if (group.leader === null)
       warnings.push(`${subject} has no leader: its replica cannot move yet`)
     if (sharing(zone, need.staying) > sharing(seat.machine?.record.zone ?? '', need.staying)) {

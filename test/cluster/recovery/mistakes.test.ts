@@ -58,7 +58,7 @@ test('a mistyped join is warned of, costs no key, and is undone by leave', async
   assert.match(await shardctl('join', '4', typos[0]), `warning: ${typos[0]} does not respond`)
   await assertServesNewClients('mistyped')
   await shardctl('leave', '4', '--wait')
-  assert.match(await shardctl('history'), /cancelled moves of shards \d from group 1 to group 4/)
+  assert.match(await shardctl('history'), /cancelled the move of shard \d from group 1 to group 4/)
   await assertRecovered(cluster)
 })
 

@@ -309,7 +309,7 @@ test('the timeline has rare spans, in words, and the general search has any span
   const { entries } = shape.timelineAnswer.parse(runQuery(search, timeline))
   assert.equal(
     entries.map(({ text, gid }) => [gid, text]),
-    [[1, 'replica 2, ballot 4.2, leads, inherited 3']],
+    [[1, 'kv1c, ballot 4.2, leads, inherited 3']],
   )
   const slowest: ArchiveQuery = {
     type: 'spans',

@@ -114,7 +114,7 @@ test('the slowest come first, with what took their time', async () => {
   const lines = out.trimEnd().split('\n')
   assert.is(lines.length, 4)
   assert.match(lines[0] ?? '', /^TOOK +INSTANCE +STARTED/)
-  assert.match(lines[1] ?? '', /^\d+ ms +1\/7 .*kv1a/)
+  assert.match(lines[1] ?? '', /^\d+\.\d ms +1\/7 .*kv1a/)
   assert.match((await trace('slow --since 1s')).out, /no instance in that time/)
   const few = shape.instancesAnswer.parse(
     JSON.parse((await trace('slow --min-ms 100', ['--json'])).out),
@@ -166,7 +166,7 @@ test('a missing result is reported as JSON under --json', async () => {
 test("the timeline is a table, without a terminal's codes", async () => {
   const { code, out } = await trace('timeline --since 1h')
   assert.is(code, 0)
-  assert.match(out, /1 +kv1c +9\.00 ms +replica 2, ballot 4\.2, leads/)
+  assert.match(out, /1 +kv1c +9\.00 ms +kv1c, ballot 4\.2, leads/)
   assert.not(out.includes('\u001b'))
 })
 

@@ -68,9 +68,9 @@ test('the table has a row per machine, and below it the applicants and the work'
       .map(line => line.replace(/ {2,}/g, ' | ')),
     [
       'NAME | ZONE | STATE | CONTACT | REPLICAS | SERVICES | FREE | CERTIFICATE',
-      'm1 | z1 | active | 0 s ago | 0/0 1/0 | archive | 25.0 GiB (25 %) | 30 days left',
-      'm2 | z2 | active, drained for 10 min | 0 s ago | 1/1 (learner) | - | 25.0 GiB (25 %) | 30 days left',
-      'm3 | - | active, silent | none in 42 s | 0/2 | - | - | -',
+      'm1 | z1 | active | 0 s ago | shardmaster-m1 kv1-m1 | archive | 25.0 GiB (25 %) | 30 days left',
+      'm2 | z2 | active, drained for 10 min | 0 s ago | kv1-m2 (learner) | - | 25.0 GiB (25 %) | 30 days left',
+      'm3 | - | active, silent | none in 42 s | shardmaster-m3 | - | - | -',
       'm4 | - | retired | - | - | - | - | -',
       '',
       'm3 (ab) is waiting: check the mount',

@@ -34,7 +34,7 @@ test('the replicas and services of a dead machine move after `repair after`, and
   const fleet = four()
   fleet.machine('a').isUp = false
   assert.equal(fleet.run(REPAIR_AFTER - 1).steps, [])
-  assert.match(reasons(fleet), 'replica 0/0 on a is down: repair begins in 1 s')
+  assert.match(reasons(fleet), 'shardmaster-a is down: repair begins in 1 s')
   fleet.run(20)
   for (const gid of [0, 1, 2]) assert.is(fleet.voters(gid), 'b c d')
   assert.equal(fleet.machine('a').services, [])
@@ -278,8 +278,8 @@ test('the previews name targets, refuse without one, and warn of a lost majority
   assert.match(previewDecommission(three().inputs(), 'a').reason, 'add a machine')
   const fleet = four()
   assert.equal(previewDecommission(fleet.inputs(), 'b').effects.slice(0, 2), [
-    'replica 0/1 moves to d',
-    'replica 1/2 moves to c',
+    'shardmaster-b moves to d',
+    'kv1-b moves to c',
   ])
   assert.equal(previewDrain(fleet.inputs(), 'b').warnings, [])
   const { gid, seats } = planGroup(fleet.inputs(), { gid: null, size: null })
@@ -298,7 +298,7 @@ test('a spare that one decommission needs is not promised to a second', () => {
   assert.match(previewDecommission(fleet.inputs(), 'c').reason, 'add a machine')
   fleet.add('e')
   fleet.pausedBy = 'admin'
-  assert.is(previewDecommission(fleet.run(1).inputs(), 'c').effects[0], 'replica 0/2 moves to e')
+  assert.is(previewDecommission(fleet.run(1).inputs(), 'c').effects[0], 'shardmaster-c moves to e')
 })
 
 test.run()
