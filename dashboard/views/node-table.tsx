@@ -28,7 +28,7 @@ export const NODE_COLUMNS: readonly Column[] = [
   {
     title: 'Fsync p99',
     meaning: 'Time to make a log write durable, and the median of the most recent writes.',
-    conditions: ['DiskSlow', 'FsyncSlow'],
+    conditions: ['DiskSlow'],
     lines: ({ figures: { fsyncP99, fsyncMedian } }) => [
       duration(fsyncP99),
       fsyncMedian?.value ? `median ${duration(fsyncMedian)}` : null,
@@ -52,7 +52,7 @@ export const NODE_COLUMNS: readonly Column[] = [
   {
     title: 'Round trip p99',
     meaning: 'From the leader’s accept request to this follower’s response, including its fsync.',
-    conditions: ['PeerSlow', 'ReplicaSilent'],
+    conditions: ['ReplicaSilent'],
     lines: ({ figures }) => [duration(figures.acceptP99)],
   },
   {

@@ -34,7 +34,7 @@ test.before.each(async () => {
   ttl = ''
   lives = []
   node = createServer((request, response) => {
-    if (request.url?.startsWith('/v1/history?')) return response.writeHead(404).end()
+    if (/^\/v1\/(history|locks|clients)/.test(request.url)) return response.writeHead(404).end()
     if (request.url?.startsWith('/v1/keys?') === true) {
       listed = request.url
       const folder = { key: 'a/b/<&/', version: 0, isFolder: true }

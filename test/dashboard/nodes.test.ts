@@ -94,8 +94,11 @@ test('a slow round trip is shown on the follower, as a lower bound beyond the la
       'paxos_peer_answer_seconds_count{peer="2"}': 1000 * round,
     })
   })
-  const [{ id, flagged }] = await rows()
-  assert.equal([id, flagged], ['node-1-2', 'over 400 ms'])
+  const slow = (await rows()).filter(({ text }) => text.includes('over 400 ms'))
+  assert.equal(
+    slow.map(({ id }) => id),
+    ['node-1-2'],
+  )
   rig.cluster.statuses.delete(urlsOf(1)[2])
   await poll(1)
   assert.not.match((await rows())[0].text, '400 ms', 'not once it is dead')

@@ -72,8 +72,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'bytes-without-bound',
     file: 'ops/archive/segment-store.ts',
-    find: 'if (bytesIn(this.segments()) <= bytesMax) return null',
-    replace: 'if (bytesIn(this.segments()) <= 100 * bytesMax) return null',
+    find: '<= bytesMax) return null',
+    replace: '<= 100 * bytesMax) return null',
     by: { file: SHELF, test: 'the oldest segments are' },
   },
   {

@@ -80,13 +80,13 @@ export const PLAIN_MUTANTS: readonly Mutant[] = [
     by: { file: LATE, test: 'leaves nothing behind' },
   },
   {
-    name: 'answers-to-slow-readers-past-the-stream',
+    name: 'fast-path-left-after-a-pending-write',
     file: CONNECTIONS,
-    find: 'const isClientReading = !this.writer.isBehind',
-    replace: 'const isClientReading = !this.socket.writableNeedDrain',
+    find: 'const isClientReading = !this.socket.writableNeedDrain',
+    replace: 'const isClientReading = this.socket.writableLength === 0',
     by: {
       file: 'test/server/http/fast/small-responses.test.ts',
-      test: 'has not read its last',
+      test: 'until its write buffer is full',
     },
   },
   {

@@ -142,8 +142,8 @@ export const TRACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-news-told-as-new',
     file: 'server/telemetry/traces/span-context.ts',
-    find: '    return this.isReplay || Math.abs(this.wallMs - loggedMs) > OLD_MS',
-    replace: '    return Math.abs(this.wallMs - loggedMs) > OLD_MS',
+    find: '    return this.isReplay || nowMs - loggedMs > OLD_MS',
+    replace: '    return nowMs - loggedMs > OLD_MS',
     by: { file: HANDOFFS, test: 'replayed after a restart' },
   },
   {

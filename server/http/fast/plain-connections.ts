@@ -107,6 +107,7 @@ class PlainConnection implements PlainChannel {
       return
     }
     // Responses must not pile up for a client that does not read them. Node applies backpressure.
+    // A pending write alone is no sign of that: TLS reports a completed write one turn late.
     const isClientReading = !this.socket.writableNeedDrain
     const exchange = isClientReading ? readPlainRequest(this, bytes, this.head ?? latestHead) : null
     // Leave HEAD to Node, which omits the response body.

@@ -1,7 +1,6 @@
 // When small responses are written to a fast-path connection, tested on sockets that record writes.
 
 import type { Socket } from 'node:net'
-import { TLSSocket } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PlainConnections } from '../../../../server/http/fast/plain-connections.ts'
@@ -19,7 +18,7 @@ function connections() {
   const options = { router, shared, toNode, checkMs: 1_000, keepAliveMs: 1_000 }
   const accepting = new PlainConnections(options)
   /** Sends a request on a new connection. */
-  const ask = (more: Partial<Socket> = {}, prototype = Object.prototype): void => {
+  const ask = (more: Partial<Socket> = {}): void => {
     let onData: (bytes: Buffer) => void = () => undefined
     const chained = () => socket
     const on = (event: string, listener: typeof onData): Socket => {
@@ -30,7 +29,7 @@ function connections() {
     const own = { writable: true, writableLength: 0, on, write, unshift: () => undefined }
     const streaming = { off: chained, pause: chained, resume: chained }
     const socket = { ...own, ...streaming, ...more } as unknown as Socket
-    accepting.accept(Object.setPrototypeOf(socket, prototype))
+    accepting.accept(socket)
     onData(Buffer.from(PUT))
   }
   return { told, ask }
@@ -39,17 +38,11 @@ function connections() {
 const tick = () => new Promise<void>(resolve => process.nextTick(resolve))
 const ANSWER = 'HTTP/1.1 204'
 
-test('a client that has not read its last response is handed to Node, which waits for it', () => {
+test('a connection stays on the fast path until its write buffer is full', async () => {
   const { told, ask } = connections()
-  ask({ writableLength: 1 })
-  assert.equal(told, ['left to Node'])
-})
-
-test('a TLS connection stays on the fast path until its write buffer is full', async () => {
-  const { told, ask } = connections()
-  ask({ writableLength: 100, writableNeedDrain: false }, TLSSocket.prototype)
+  ask({ writableLength: 100, writableNeedDrain: false })
   await tick()
-  ask({ writableLength: 100_000, writableNeedDrain: true }, TLSSocket.prototype)
+  ask({ writableLength: 100_000, writableNeedDrain: true })
   assert.equal(told, [ANSWER, 'left to Node'])
 })
 

@@ -1,5 +1,6 @@
 // Locks over HTTP, beside Clerks. test/cluster/locks.test.ts adds earlier releases and a crash.
 
+import '../../../support/steady-clock.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
