@@ -242,9 +242,10 @@ function causeText({ cause }: ConfigView): string {
   const { op, actor, reason } = cause
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
+  const isOneMove = op === 'moves' && Array.isArray(cause.moves) && cause.moves.length === 1
   const what =
     cancellationText(cause) ??
-    `${String(op)}${op === 'reopen' && Array.isArray(cause.shards) ? ` of shards ${ranges(cause.shards)}` : subjectOf(cause)}`
+    `${isOneMove ? 'move' : String(op)}${op === 'reopen' && Array.isArray(cause.shards) ? ` of ${shardsText(cause.shards)}` : subjectOf(cause)}`
   return escaped(`${what}${who}${why}`)
 }
 
@@ -254,7 +255,11 @@ function subjectOf({ op, step, gid, shard, moves }: ConfigView['cause']): string
   if (!Array.isArray(moves)) return gid === undefined ? '' : ` of group ${gid}`
   const gids = new Set(moves.map(one => Number(one?.gid)))
   const where = gids.size === 1 ? `group ${[...gids][0]}` : `${gids.size} groups`
-  return ` of shards ${ranges(moves.map(one => Number(one?.shard)))} to ${where}`
+  return ` of ${shardsText(moves.map(one => Number(one?.shard)))} to ${where}`
+}
+
+function shardsText(shards: readonly number[]): string {
+  return `${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}`
 }
 
 function timeOf(found: ConfigView): string {
