@@ -34,6 +34,7 @@ function archive(more: Partial<Sources<'archive'>> = {}): MetricRegistry {
     archive_class_bytes: () => [],
     archive_class_reach_seconds: () => [],
     event_loop_frozen_ratio: () => 0,
+    recent_crashes: () => 0,
     audit_checks_total: () => [],
     audit_unseen: () => [],
     audit_open_violations: () => [],
