@@ -46,6 +46,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
     target_matchers: ['alertname =~ "ShardglassFileDescriptors"']
     equal: [cluster, role, group, replica]
+  # Refused watches count as failed requests.
+  - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
+    target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks"']
+    equal: [cluster]
   # A watch beyond the limit is refused as overloaded.
   - source_matchers: ['alertname =~ "ShardglassWatchesExhausted"']
     target_matchers: ['alertname =~ "ShardglassOverloaded"']

@@ -16,6 +16,9 @@ import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
 
+/** Findings that say why a target denies the scrape. */
+const CAUSES_OF_DENIAL = ['ShardglassCertificateExpired', 'ShardglassPortTaken']
+
 export class HealthMonitor {
   /** False while more scrapes are needed to determine the headline. */
   isSettled = false
@@ -46,7 +49,7 @@ export class HealthMonitor {
     }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), observation)
     this.isSettled = this.conditions.isComplete && suspect === null
-    this.gaps = gapsOf(observation).map(gap => {
+    this.gaps = gapsOf(observation, findings).map(gap => {
       return { ...gap, since: this.gaps.find(({ key }) => key === gap.key)?.since ?? at }
     })
     const all = [...findings.filter(one => !isAboutDeniedTarget(one, targets)), ...this.gaps]
@@ -111,13 +114,21 @@ function ownNameOf(target: Scraped): string | undefined {
  * a dead one, so these findings are dropped.
  */
 function isAboutDeniedTarget({ condition, nodes }: Finding, targets: readonly Scraped[]): boolean {
-  if (condition === 'ShardglassCertificateExpired') return false
+  if (CAUSES_OF_DENIAL.includes(condition)) return false
   return targets.some(({ type, url }) => type === 'denied' && nodes.includes(url))
 }
 
 /** Findings for what could not be checked. */
-function gapsOf({ at: since, targets, details }: Observation): readonly Finding[] {
-  const denied = targets.filter(one => one.type === 'denied').filter(one => !one.isExpired)
+function gapsOf(
+  { at: since, targets, details }: Observation,
+  findings: readonly Finding[],
+): readonly Finding[] {
+  const explained = findings.flatMap(one =>
+    CAUSES_OF_DENIAL.includes(one.condition) ? one.nodes : [],
+  )
+  const denied = targets
+    .filter(one => one.type === 'denied')
+    .filter(one => !one.isExpired && !explained.includes(one.url))
   const [first] = denied
   if (first !== undefined) {
     const others = denied.length > 1 ? ` and ${denied.length - 1} more` : ''

@@ -114,6 +114,12 @@ export const CAUSES: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
+    why: 'Refused watches count as failed requests.',
+    causes: ['ShardglassWatchesExhausted'],
+    effects: [...ERRORS],
+    equal: CLUSTER,
+  },
+  {
     why: 'A watch beyond the limit is refused as overloaded.',
     causes: ['ShardglassWatchesExhausted'],
     effects: ['ShardglassOverloaded'],

@@ -135,6 +135,16 @@ export class Deployment extends ManagedCluster {
     await this.untilFleet(`${url}${path} responds`, responds)
   }
 
+  /** The threads of a killed process keep their files open for a moment. */
+  unmountDisk(): Promise<void> {
+    return until('the disk is unmounted', () =>
+      this.disk.unmount().then(
+        () => true,
+        () => false,
+      ),
+    )
+  }
+
   /** Takes effect within a second. */
   setClockAhead(seconds: number): void {
     writeFileSync(clockFile(this.room), `+${seconds}\n`)
@@ -157,7 +167,7 @@ export class Deployment extends ManagedCluster {
   async close(): Promise<void> {
     const stopping = this.traffic.stop()
     await Promise.all(this.numbers.map(number => this.kill(number)))
-    await this.disk?.unmount()
+    if (this.disk !== null) await this.unmountDisk()
     await command('umount', ['/etc/hosts'])
     await this.stop()
     await stopping

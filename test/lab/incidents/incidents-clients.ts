@@ -58,19 +58,20 @@ export const CLIENT_INCIDENTS: DeploymentIncidents = {
       return { ...refused, repair: () => Promise.all([refused.repair(), dead.repair()]) }
     },
   },
-  'connection-leak': {
-    summary: 'a client leaks watches at a node with a low limit of open files',
-    condition: 'ShardglassWatchesExhausted',
-    remedy: /shardctl clients/,
-    needs: ['prlimit'],
-    layout: { filesMax: 512 },
-    cause: leakWatches,
-  },
   'backup-stopped': {
     summary: 'the continuous backup is killed, and its deadline passes',
     condition: 'ShardglassBackupOverdue',
     remedy: /shardctl backup retire nightly/,
     cause: killBackup,
+  },
+  'connection-leak': {
+    summary: 'a client leaks watches at a node with a low limit of open files',
+    condition: 'ShardglassWatchesExhausted',
+    remedy: /shardctl clients/,
+    lingers: true, // the refused watches stay in the error rate
+    needs: ['prlimit'],
+    layout: { filesMax: 512 },
+    cause: leakWatches,
   },
 }
 

@@ -61,7 +61,7 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
       await site.disk.cutPower()
       const repair = async (): Promise<void> => {
         await site.kill(VICTIM)
-        await site.disk.unmount()
+        await site.unmountDisk()
         await site.disk.mount()
         site.start(VICTIM)
       }

@@ -17,7 +17,9 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
     condition: 'ShardglassLinkBroken',
     remedy: /firewall|network/i,
     cause: async site => {
-      const [leader, one, other] = await site.machinesOf(1)
+      // The harder case: the dashboard runs on m1, and cannot see the other end either.
+      const [one, other, leader] = (await site.machinesOf(1)).toSorted()
+      await site.moveLeader(1, leader)
       const fault = await drop(site, [one, other], () => [])
       return { ...fault, check: () => refusedDrains(site, leader, fault.subject) }
     },

@@ -368,4 +368,15 @@ test('an observer behind a cut names the link, and still reports a node that is 
   assert.deepEqual(names(it.scrape().findings).sort(), ['LinkBroken', 'ReplicaDown'])
 })
 
+test('a taken port is named, although the other program denies the scrape', () => {
+  const it = new Watched()
+  it.set('sm1', {
+    'machine_process_is_blocked{machine="m3",process="shardkv-2-2",obstacle="port"}': 1,
+  })
+  it.results[it.urls('kv2c')[0]] = { type: 'denied', reason: 'HTTP status 404' }
+  const { findings } = it.restart().at(-1)
+  assert.deepEqual(names(findings), ['PortTaken'])
+  assert.match(findings[0].text, /kv2c cannot start: another program has port \d+/)
+})
+
 test.run()
