@@ -100,6 +100,8 @@ function usageMessage(text: string): string {
     .trim()
     .replace(/^error: /, '')
     .replace(/\s+/g, ' ')
+  if (words.startsWith("too many arguments for 'history'"))
+    return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
   if (!words.startsWith('unknown option')) return `${words}; see shardctl --help for usage`
   return `${words}; a key or value that begins with - comes after --`
 }

@@ -23,10 +23,12 @@ export type MachineSummary = {
   readonly zone: string | null
   readonly level: Level
   readonly state: string
+  /** Set if nothing is wrong with it, even while it is drained or being decommissioned. */
+  readonly isHealthy?: true
   readonly replicas: readonly HostedReplica[]
 }
 
-type Condition = Pick<MachineSummary, 'level' | 'state'>
+type Condition = Pick<MachineSummary, 'level' | 'state' | 'isHealthy'>
 
 export const naturally = new Intl.Collator('en', { numeric: true }).compare
 
@@ -98,13 +100,16 @@ function reportOf(
   replicas: readonly HostedReplica[],
 ): Condition {
   if (record === undefined || fleet.view === null || fleet.error !== null)
-    return replicas.length > 0 ? { level: 'ok', state: 'up' } : { level: 'note', state: 'unknown' }
+    return replicas.length > 0
+      ? { level: 'ok', state: 'up', isHealthy: true }
+      : { level: 'note', state: 'unknown' }
   if (isSilent(record)) return { level: 'warn', state: 'its agent is silent' }
   const [trouble] = troublesOf(record, fleet.view, fleet.at)
   if (trouble !== undefined) return { level: 'warn', state: trouble }
   const isInService = record.state === 'active' && record.drainedUntil <= fleet.at
   return {
     level: isInService ? 'ok' : 'note',
+    isHealthy: true,
     state: stateText(record, fleet.at).replace(/^active/, 'up'),
   }
 }

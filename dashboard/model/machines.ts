@@ -6,6 +6,7 @@ import {
   isSilent,
   type MachineView,
   repairDelayMs,
+  strandedReplicas,
   type Work,
 } from '../../server/client/fleet.ts'
 import { bytes, plural } from '../views/format.ts'
@@ -93,6 +94,7 @@ function repairText(machine: MachineView, fleet: FleetView, at: number): string 
   const delayMs = repairDelayMs(machine, fleet, at)
   if (delayMs === null) return 'no group or service depends on it'
   if (fleet.standstill !== null || fleet.pausedBy !== null) return 'repair is on hold'
+  if (strandedReplicas(machine, fleet, at) > 0) return 'repair needs another machine'
   return delayMs === 0 ? 'repair is due' : `repair begins in ${periodText(delayMs)}`
 }
 

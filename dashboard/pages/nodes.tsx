@@ -121,7 +121,7 @@ export const nodesPage = page<NodesModel>({
               title={plural(others.length, expanded.length === 0 ? 'group' : 'other group')}
               note="open one for its nodes"
             >
-              <GroupTable groups={others} metrics={services.reader.metrics} at={at} />
+              <GroupTable groups={others} reader={services.reader} at={at} />
             </Panel>
           )}
         </>

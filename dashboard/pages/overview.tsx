@@ -5,11 +5,11 @@ import type { TopClient } from '../../ops/health/client-findings.ts'
 import type { Verdict } from '../../ops/health/verdict.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import { hasRole } from '../auth/gate.ts'
-import type { ClusterView } from '../model/cluster-reader.ts'
+import type { ClusterReader, ClusterView } from '../model/cluster-reader.ts'
+import { loadOf } from '../model/group-load.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
-import type { MetricsReader } from '../model/metrics-reader.ts'
 import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
@@ -131,14 +131,7 @@ export const overview = page<OverviewModel>({
         <MachineCards machines={machines} />
       </Panel>
     ),
-    groups: (
-      { groups, at },
-      {
-        services: {
-          reader: { metrics },
-        },
-      },
-    ) => (
+    groups: ({ groups, at }, { services: { reader } }) => (
       <Panel
         title="Groups"
         note={
@@ -149,7 +142,7 @@ export const overview = page<OverviewModel>({
           </a>
         }
       >
-        <GroupTable groups={groupsToShow(groups, metrics)} metrics={metrics} at={at} />
+        <GroupTable groups={groupsToShow(groups, reader)} reader={reader} at={at} />
       </Panel>
     ),
     map: ({ config, groups }) => (
@@ -189,12 +182,12 @@ export const overview = page<OverviewModel>({
 })
 
 /** In a large cluster, the groups with the least margin and then the busiest. */
-function groupsToShow(groups: readonly GroupView[], metrics: MetricsReader): readonly GroupView[] {
+function groupsToShow(groups: readonly GroupView[], reader: ClusterReader): readonly GroupView[] {
   if (groups.length <= GROUPS_SHOWN) return groups
   const ranked = groups.map(group => ({
     group,
     missing: group.replicas.length - (group.leader === null ? 0 : group.voting),
-    load: metrics.of(group.gid).at(-1)?.requests ?? 0,
+    load: loadOf(group, reader) ?? 0,
   }))
   ranked.sort((one, other) => other.missing - one.missing || other.load - one.load)
   return ranked.slice(0, GROUPS_SHOWN).map(({ group }) => group)

@@ -69,7 +69,8 @@ export class Changes {
   note(view: ClusterView, groups: readonly GroupView[], isAfterGap: boolean): void {
     for (const node of view.nodes.filter(isResponding)) this.noteStart(node)
     for (const group of groups) this.noteGroup(group, view.at, isAfterGap)
-    for (const [index, config] of view.recent.entries()) {
+    // Oldest first, because events of the same instant are ordered as they were recorded.
+    for (const [index, config] of [...view.recent.entries()].reverse()) {
       if (config.num > 0 && config.at > view.at - RETENTION_MS)
         this.noteConfig(config, view.recent[index + 1])
     }

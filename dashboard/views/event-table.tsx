@@ -37,7 +37,7 @@ export function EventTable(props: {
 
 function Row({ event, now }: { readonly event: TimelineEvent; readonly now: number }) {
   const { at, endedAt = at, kind, level, text, href, action, symptoms = [] } = event
-  const severity = level === 'bad' ? 'Critical' : 'Warning'
+  const severity = { bad: 'Critical', warn: 'Warning', note: 'Note' }[level]
   return (
     <tr>
       <td>

@@ -1,7 +1,8 @@
 // Groups as a table, one line each.
 
+import type { ClusterReader } from '../model/cluster-reader.ts'
+import { isLoadByOwner, loadOf } from '../model/group-load.ts'
 import { type GroupView, memberText, shardsOf } from '../model/groups.ts'
-import type { MetricsReader, Point } from '../model/metrics-reader.ts'
 import { bytes, micros, short, whole } from './format.ts'
 import { visible } from './html.ts'
 import { GroupTag, Table } from './layout.tsx'
@@ -9,37 +10,39 @@ import { stateText, toneOf } from './node-state.ts'
 
 type GroupProps = { readonly group: GroupView; readonly at: number }
 
-const HEAD = [
-  'Group',
-  'Replicas',
-  'Leader',
-  ['Requests/s', 'num'],
-  ['p99', 'num'],
-  ['Shards', 'num'],
-  ['Keys', 'num'],
-  ['Size', 'num'],
-] as const
+const headOf = (load: string) =>
+  [
+    'Group',
+    'Replicas',
+    'Leader',
+    [load, 'num'],
+    ['Entry p99', 'num'],
+    ['Shards', 'num'],
+    ['Keys', 'num'],
+    ['Size', 'num'],
+  ] as const
 
 export function GroupTable(props: {
   readonly groups: readonly GroupView[]
-  readonly metrics: MetricsReader
+  readonly reader: ClusterReader
   readonly at: number
 }) {
   return (
     <div class="group-table">
-      <Table label="Groups" head={HEAD}>
+      <Table label="Groups" head={headOf(isLoadByOwner(props.reader) ? 'Ops/s' : 'Received/s')}>
         {props.groups.map(group => (
-          <Row group={group} at={props.at} point={props.metrics.of(group.gid).at(-1)} />
+          <Row group={group} at={props.at} reader={props.reader} />
         ))}
       </Table>
     </div>
   )
 }
 
-function Row({ group, at, point }: GroupProps & { readonly point: Point | undefined }) {
-  const { requests = null, p99 = null } = point ?? {}
+function Row({ group, at, reader }: GroupProps & { readonly reader: ClusterReader }) {
+  const load = loadOf(group, reader)
+  const p99 = reader.metrics.of(group.gid).at(-1)?.p99 ?? null
   const figures = [
-    requests === null ? '–' : short(requests),
+    load === null ? '–' : short(load),
     micros(p99 === null ? null : p99 * 1e6),
     whole(shardsOf(group)),
     whole(group.keys),

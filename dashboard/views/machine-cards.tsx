@@ -56,7 +56,7 @@ export function MachineGrid({ machines }: MachinesProps) {
 }
 
 export function healthyText(machines: readonly MachineSummary[]): string {
-  const healthy = machines.filter(({ level }) => level === 'ok')
+  const healthy = machines.filter(({ isHealthy }) => isHealthy)
   return `${whole(healthy.length)} of ${whole(machines.length)} healthy`
 }
 

@@ -7,7 +7,7 @@ import { visible } from './html.ts'
 import { Empty, Panel, Table } from './layout.tsx'
 
 const CLIENTS_SHOWN = 5
-const HEAD = ['Token', ['Requests/s', 'num'], ['Errors/s', 'num'], ['p99', 'num']] as const
+const HEAD = ['Token', ['Requests/s', 'num'], ['Failed/s', 'num'], ['p99', 'num']] as const
 
 export function TopClients({ clients }: { readonly clients: readonly TopClient[] }) {
   const shown = clients
@@ -29,16 +29,19 @@ export function TopClients({ clients }: { readonly clients: readonly TopClient[]
 }
 
 function Row(client: TopClient) {
-  const { name, requests, share, p99 } = client
+  const { name, requests, refused, share, p99 } = client
   return (
     <tr>
-      <th scope="row" title={visible(`${name}: ${Math.round(100 * share)} % of the requests`)}>
+      <th
+        scope="row"
+        title={visible(`${name}: ${Math.round(100 * share)} % of the accepted requests`)}
+      >
         <a href={linkTo('/clients', { token: name })}>{visible(name)}</a>
         <svg aria-hidden="true">
           <rect width={`${Math.round(100 * share)}%`} height="100%" />
         </svg>
       </th>
-      <td class="num">{short(requests)}</td>
+      <td class="num">{short(requests + refused)}</td>
       <td class={errorsOf(client) > 0 ? 'num bad' : 'num dim'}>{short(errorsOf(client))}</td>
       <td class="num">{micros(p99 === null ? null : p99 * 1e6)}</td>
     </tr>

@@ -1,7 +1,23 @@
 // Summarizes a span as one timeline entry. Missing attributes are left out of the sentence.
 
+import type { ElectionLoss, StepDownReason } from '../../server/paxos/event.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+
+const REASONS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    ballot: 'another replica has a higher ballot',
+    noQuorum: 'it lost contact with the majority',
+    unreachable: 'its peers cannot connect to it',
+    slowDisk: 'its disk stalled',
+    handedOver: 'it transferred leadership',
+    members: 'the membership changed',
+    lease: "the leader's lease still holds",
+    behind: 'its log is too far behind',
+    timeout: 'no majority responded in time',
+    leader: 'another replica already leads',
+  } satisfies Record<StepDownReason | ElectionLoss, string>),
+)
 
 export function timelineText(span: ArchivedSpan): string {
   const { attributes } = span
@@ -15,7 +31,7 @@ export function timelineText(span: ArchivedSpan): string {
       return electionText(span, phrase, outcome)
     case SPAN.leadership: {
       const ballot = phrase(ATTR.ballot, ' with ballot ')
-      return `${span.node} stepped down${ballot}: ${outcome}`
+      return `${span.node} stepped down${ballot}: ${REASONS.get(outcome) ?? outcome}`
     }
     case SPAN.members: {
       const before = phrase(ATTR.votersBefore, '; before: ')
@@ -63,6 +79,6 @@ function electionText(span: ArchivedSpan, phrase: Phrase, outcome: string): stri
   const who = `${span.node}${phrase(ATTR.ballot, ', ballot ', ',')}`
   const isWon = outcome === 'won' || span.events.some(({ name }) => name === EVENT.won)
   if (!isWon)
-    return `${who} did not become leader: ${outcome}${phrase(ATTR.attempts, ', attempt ')}`
+    return `${who} did not become leader: ${REASONS.get(outcome) ?? outcome}${phrase(ATTR.attempts, ', attempt ')}`
   return `${who} leads${phrase(ATTR.inherited, ', inherited ')}${phrase(ATTR.noops, ', no-ops ')}`
 }

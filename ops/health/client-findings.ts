@@ -60,7 +60,9 @@ export function withTopClient(text: string, { details }: Observation): string {
   const top = topClients(details).find(
     ({ share, requests }) => share >= DOMINANT.share && requests >= DOMINANT.requests,
   )
-  return top === undefined ? text : `${text} The client ${shareText(top)} See shardctl clients ${top.name}.`
+  return top === undefined
+    ? text
+    : `${text} The client ${shareText(top)} See shardctl clients ${top.name}.`
 }
 
 /** Names the dominant client in a finding that load may have caused. */

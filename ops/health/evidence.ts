@@ -30,6 +30,8 @@ export const DETAIL_QUERIES = {
   machines: 'shardglass_machines > 0',
   runningRepairs: 'shardglass_controller_work{purpose="repair", state="running"} > 0',
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',
+  strandedReplicas: 'shardglass_machine_stranded_replicas > 0',
+  drainedMachines: 'shardglass_machine_is_drained == 1',
   standstill: 'shardglass_controller_is_at_standstill == 1',
   paused: 'shardglass_controller_is_paused == 1',
   clientRequests: 'sum by (token) (shardglass_client_requests_per_second)',

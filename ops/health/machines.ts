@@ -28,7 +28,14 @@ export function machineSilent(evidence: Evidence): Explanation {
     }
   }
   const text = `Machine ${machine} is unreachable${serviceText(observation)}.`
-  return { nodes, text, action: remedy(evidence) }
+  const drain = holdsForMachine(evidence, 'drainedMachines')
+    ? 'It was drained for maintenance. '
+    : ''
+  return { nodes, text, action: drain + remedy(evidence) }
+}
+
+function holdsForMachine({ series, observation }: Evidence, detail: Detail): boolean {
+  return observation.details(detail).some(({ labels }) => labels.machine === series.labels.machine)
 }
 
 /** Whether a process is down because it is on the machine, or is the replacement of one that is. */
@@ -84,7 +91,8 @@ function groupsText(gids: readonly number[]): string {
   return others.length === 0 ? 'the shardmasters' : `the shardmasters and ${listed}`
 }
 
-function remedy({ series, observation, isManaged }: Evidence): string {
+function remedy(evidence: Evidence): string {
+  const { series, observation, isManaged } = evidence
   const holds = (detail: Detail): boolean => observation.details(detail).length > 0
   // The learner of a running repair also has no vote, and is down until it has started.
   if (!holds('runningRepairs') && mayHaveRecovered(observation)) {
@@ -99,7 +107,10 @@ function remedy({ series, observation, isManaged }: Evidence): string {
     return 'The controller is paused: start the machine, or run shardctl repair resume.'
   if (holds('standstill'))
     return 'The controller stands still, and repairs nothing: start the machine.'
-  if (series.value < 0) return 'Start the machine; shardctl machines shows when repair begins.'
+  if (series.value < 0)
+    return 'Start the machine; shardctl machines shows whether and when repair begins.'
+  if (series.value > 0 && holdsForMachine(evidence, 'strandedReplicas'))
+    return 'Repair needs another machine: start this one, or add one.'
   if (series.value > 0)
     return `Repair begins in ${periodText(Math.ceil(series.value) * 1000)}, unless you start the machine before.`
   if (holds('blockedRepairs'))

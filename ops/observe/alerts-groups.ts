@@ -226,7 +226,8 @@ export const REPLICA_ALERTS: readonly Alert[] = [
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader',
     description:
       'No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended.',
-    action: 'Check the firewall, certificates and peer token between the two.',
+    action:
+      'Unless it has just restarted, check the firewall, certificates and peer token between the two.',
     panel: ['paxos', 'Time since last follower response'],
   },
   {

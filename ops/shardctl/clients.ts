@@ -100,7 +100,7 @@ async function nodesOf(session: Session): Promise<Nodes> {
 
 function clientsText(list: ClientList, isDetailed: boolean): string {
   if (list.clients.length === 0)
-    return `No node has seen such a token. ${memoryText(list, Date.now())}`
+    return `No node has seen such a token; shardctl token list shows the names. ${memoryText(list, Date.now())}`
   const refusals = list.clients.flatMap(({ name, refused, lastRefusal: last }) => {
     if (last === null || (refused === 0 && !isDetailed)) return []
     return `${name}: requests refused, ${refusalText(last, Date.now())} (last: ${last.op} from ${last.address}, ${agoText(last.at)}).`

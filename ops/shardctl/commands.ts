@@ -156,7 +156,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
 
   program
     .command('history')
-    .description('list the latest configurations')
+    .description('list the latest configurations; key-history lists the writes to a key')
     .option('--limit <n>', 'maximum number of results', '20')
     .action(run((session, flags: { limit: string }) => configs.history(session, flags)))
 

@@ -3,6 +3,7 @@
 import { createInterface } from 'node:readline/promises'
 import { PartialDeleteError } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
+import { plural } from '../views/format.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
 
 export type PrefixFlags = {
@@ -24,7 +25,7 @@ export async function deleteKeys(
   if (!yes && !(await confirmed(session, selection))) return CODE.usage
   try {
     const deleted = await session.clerk.deletePrefix(prefix, { fast, skipLost })
-    show(session, { deleted }, `${deleted} keys deleted`)
+    show(session, { deleted }, `${plural(deleted, 'key')} deleted`)
     return CODE.ok
   } catch (error) {
     if (!(error instanceof PartialDeleteError)) throw error
@@ -41,7 +42,7 @@ async function confirmed(session: Session, selection: Selection): Promise<boolea
   const count = await session.clerk.count(selection)
   const lines = createInterface({ input: process.stdin, output: process.stderr })
   const answer = await lines.question(
-    `Delete ${count} keys that begin with ${escaped(selection.prefix)}? [y/N] `,
+    `Delete ${plural(count, 'key')} with the prefix ${escaped(selection.prefix)}? [y/N] `,
   )
   lines.close()
   return /^y(es)?$/i.test(answer.trim())

@@ -275,7 +275,8 @@ function tokenOf(options: GlobalOptions, local: LocalCluster): () => string {
   } catch (error) {
     if (error instanceof UsageError) throw error
     if (!isCode(error, 'ENOENT')) throw new UsageError(error instanceof Error ? error.message : '')
-    const hint = 'give --token or --token-file, or run it in the folder of a local cluster'
+    const hint =
+      'give --context DIR/admin for a deployment, or --token or --token-file, or run it in the folder of a local cluster'
     throw new UsageError(`no token: ${path} does not exist; ${hint}`)
   }
 }

@@ -3,7 +3,12 @@
 
 import { nodesOf } from '../../server/client/clerk.ts'
 import { escaped } from '../../server/process/log.ts'
-import type { HandoffLine, InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
+import type {
+  HandoffLine,
+  InstanceLine,
+  TimelineLine,
+} from '../../server/telemetry/otlp/archive-responses.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { ArchiveClient, type Found } from '../archive/client.ts'
 import { TIME_FORMS, timeOf } from '../archive/times.ts'
 import { explainAbsentInstance } from '../views/absence.ts'
@@ -72,7 +77,8 @@ export async function handoff(
       const code = reportAbsent(session, `the archive has ${which}${at}`)
       return isInProgress ? CODE.ok : code
     }
-    if (shard === undefined) return showFound(session, list, value => handoffTable(value.handoffs))
+    if (shard === undefined)
+      return showFound(session, list, value => withRest(handoffTable(value.handoffs), value))
     const whole = await archive.handoff(newest.config, shard)
     return showFound(session, whole, ({ spans }) => handoffText(newest, spans, width()))
   })
@@ -119,17 +125,12 @@ Requests leave a trace when they were slow or failed, when their caller's tracep
 export async function timeline(session: Session, flags: SinceFlags): Promise<number> {
   return withArchive(session, async archive => {
     const found = await archive.timeline(pageOf(flags))
-    return showFound(session, found, ({ entries }) => {
-      if (entries.length === 0) return 'nothing in that time'
-      const rows = entries.map(entry => [
-        timeText(entry.startMicros),
-        groupText(entry.gid),
-        escaped(entry.node),
-        durationText(entry.durationMicros),
-        escaped(entry.text),
-      ])
-      return columns([['WHEN', 'GROUP', 'NODE', 'TOOK', 'WHAT'], ...rows])
-    })
+    return showFound(session, found, value =>
+      withRest(
+        value.entries.length === 0 ? 'nothing in that time' : timelineTable(value.entries),
+        value,
+      ),
+    )
   })
 }
 
@@ -186,6 +187,40 @@ export function intervalOf(flags: IntervalFlags) {
     ...(until === undefined ? {} : { to: until }),
     ...(group === undefined ? {} : { gid: wholeNumber(group, '--group') }),
   }
+}
+
+/** Adds a line to a list that is not complete. */
+function withRest(
+  list: string,
+  page: { readonly next: string | null; readonly isPartial: boolean },
+): string {
+  if (page.isPartial) return `${list}\nthe archive's search timed out: entries may be missing`
+  return page.next === null ? list : `${list}\nolder entries are left out: raise --limit`
+}
+
+function timelineTable(entries: readonly TimelineLine[]): string {
+  const rows = entries
+    .map(entry => {
+      const { name, startMicros, durationMicros, text } = entry
+      const took = durationText(durationMicros)
+      if (name !== SPAN.leadership) return { ...entry, at: startMicros, took }
+      // This span covers the whole term, and the step-down is its end.
+      return {
+        ...entry,
+        at: startMicros + durationMicros,
+        took: '-',
+        text: `${text} (led for ${took})`,
+      }
+    })
+    .sort((one, other) => other.at - one.at)
+    .map(({ at, gid, node, took, text }) => [
+      timeText(at),
+      groupText(gid),
+      escaped(node),
+      took,
+      escaped(text),
+    ])
+  return columns([['WHEN', 'GROUP', 'NODE', 'TOOK', 'WHAT'], ...rows])
 }
 
 function handoffTable(handoffs: readonly HandoffLine[]): string {

@@ -15,17 +15,18 @@ export async function explainAbsentInstance(
   ])
   const lines = [`the archive has no trace of slot ${slot} of group ${gid}. Possible causes:`]
   const known = newest.type === 'found' ? newest.value.instances[0] : undefined
+  const isAhead = known !== undefined && slot > known.slot
   if (newest.type === 'found' && known === undefined) {
     lines.push(
       '  - there is no such group, or none of its nodes exports here: no instance of it is archived',
     )
-  } else if (known !== undefined && slot > known.slot) {
+  } else if (isAhead) {
     const when = timeText(known.startMicros)
     lines.push(`  - it is not decided yet: the newest here is slot ${known.slot}, of ${when}`)
   } else {
     lines.push('  - it was decided by a leader that died before it had sent its span (200 ms)')
   }
-  if (status.type === 'found' && status.value.oldestMicros !== null) {
+  if (!isAhead && status.type === 'found' && status.value.oldestMicros !== null) {
     const { retention = [], bytes, bounds } = status.value
     const starts = retention
       .filter(row => row.class === 'ordinary' || row.class === 'unclassified')

@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000
 export const NO_AGENTS =
   'this cluster has no agents, so it does not know its machines: deploy it with shardglass init, or change replicas with shardctl members'
 
-/** Such as `active`, `active, silent` or `active, spare, drained for 12 min`. */
+/** Such as `active`, `active, silent` or `active, spare, drained for another 12 min`. */
 export function stateText(machine: MachineView, nowMs: number): string {
   const { state, isFilled, drainedUntil } = machine
   if (state === 'retired') return state
@@ -20,7 +20,7 @@ export function stateText(machine: MachineView, nowMs: number): string {
     state,
     isSilent(machine) && 'silent',
     isFilled && !machine.replicas.some(({ order }) => order === 'run') && 'spare',
-    drainedUntil > nowMs && `drained for ${periodText(drainedUntil - nowMs)}`,
+    drainedUntil > nowMs && `drained for another ${periodText(drainedUntil - nowMs)}`,
   ]
   return words.filter(word => word !== false).join(', ')
 }

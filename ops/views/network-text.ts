@@ -25,7 +25,8 @@ export function summaryText({ machines, links }: Network): string {
   const silent = machines.filter(one => !one.isReporting).map(({ name }) => name)
   const sentences = [
     all === 0 && 'No link has been measured yet.',
-    all > 0 &&
+    all === 1 && `The only measured link is ${faulty ? 'faulty' : 'healthy'}.`,
+    all > 1 &&
       `${faulty || 'None'} of ${plural(all, 'measured link')} ${faulty > 1 ? 'are' : 'is'} faulty.`,
     wrong.length > 0 && `The clock is off on ${listText(wrong)}.`,
     wrong.length === 0 && machines.some(({ clock }) => clock !== null) && 'The clocks agree.',

@@ -154,7 +154,7 @@ test('of a hundred machines, those in trouble come first, and the rest by zone',
     all,
     /Zone z1 34 machines m1 active 0 s ago shardmaster g1 g2 archive dashboard 60 GiB/,
   )
-  assert.match(all, /m5 active, spare, drained for 9 min 40 s.* 1 retired machine/)
+  assert.match(all, /m5 active, spare, drained for another 9 min 40 s.* 1 retired machine/)
 })
 
 test('each entry of the history links to its trace, and is on the timeline once', async () => {

@@ -74,7 +74,7 @@ test('of many clients, a refused one comes first, and then the busiest', async (
   for (let app = 1; app <= 8; app++) gauges[`client_requests_per_second{token="app${app}"}`] = app
   gauges['client_refusals_per_second{token="billing",reason="expired"}'] = 80
   await site.run(3)
-  assert.match(await textOf('/overview/-/clients'), /p99 billing 0 80 – app8 8 0 .* app5 5 0 – $/)
+  assert.match(await textOf('/overview/-/clients'), /p99 billing 80 80 – app8 8 0 .* app5 5 0 – $/)
 })
 
 test('a dead machine, a dead node and a silent agent are told apart', async () => {
@@ -125,6 +125,18 @@ test('the address of a merged page redirects with its query', async () => {
   await site.run(4, puts(100))
   assert.equal((await (await get('/groups.json')).json()).groups[1].leader.name, 'kv1-m4')
   assert.equal((await (await get('/charts.json')).json()).series[1].points.at(-1).requests, 100)
+})
+
+test('load counts for the group that owns the shard, whichever node received it', async () => {
+  const shard = site.rig.cluster.config.shards.indexOf(2)
+  await site.run(4, { ...puts(10), [`shard_operations_total{shard="${shard}"}`]: 10 })
+  assert.match(await textOf('/overview/-/groups'), /Ops\/s.* kv1-m\d 0 8.* kv2-m\d 20 8/)
+})
+
+test('a drained machine that runs is healthy', async () => {
+  site.rig.cluster.fleet.machines[1].drainedUntil = site.rig.nowMs + 600_000
+  await site.run(3)
+  assert.match(await machines(), /5 of 5 healthy.* up, drained for another 9 min/)
 })
 
 test.run()

@@ -231,4 +231,33 @@ test('filters that are not understood are named', async () => {
     assert.match(await get(`/timeline?${query}`), 'Ignored filters: the time range', query)
 })
 
+test('configurations of one instant are listed newest first', async () => {
+  const folder = join(rig.folder, 'other')
+  const log = new EventLog(folder, () => rig.nowMs)
+  const { view } = rig.dashboard.services.reader
+  const recent = [3, 2, 1].map(num => ({ ...view.config, num, at: rig.nowMs }))
+  new Changes(log, folder).note({ ...view, recent }, [], false)
+  await log.journal.flush()
+  assert.equal(
+    log.between(0).map(({ href }) => href),
+    ['/configs/3', '/configs/2', '/configs/1'],
+  )
+})
+
+test('an expected finding, such as a first start, is a note and no warning', async () => {
+  const log = new EventLog(join(rig.folder, 'history'), () => rig.nowMs)
+  log.put({
+    id: 'x',
+    at: rig.nowMs,
+    kind: 'finding',
+    level: 'note',
+    text: 'x',
+    href: null,
+    gids: [],
+  })
+  await log.journal.flush()
+  await restart(1)
+  assert.match(await get('/timeline'), '<b>Note</b>')
+})
+
 test.run()

@@ -31,6 +31,16 @@ export const MACHINES: Row = {
     ),
     panelOf(
       {
+        title: 'Obstacles to repair',
+        question: 'Why is a silent machine not replaced?',
+        description: 'A drain puts off the repair. Stranded replicas need another machine.',
+        unit: 'count',
+      },
+      [maxBy('machine', inCluster('machine_is_drained')), '{{machine}} drained'],
+      [maxBy('machine', inCluster('machine_stranded_replicas')), '{{machine}} stranded replicas'],
+    ),
+    panelOf(
+      {
         title: 'Machines that are not admitted',
         question: 'Which agent cannot join?',
         alerts: [

@@ -53,7 +53,9 @@ export function repair(round: Round, group: Group, losses: readonly Loss[]): voi
     const seconds = Math.ceil((losses[index]?.remaining ?? 0) / 1e6)
     const until = down.machine?.isDrained
       ? 'its machine is drained'
-      : `repair begins in ${seconds} s`
+      : round.placement.choose(needOf(group, down)) === null
+        ? `repair is due in ${seconds} s, but no other machine can take the replica`
+        : `repair begins in ${seconds} s`
     const reason = `${nodeName(gid, down)} is down: ${until}`
     round.report('waiting', 'repair', gid, reason)
   }

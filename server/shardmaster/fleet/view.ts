@@ -80,3 +80,18 @@ export function repairDelayMs(
   if (!isUsed || !isSilent(machine)) return null
   return Math.max(0, repairAfterMs - silentMs, drainedUntil - wallMs)
 }
+
+/** How many of the machine's replicas have nowhere to go: every available machine runs their group. */
+export function strandedReplicas(
+  machine: MachineView,
+  { machines }: Pick<FleetView, 'machines'>,
+  wallMs: number,
+): number {
+  const running = ({ replicas }: MachineView) => replicas.filter(({ order }) => order === 'run')
+  const available = machines.filter(
+    one => one.state === 'active' && !isSilent(one) && one.drainedUntil <= wallMs,
+  )
+  return running(machine).filter(({ gid }) =>
+    available.every(other => running(other).some(entry => entry.gid === gid)),
+  ).length
+}

@@ -34,6 +34,12 @@ export const FLEET_FAMILIES = {
     'For a silent machine with replicas or services: time until their repair is due',
     { machine },
   ),
+  machine_stranded_replicas: gauge(
+    MASTERS,
+    'For a silent machine: replicas that no other machine can take, if any',
+    { machine },
+  ),
+  machine_is_drained: gauge(MASTERS, '1 for a machine that is drained', { machine }),
   machine_applicants: gauge(
     MASTERS,
     'Agents that report and are not admitted; refused: a copy of a folder in another place',

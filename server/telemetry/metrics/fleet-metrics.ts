@@ -8,6 +8,7 @@ import {
   isSilent,
   type MachineView,
   repairDelayMs,
+  strandedReplicas,
 } from '../../shardmaster/fleet/view.ts'
 import {
   type FLEET_FAMILIES,
@@ -64,6 +65,10 @@ export function fleetSources(
       const delayMs = repairDelayMs(machine, fleet, Date.now())
       return delayMs === null ? null : delayMs / 1000
     }),
+    machine_stranded_replicas: byMachine((machine, fleet) =>
+      isSilent(machine) ? strandedReplicas(machine, fleet, Date.now()) || null : null,
+    ),
+    machine_is_drained: byMachine(({ drainedUntil }) => (drainedUntil > Date.now() ? 1 : null)),
     machine_applicants: of(applicantsOf),
     machine_free_bytes: byMachine(({ last }) => last?.freeBytes ?? null),
     machine_kept_directories: byMachine(({ last }) => last?.keptDirectories || null),

@@ -92,12 +92,12 @@ test('the timeline says in words what happened', () => {
     [
       SPAN.election,
       { [ATTR.ballot]: '5.2', [ATTR.outcome]: 'timeout', [ATTR.attempts]: 9 },
-      'kv1c, ballot 5.2, did not become leader: timeout, attempt 9',
+      'kv1c, ballot 5.2, did not become leader: no majority responded in time, attempt 9',
     ],
     [
       SPAN.leadership,
       { [ATTR.ballot]: '4.2', [ATTR.outcome]: 'ballot' },
-      'kv1c stepped down with ballot 4.2: ballot',
+      'kv1c stepped down with ballot 4.2: another replica has a higher ballot',
     ],
     [
       SPAN.change,

@@ -47,6 +47,13 @@ prepare(test, async () => {
     resource: nodeResource(1, 2),
     attributes: { [ATTR.ballot]: '4.2', [ATTR.outcome]: 'won' },
   })
+  const term = readableSpan({
+    name: SPAN.leadership,
+    ...{ traceId: 'd'.repeat(32), spanId: 'd'.repeat(16) },
+    ...{ startMicros: micros - 1e6, durationMicros: 40e6 },
+    resource: nodeResource(2, 0),
+    attributes: { [ATTR.ballot]: '2.0', [ATTR.outcome]: 'handedOver' },
+  })
   const request = readableSpan({
     name: SPAN.request,
     ...{ traceId: REQUEST, spanId: 'b'.repeat(16), startMicros: micros, durationMicros: 80_000 },
@@ -67,7 +74,7 @@ prepare(test, async () => {
     ...handoffSpans({ config: 4, shard: 17, from: 2, to: 1, startMicros: micros + 9e6 }),
     ...handoffSpans({ config: 4, shard: 18, from: 2, to: 1, startMicros: micros + 9e6 }),
   ]
-  const body = protobufBody([...instances, election, request, ...moves])
+  const body = protobufBody([...instances, election, term, request, ...moves])
   const answer = await archive.post(body, { type: 'protobuf' })
   assert.is(answer.type === 'answer' && answer.status, 200)
 })
@@ -103,7 +110,12 @@ test('an instance is shown, or the reason why there is none', async () => {
   assert.is(later.out, '')
   assert.match(later.err, /no trace of slot 4711 of group 1/)
   assert.match(later.err, /not decided yet: the newest here is slot 40/)
-  assert.match(later.err, /past retention: the archive starts at .* \(at most 2\.00 GiB, 7 days\)/)
+  assert.not.match(later.err, /past retention/)
+  const earlier = await trace('instance 1/0')
+  assert.match(
+    earlier.err,
+    /past retention: the archive starts at .* \(at most 2\.00 GiB, 7 days\)/,
+  )
   assert.match(later.err, /shardglass_trace_spans_total/)
   assert.match((await trace('instance 9/1')).err, /no such group/)
 })
@@ -167,6 +179,9 @@ test("the timeline is a table, without a terminal's codes", async () => {
   const { code, out } = await trace('timeline --since 1h')
   assert.is(code, 0)
   assert.match(out, /1 +kv1c +9\.00 ms +kv1c, ballot 4\.2, leads/)
+  assert.match(out, /WHAT\n.* - +kv2a stepped down.*transferred leadership \(led for 40/)
+  assert.not.match(out, /left out/)
+  assert.match((await trace('timeline --since 1h --limit 1')).out, /left out: raise --limit/)
   assert.not(out.includes('\u001b'))
 })
 

@@ -200,4 +200,20 @@ test('the shards of a group that fails during a move are not counted', () => {
   assert.match(it.causes()[0], /Group 2 has lost quorum.* its keys cannot be served/)
 })
 
+test('no repair is announced while no machine can take the replicas, and a drain is named', () => {
+  const m2 = { silentMs: 60_000 }
+  const drained = { drainedUntil: Date.now() + 1_800_000 }
+  for (const [count, changes, action] of [
+    [3, { m2 }, /^Repair needs another machine/],
+    [4, { m2, m4: drained }, /^Repair needs another machine/],
+    [4, { m2 }, /^Repair begins in 4 min/],
+    [3, { m2: { ...m2, ...drained } }, /^It was drained for maintenance\. Repair needs/],
+  ] as const) {
+    const it = deployment(count)
+    it.fail(/m2/)
+    it.set(/shardmaster-m1/, fleetGauges(fleetOf(count, {}, changes)))
+    assert.match(it.watch().at(-1)!.findings[0].action, action)
+  }
+})
+
 test.run()

@@ -69,7 +69,7 @@ test('the table has a row per machine, and below it the applicants and the work'
     [
       'NAME | ZONE | STATE | CONTACT | REPLICAS | SERVICES | FREE | CERTIFICATE',
       'm1 | z1 | active | 0 s ago | shardmaster-m1 kv1-m1 | archive | 25.0 GiB (25 %) | 30 days left',
-      'm2 | z2 | active, drained for 10 min | 0 s ago | kv1-m2 (learner) | - | 25.0 GiB (25 %) | 30 days left',
+      'm2 | z2 | active, drained for another 10 min | 0 s ago | kv1-m2 (learner) | - | 25.0 GiB (25 %) | 30 days left',
       'm3 | - | active, silent | none in 42 s | shardmaster-m3 | - | - | -',
       'm4 | - | retired | - | - | - | - | -',
       '',

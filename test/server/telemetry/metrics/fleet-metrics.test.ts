@@ -28,6 +28,8 @@ test('every gauge has series, with the labels of the catalog', () => {
     uncleanExits: 3,
     obstacle: 'port',
   })
+  // With every spare drained, the replicas of m2 are stranded.
+  for (const spare of fleet.machines.slice(3)) spare.drainedUntil = Date.now() + 3_600_000
   const names = Object.keys(fleetGauges(fleet))
   for (const [family, { labels }] of Object.entries(FLEET_FAMILIES)) {
     if (family === 'controller_steps_total') continue // counted from events
