@@ -71,7 +71,7 @@ export function troublesOf(machine: MachineView, fleet: FleetView, at: number): 
   if (state === 'retired') return []
   if (isSilent(machine)) return [repairText(machine, fleet, at)]
   if (last === null) return []
-  const { freeBytes, totalBytes, certificateEnd, clockOffsetMs } = last
+  const { freeBytes, totalBytes, certificateEnd } = last
   const isRunning = (gid: number): boolean =>
     last.replicas.some(one => one.gid === gid && one.state === 'running')
   const down = [
@@ -86,8 +86,17 @@ export function troublesOf(machine: MachineView, fleet: FleetView, at: number): 
     down.length > 0 && `not running: ${namesOf(down)}`,
     freeBytes < FREE_RATIO_MIN * totalBytes && `only ${bytes(freeBytes)} free`,
     certificateEnd > 0 && certificateEnd - at < CERTIFICATE_MS_MIN && 'renew its certificate',
-    Math.abs(clockOffsetMs) >= 5 * CLOCK_OFFSET_MS_MIN && 'set its clock',
+    Math.abs(last.clockOffsetMs - medianOffsetMs(fleet)) >= 5 * CLOCK_OFFSET_MS_MIN &&
+      'set its clock',
   ].filter(text => text !== false)
+}
+
+/** Reported offsets are relative to the leader, whose own clock may be the wrong one. */
+export function medianOffsetMs({ machines }: FleetView): number {
+  const offsets = machines
+    .flatMap(one => (one.last === null || isSilent(one) ? [] : one.last.clockOffsetMs))
+    .sort((one, other) => one - other)
+  return offsets.length < 3 ? 0 : (offsets[Math.floor(offsets.length / 2)] ?? 0)
 }
 
 function repairText(machine: MachineView, fleet: FleetView, at: number): string {

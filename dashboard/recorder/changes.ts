@@ -182,7 +182,7 @@ export class Changes {
       const href = `/groups/${gid}`
       this.log.put({ id: `${kind}/${gid}@${at}`, at, kind, level: 'note', text, href, gids: [gid] })
     }
-    put('election', electionText(gid, known, state))
+    put('election', electionText(gid, known, state, isAfterGap))
     put('membership', votersText(gid, known, state))
   }
 

@@ -38,12 +38,20 @@ export function groupStateOf(
   return { ballot, leader: leader.name, leaderUrl: leader.url, voters, names, formation }
 }
 
-export function electionText(gid: number, before: GroupState, now: GroupState): string | null {
+export function electionText(
+  gid: number,
+  before: GroupState,
+  now: GroupState,
+  isAfterGap: boolean,
+): string | null {
   if (now.ballot === before.ballot) return null
   const elected = `${now.leader} became leader of ${theGroup(gid)}`
   const aliases = [now.leader, hostOf(now.leaderUrl ?? '')]
-  if (before.leaderUrl === now.leaderUrl || aliases.includes(before.leader))
-    return `${elected} again`
+  if (before.leaderUrl === now.leaderUrl || aliases.includes(before.leader)) {
+    // A leader takes a new ballot with each change of the voters, which has its own event.
+    const isRoutine = now.voters !== before.voters && now.formation === before.formation
+    return isRoutine && !isAfterGap ? null : `${elected} again`
+  }
   // A skipped round may have had a leader that no poll saw.
   const isNext = roundOf(now.ballot) <= roundOf(before.ballot) + 1
   return `${elected}, ${isNext ? 'replacing' : 'after'} ${before.leader}`

@@ -28,7 +28,7 @@ export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] 
     if (status === null || error === null || rejectsToken(node) || status.machine.isSafeToStop)
       return []
     const { gid, role } = status
-    const text = `${name} (${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
+    const text = `${name} (last seen as ${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
     const href = `/groups/${gid}`
     return [{ key: `node/${url}`, kind: 'node', level: 'warn', text, href, gids: [gid], node: url }]
   })

@@ -168,8 +168,10 @@ function attemptsOf({ events }: ArchivedSpan): readonly Attempt[] {
  * Splits the request's time at the node by attempt. A rejected attempt is charged until the next
  * one starts, and the remaining time goes to the request's final outcome.
  */
-function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
+function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] {
   const attempts = attemptsOf(request)
+  // One slow reply of a follower, after which the leader served it, shows no lack of a leader.
+  const isDetour = !hadElection && attempts.length === 2 && failureOf(request) === null
   const parts: Part[] = []
   for (const [index, { at, micros: took, gid, replica, outcome }] of attempts.entries()) {
     if (!CAUSES.has(outcome)) continue
@@ -177,6 +179,8 @@ function nodeParts({ request, nameOf }: Evidence): readonly Part[] {
     const before = parts.at(-1)
     const hasFollowers = attempts.some(one => one.gid === gid && one.outcome === 'notLeader')
     if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros, at })
+    else if (outcome === 'notLeader' && isDetour && 2 * took > micros)
+      parts.push({ ...partFor(micros, 'wrongGroup', gid), at })
     else if (outcome !== 'unreachable') parts.push({ ...partFor(micros, outcome, gid), at })
     else {
       const silence = took < SILENCE_MICROS ? 0 : took

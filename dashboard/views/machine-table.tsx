@@ -3,7 +3,7 @@
 import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
 import { type FleetView, isSilent, type MachineView } from '../../server/client/fleet.ts'
 import { naturally } from '../model/machine-summary.ts'
-import { CLOCK_OFFSET_MS_MIN, troublesOf } from '../model/machines.ts'
+import { CLOCK_OFFSET_MS_MIN, medianOffsetMs, troublesOf } from '../model/machines.ts'
 import { bytes, plural, seconds } from './format.ts'
 import { visible } from './html.ts'
 import { GroupTag, Table } from './layout.tsx'
@@ -86,7 +86,9 @@ function Row({
       <td data-label="Free space" class="num">
         {bytes(last?.freeBytes)}
       </td>
-      <td data-label="Clock">{last === null ? '–' : clockText(last.clockOffsetMs)}</td>
+      <td data-label="Clock">
+        {last === null ? '–' : clockText(last.clockOffsetMs - medianOffsetMs(fleet))}
+      </td>
       <td data-label="Certificate">{certificateText(machine, at)}</td>
     </tr>
   )

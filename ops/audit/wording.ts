@@ -61,7 +61,7 @@ export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport
     return { status: 'violated', text: `${counted(open, 'open violation')}.${more}` }
   }
   if (!logs.some(({ reportedAt }) => reportedAt !== null && at - reportedAt < SILENT_MS)) {
-    const text = `No leader has reported in the last ${SILENT_MS / 1000} s. Nodes must run this release, with --archive and with traces on.`
+    const text = `No leader has reported in the last ${SILENT_MS / 1000} s. The archive needs free space, and nodes must run this release, with --archive and with traces on.`
     return { status: 'unknown', text }
   }
   const { length } = violations

@@ -29,8 +29,9 @@ const NODES_QUERIED_MAX = 12
  * until it is confirmed or gone (see conditions.ts).
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
-  const { replicas, archive } = await discover(options)
-  const verdict = await verdictOn(replicas, archive, options.token)
+  const { replicas, archive, isUnlisted } = await discover(options)
+  const found = await verdictOn(replicas, archive, options.token)
+  const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
   if (archive !== null) return verdict
   const note = unknown({
     condition: 'NoArchive',
@@ -40,6 +41,19 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
     since: verdict.at,
   })
   return { ...verdict, notes: [...verdict.notes, note] }
+}
+
+/** Replaces the advice to name a node, since the given nodes have been tried. */
+function withSilentNodes(verdict: Verdict): Verdict {
+  const text =
+    'None of the nodes that were tried lists the groups either: the whole cluster may be down for clients.'
+  const action = 'Check the network from here, and start the machines.'
+  const reworded = verdict.findings.map(one =>
+    one.condition === 'NoGroups' && one.action.includes('--endpoints')
+      ? { ...one, text, action }
+      : one,
+  )
+  return { ...verdict, findings: reworded }
 }
 
 async function verdictOn(
@@ -94,6 +108,8 @@ async function registeredMachines(
 async function discover({ shardmasters, nodes, archive, token }: HealthCheckOptions): Promise<{
   readonly replicas: readonly Target[]
   readonly archive: string | null
+  /** No node listed the cluster, so `replicas` are the given shardmasters. */
+  readonly isUnlisted?: true
 }> {
   const discoverFrom = (urls: readonly string[]) =>
     newestTargets({ token: () => token, shardmasters: urls.slice(0, NODES_QUERIED_MAX) })
@@ -113,7 +129,11 @@ async function discover({ shardmasters, nodes, archive, token }: HealthCheckOpti
     return { replicas: results.some(hasExpired) ? given : [], archive }
   }
   if (listed === null)
-    return { replicas: shardmasters.map((url, id) => targetOf(url, 0, id)), archive }
+    return {
+      replicas: shardmasters.map((url, id) => targetOf(url, 0, id)),
+      archive,
+      isUnlisted: true,
+    }
   const current = listed.find(({ labels }) => labels.role === 'archive')
   return {
     replicas: listed

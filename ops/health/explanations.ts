@@ -49,7 +49,8 @@ function failoverText(evidence: Evidence): string {
   const [age] = evidence.ofGroup('formerLeaders', { replica, peer })
   const [silence] = evidence.ofGroup('followers', { replica, peer })
   if (!age || !silence || age.value - silence.value > FAILOVER_SECONDS_MAX) return ''
-  return ` It was the leader; ${evidence.nameOf(replica)} took over.`
+  // It may have handed over just before it stopped, so the sentence does not say which came first.
+  return ` It was the leader until ${evidence.nameOf(replica)} took over.`
 }
 
 export function quorumLost(evidence: Evidence): Explanation {

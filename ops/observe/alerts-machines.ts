@@ -13,12 +13,16 @@ const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_secon
 const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
 const BLOCKED = 'shardglass_machine_process_is_blocked'
 const EXITS = 'shardglass_machine_unclean_exits_total'
+const DOWN_PROCESSES = `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or up{role="archive"} == 0`)}))`
+/** Machines that have not reported to this leader, whose election has reset their silence. */
+const UNHEARD = `(${SILENCE} unless on (${MACHINE}) shardglass_machine_free_bytes)`
 /**
  * Hosts with processes of several groups or services, of which none responds while other hosts do.
+ * One process is enough if the agent is unheard too.
  * An agent that reports a process as down proves that its machine is reachable.
  */
 const DEAD_HOSTS = [
-  `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or up{role="archive"} == 0`)})) > 1`,
+  `(${DOWN_PROCESSES} > 1 or (${DOWN_PROCESSES} and ${UNHEARD}))`,
   `unless on (${MACHINE}) (${withMachine('up == 1')} or shardglass_machine_process_is_up == 0)`,
   'and on (cluster) up{role=~"shardmaster|shardkv"} == 1',
 ].join('\n')

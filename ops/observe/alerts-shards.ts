@@ -235,6 +235,8 @@ export const TRACE_ALERTS: readonly Alert[] = [
     description:
       'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
     action: 'Free or add space there.',
+    explain: ({ target }) =>
+      target?.machine ? { action: `Free or add space on ${target.machine}.` } : {},
     page: '/traces',
     panel: ['runtime-and-tracing', 'Archive full'],
   },

@@ -27,6 +27,7 @@ import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from
 const CONFIG_TIMEOUT_MS = 1_000
 /** How many configurations are searched for the address that a replica had at a span's time. */
 const RECENT_CONFIGS = 20
+const CLOCK_TOLERANCE_MS = 2_000
 
 export type IntervalFlags = {
   readonly since: string
@@ -199,6 +200,7 @@ function withRest(
 }
 
 function timelineTable(entries: readonly TimelineLine[]): string {
+  const latestMicros = 1000 * (Date.now() + CLOCK_TOLERANCE_MS)
   const rows = entries
     .map(entry => {
       const { name, startMicros, durationMicros, text } = entry
@@ -218,7 +220,7 @@ function timelineTable(entries: readonly TimelineLine[]): string {
       groupText(gid),
       escaped(node),
       took,
-      escaped(text),
+      escaped(text) + (at > latestMicros ? ' [dated in the future: a clock was wrong]' : ''),
     ])
   return columns([['WHEN', 'GROUP', 'NODE', 'TOOK', 'WHAT'], ...rows])
 }

@@ -56,6 +56,13 @@ const VERBS: Readonly<Record<string, string>> = {
   'restore-delete': 'Deleted in a restore',
 }
 
+const LOG_TIME = "log time, which is off if a recent leader's clock was"
+
+/** Only the leader that received a write knows its token, and can correct its time. */
+function isLogTime(entry: HistoryWrite | HistoryGap): boolean {
+  return entry.type === 'write' && entry.token === null
+}
+
 /** The latest change in one sentence, with a warning if a gap may hide a later one. */
 export function summaryText({ entries, next }: KeyHistory): string {
   const at = entries.findIndex(entry => entry.type === 'write' && entry.op !== 'touch')
@@ -66,7 +73,8 @@ export function summaryText({ entries, next }: KeyHistory): string {
     return 'No change of this key is on record, but the history has gaps.'
   }
   const by = write.op === 'expire' ? '' : ` by ${write.token ?? 'an unknown token'}`
-  const text = `${VERBS[write.op] ?? 'Last written'}${by} at ${secondText(write.atMs)} UTC.`
+  const doubt = isLogTime(write) ? ` That is ${LOG_TIME}.` : ''
+  const text = `${VERBS[write.op] ?? 'Last written'}${by} at ${secondText(write.atMs)} UTC.${doubt}`
   const hasGap = entries.slice(0, at).some(({ type }) => type === 'gap')
   return hasGap ? `${text} A gap in the history may hide a later change.` : text
 }
@@ -101,8 +109,9 @@ export function gapText({ reason, writes, fromMs, toMs }: HistoryGap): string {
   }
 }
 
-export function reachText({ retention }: KeyHistory): string {
-  const limit = `kept for up to ${durationText(retention.ageMsMax * 1000)}`
+export function reachText({ retention, entries }: KeyHistory): string {
+  const doubt = entries.some(isLogTime) ? `; rows without a token have ${LOG_TIME}` : ''
+  const limit = `kept for up to ${durationText(retention.ageMsMax * 1000)}${doubt}`
   if (retention.oldestMs === null) return limit
   return `reaches back to ${secondText(retention.oldestMs)} UTC, ${limit}`
 }

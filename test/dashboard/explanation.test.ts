@@ -120,6 +120,13 @@ for (const [sentence, ...evidence] of [
     request(600),
     instance(1, 4, 595),
   ],
+  [
+    '400 of 450 ms: it was redirected between nodes',
+    request(450, [
+      [0, 399, 'notLeader'],
+      [400, 50, 'ok'],
+    ]),
+  ],
   ['600 of 600 ms: it waited for the leader of group 1', request(600), instance(1, 1, 3)],
   [
     '800 of 900 ms: another transaction had locked a key in shard 4',

@@ -139,4 +139,11 @@ test('a drained machine that runs is healthy', async () => {
   assert.match(await machines(), /5 of 5 healthy.* up, drained for another 9 min/)
 })
 
+test("if the leader's clock is wrong, only its machine is told to set it", async () => {
+  for (const { last } of site.rig.cluster.fleet.machines.slice(1)) last.clockOffsetMs = -300_000
+  await site.run(3)
+  assert.match(await machines(), /4 of 5 healthy.* m1 z1 set its clock/)
+  assert.doesNotMatch(await textOf('/machines'), /behind/)
+})
+
 test.run()

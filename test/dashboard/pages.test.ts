@@ -64,7 +64,7 @@ test('a replica that is away, a lost majority and a silent shardmaster are repor
   assert.match(textOf(await html('/groups/1')), /not reachable, last seen 2 s ago/)
   assert.match(
     textOf(await html('/')),
-    /127\.0\.1\.1:4000 \(leader of group 1\) did not respond: not reachable/,
+    /127\.0\.1\.1:4000 \(last seen as leader of group 1\) did not respond: not reachable/,
     'an event',
   )
   rig.cluster.statuses.delete(second)

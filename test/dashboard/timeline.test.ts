@@ -75,7 +75,10 @@ test('a crash with nobody logged in is on the timeline after a restart of the da
   )
   assert.equal(await events('kind=election&gid=2'), [])
   assert.equal(await events('kind=election&from=5m'), [])
-  assert.match(await get('/timeline'), '(leader of group 1) did not respond: not reachable.')
+  assert.match(
+    await get('/timeline'),
+    '(last seen as leader of group 1) did not respond: not reachable.',
+  )
 })
 
 test('a finding is kept with its remedy and duration, and a new diagnosis is a new event', async () => {
@@ -258,6 +261,13 @@ test('an expected finding, such as a first start, is a note and no warning', asy
   await log.journal.flush()
   await restart(1)
   assert.match(await get('/timeline'), '<b>Note</b>')
+})
+
+test('the new ballot that comes with a change of the voters is no election', async () => {
+  change(A, { ballot: '2.0', members: rig.cluster.statuses.get(A).members.slice(0, 2) })
+  await poll()
+  assert.equal(await texts('election'), [])
+  assert.match((await texts('membership')).join(), 'left the voters')
 })
 
 test.run()

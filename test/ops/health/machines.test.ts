@@ -216,4 +216,13 @@ test('no repair is announced while no machine can take the replicas, and a drain
   }
 })
 
+test('a dead machine with one replica stays the cause when an election resets its silence', () => {
+  const it = deployment()
+  it.fail(/m5/)
+  it.set(/shardmaster-m1/, fleetGauges(fleetOf(5, {}, { m5: { last: null } })))
+  assert.match(it.causes().join('\n'), /^warn: Machine m5 is unreachable.*$/)
+  it.set(/shardmaster-m1/, fleetGauges(fleetOf(5)))
+  assert.match(it.causes().join('\n'), /^warn: Group 2: kv2-m5 does not respond.*$/)
+})
+
 test.run()

@@ -96,7 +96,7 @@ const INCIDENTS = {
         'paxos_peer_silence_seconds{peer="0"}': 12,
       })
     },
-    line: /^Warning: Group 1: kv1a does not respond.* It was the leader; kv1b took over\..* start it again/,
+    line: /^Warning: Group 1: kv1a does not respond.* It was the leader until kv1b took over\..* start it again/,
     symptoms: ['OneFailureFromLoss', 'ReplicaSilent'],
   },
   'a frozen follower': {

@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { reachText, summaryText } from '../../../ops/views/key-history.ts'
+
+const test = suite("the text of a key's history")
+
+test('a time that no leader could correct is marked', () => {
+  for (const token of [null, 'billing']) {
+    const entries = [{ type: 'write', op: 'put', atMs: 1e12, token }]
+    const history = { entries, next: null, retention: { ageMsMax: 1e6, oldestMs: 1e12 } }
+    for (const text of [summaryText(history), reachText(history)])
+      assert.equal(text.includes('log time'), token === null, text)
+  }
+})
+
+test.run()
