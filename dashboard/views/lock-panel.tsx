@@ -16,7 +16,11 @@ const LABELS_SHOWN = 10
 export function Locks({ list }: { readonly list: LockList | null }) {
   if (list === null || list.count === 0) {
     const none =
-      list?.nodes === 0 ? 'Unknown: no node reported.' : 'No lock is renewed or waited for.'
+      list?.nodes === 0
+        ? 'Unknown: no node reported.'
+        : list?.missing.length
+          ? 'Unknown: no lock is listed, but some nodes did not report.'
+          : 'No lock is renewed or waited for.'
     return (
       <Panel title="Locks">
         <Empty>

@@ -79,8 +79,19 @@ export function quorumLost(evidence: Evidence): Explanation {
     down.length > 0
       ? `Start ${namesOf(down)} again${except}.`
       : 'Check that the replicas reach each other and have their data.'
-  const action = `${start} If the disks are lost, run shardctl recover ${gid}.`
+  const action = `${deadMachinesText(evidence)}${start} If the disks are lost, run shardctl recover ${gid}.`
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
+}
+
+/** Names the machines of the missing replicas on which nothing else responds either. */
+function deadMachinesText({ down, observation }: Evidence): string {
+  const dead = [...new Set(down.map(machineOf))].filter(machine => {
+    const processes = observation.targets.filter(one => machineOf(one) === machine)
+    return (
+      processes.some(one => !down.includes(one)) && processes.every(({ type }) => type !== 'up')
+    )
+  })
+  return dead.length === 0 ? '' : `Nothing responds on ${dead.join(', ')}. `
 }
 
 export function starting({ observation, isManaged }: Evidence): Explanation {

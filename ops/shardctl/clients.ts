@@ -131,7 +131,10 @@ function rowOf(client: Client): readonly string[] {
 
 function locksText({ locks, count, nodes, missing }: LockList, limit: number): string {
   if (nodes === 0) return `locks: unknown: ${escaped(missing[0]?.error ?? 'no group has joined')}`
-  if (count === 0) return 'locks: none'
+  if (count === 0)
+    return missing.length === 0
+      ? 'locks: none'
+      : 'locks: unknown: none is listed, but some nodes did not report'
   const rows = locks
     .slice(0, limit)
     .map(lock => [

@@ -100,4 +100,12 @@ test("another group's node at a replica's address does not count as that replica
   assert.deepEqual(await checked(), ['critical', 'ShardglassQuorumLost'])
 })
 
+test('it does not ask for endpoints that it has tried', async () => {
+  running = {}
+  const addresses = { shardmasters: `${base}/sm`, endpoints: `${base}/kv`, archive: '' }
+  const session = openSession({ ...addresses, token: 'right', timeout: '10' })
+  const { findings } = await healthOf(session).finally(() => session.close())
+  assert.match(findings.at(-1).text, /the whole cluster may be down/)
+})
+
 test.run()

@@ -225,4 +225,10 @@ test('a dead machine with one replica stays the cause when an election resets it
   assert.match(it.causes().join('\n'), /^warn: Group 2: kv2-m5 does not respond.*$/)
 })
 
+test('a lost quorum names the dead machines behind it', () => {
+  const it = deployment(3)
+  it.fail(/m[23]/)
+  assert.match(it.watch().at(-1)!.headline, /lost quorum.* Nothing responds on m\d, m\d\. Start/)
+})
+
 test.run()
