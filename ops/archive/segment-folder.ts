@@ -45,6 +45,8 @@ export class SegmentFolder {
   create(label: SegmentLabel): { readonly number: number; readonly writer: SegmentWriter } {
     const number = this.lastNumber + 1
     try {
+      // The folder may have been deleted by hand since the start.
+      mkdirSync(this.folder, { recursive: true, mode: 0o700 })
       const writer = new SegmentWriter(this.path(number), this.options, label)
       this.lastNumber = number
       return { number, writer }

@@ -1,6 +1,7 @@
 // The segments (SQLite files of spans) of one retention class; see retention.ts. At most one is
 // active and receives new spans. Once large or old enough, it is sealed and never changes again.
 
+import { existsSync } from 'node:fs'
 import type { RetentionClass } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { isReserved, type Usage } from './retention.ts'
@@ -111,11 +112,28 @@ export class SegmentSeries {
     return true
   }
 
-  drop({ number }: Sealed): void {
+  drop({ number }: SegmentView): void {
     this.closeProbe(number)
     this.damaged.delete(number)
     this.sealed = this.sealed.filter(other => other.number !== number)
     this.folder.remove(number)
+  }
+
+  /**
+   * Forgets the segments whose files were deleted by hand, and returns whether there were any.
+   * SQLite would keep writing to a deleted file, and its space would not be freed.
+   */
+  dropDeleted(): boolean {
+    const deleted = this.views().filter(({ path }) => !existsSync(path))
+    for (const segment of deleted) {
+      if (segment.isActive) {
+        this.active?.writer.close()
+        this.active = null
+      }
+      this.drop(segment)
+      this.folder.note(`${segment.path} was deleted: its spans are lost`)
+    }
+    return deleted.length > 0
   }
 
   /** The spans of a sealed segment, block by block. */

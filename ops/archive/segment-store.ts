@@ -114,6 +114,11 @@ export class SegmentStore {
     return hasChanged
   }
 
+  /** Forgets the segments whose files are gone, and returns whether there were any. */
+  dropDeleted(): boolean {
+    return this.allSeries.filter(series => series.dropDeleted()).length > 0
+  }
+
   /** All segments, in order of creation. */
   segments(): readonly SegmentView[] {
     return this.allSeries

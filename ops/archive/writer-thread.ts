@@ -54,7 +54,8 @@ class Writer {
     post({ type: 'segments', segments: this.store.segments() })
     setInterval(() => {
       this.maintainHistory()
-      if (this.maintain()) post({ type: 'segments', segments: this.store.segments() })
+      const hasDropped = this.store.dropDeleted()
+      if (this.maintain() || hasDropped) post({ type: 'segments', segments: this.store.segments() })
     }, MAINTENANCE_MS)
   }
 

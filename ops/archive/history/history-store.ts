@@ -2,7 +2,7 @@
 // as they arrive, and compacted into `runs` (runs.ts) once there are enough for long runs. A lookup
 // reads the runs of one shard, and the bodies that are not compacted yet.
 
-import { existsSync, renameSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DecodeError } from '../../../server/base/bytes.ts'
 import type { ArchivedHistory } from '../../../server/telemetry/history/history-model.ts'
@@ -129,6 +129,7 @@ export class HistoryStore {
   /** Sets aside a file that is damaged or from a later release, and continues with an empty one. */
   private write(work: (db: Db) => void): void {
     attemptWrite(() => {
+      this.closeIfDeleted()
       try {
         work(this.db ?? this.open())
       } catch (error) {
@@ -145,6 +146,15 @@ export class HistoryStore {
         work(this.open())
       }
     })
+  }
+
+  /** SQLite would keep writing to a deleted file, which no lookup can open. */
+  private closeIfDeleted(): void {
+    if (this.db === null || existsSync(this.path)) return
+    this.close()
+    for (const end of SUFFIXES) rmSync(this.path + end, { force: true })
+    mkdirSync(this.options.folder, { recursive: true, mode: 0o700 })
+    this.options.onNote?.(`${this.path} was deleted: the history of keys begins again`)
   }
 
   private open(): Db {

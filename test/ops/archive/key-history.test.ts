@@ -1,6 +1,6 @@
 // Key history from the recorder to the lookup: each write is listed once, or lies in a gap.
 
-import { writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -57,6 +57,13 @@ test("a new leader supplies a crashed leader's unsent writes, without tokens", (
   assert.is(linesOf({ head: 2 }), 'pending 1, 1 app')
   follower.setLeading(true)
   assert.is(linesOf({ head: 2 }), '2 null, 1 app')
+})
+
+test('after its files are deleted, the history begins again with a gap', () => {
+  put([1])
+  for (const name of readdirSync(rig.options.folder)) rmSync(join(rig.options.folder, name))
+  put([2])
+  assert.is(linesOf({ head: 2 }), '2 app, earlier 1')
 })
 
 test('successive touches are one entry per token, and wrong log time is replaced', () => {

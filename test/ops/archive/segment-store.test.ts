@@ -300,4 +300,21 @@ test('a batch that fails in the middle leaves nothing, and the next one is store
   writer.close()
 })
 
+test('segments that were deleted by hand are reported, and later spans go to a new file', () => {
+  const notes = []
+  const store = opened({ onNote: text => notes.push(text) })
+  store.store([spans(1, 3)])
+  assert.not.ok(store.dropDeleted())
+  rmSync(folder, { recursive: true })
+  assert.ok(store.dropDeleted())
+  assert.match(notes.join(), 'was deleted')
+  store.store([spans(4, 2)])
+  assert.equal(
+    opened()
+      .segments()
+      .map(segment => segment.spans),
+    [2],
+  )
+})
+
 test.run()
