@@ -60,9 +60,16 @@ export async function startNode<Request, Reply>(
     tokensFetched,
   ])
   replica = new HostedReplica(parts, process, storage, copied)
-  const flagConflict = parts.flagConflict?.() ?? null
-  if (flagConflict !== null) throw new Refusal(flagConflict)
-  const port = await process.listen(replica.service())
+  let port: number
+  try {
+    const flagConflict = parts.flagConflict?.() ?? null
+    if (flagConflict !== null) throw new Refusal(flagConflict)
+    port = await process.listen(replica.service())
+  } catch (error) {
+    // The process exits next, and the store's thread must not be in native code when it does.
+    await replica.stop()
+    throw error
+  }
   replica.connectToPeers()
   return {
     host: replica.host,
