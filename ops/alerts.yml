@@ -188,14 +188,14 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicalagging"
       - alert: ShardglassReplicaSilent
         expr: |
-          max by (cluster, role, group, peer) ((shardglass_paxos_peer_silence_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10 unless on (cluster, role, group) group:shardglass_left:max
+          max by (cluster, role, group, peer) ((shardglass_paxos_peer_silence_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10 unless on (cluster, role, group) group:shardglass_left:max unless on (cluster, role, group, peer) label_replace(time() - (process_start_time_seconds{replica!=""} unless on (cluster, role, group, replica, instance) up == 0) < 20, "peer", "$1", "replica", "(.+)")
         for: 60s
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader"
           description: "No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended."
-          action: "Unless it has just restarted, check the firewall, certificates and peer token between the two."
+          action: "Check the firewall, certificates and peer token between the two."
           panel: "paxos: Time since last follower response"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicasilent"
       - alert: ShardglassApplyBehind

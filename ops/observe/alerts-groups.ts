@@ -216,7 +216,8 @@ export const REPLICA_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassReplicaSilent',
-    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${UNLESS_LEFT}`,
+    // Just after a restart, the silence is still that of the time when the replica was down.
+    expr: `max by (${GROUP_LABELS}, peer) (shardglass_paxos_peer_silence_seconds) > 10 ${UNLESS_LEFT} unless on (${GROUP_LABELS}, peer) label_replace(time() - process_start_time_seconds{replica!=""} < 20, "peer", "$1", "replica", "(.+)")`,
     // The delay matches that of ReplicaDown, so that this symptom never fires before its cause.
     forSeconds: 60,
     findingSeconds: 0,
@@ -226,8 +227,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
       '{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader',
     description:
       'No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended.',
-    action:
-      'Unless it has just restarted, check the firewall, certificates and peer token between the two.',
+    action: 'Check the firewall, certificates and peer token between the two.',
     panel: ['paxos', 'Time since last follower response'],
   },
   {

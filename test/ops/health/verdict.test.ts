@@ -368,6 +368,14 @@ test('an observer behind a cut names the link, and still reports a node that is 
   assert.deepEqual(names(it.scrape().findings).sort(), ['LinkBroken', 'ReplicaDown'])
 })
 
+test('a replica that has just restarted is not blamed for its silence while it was down', () => {
+  const it = new Watched()
+  it.set('kv1a', { 'paxos_peer_silence_seconds{peer="2"}': 15 })
+  it.set('kv1c', { process_start_time_seconds: 0 })
+  assert.deepEqual(names(it.restart().at(-1).findings), [])
+  assert.deepEqual(names(it.watch(20).at(-1).findings), ['ReplicaSilent'])
+})
+
 test('a taken port is named, although the other program denies the scrape', () => {
   const it = new Watched()
   it.set('sm1', {
