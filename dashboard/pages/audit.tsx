@@ -142,7 +142,7 @@ function Logs({ report: { logs, at } }: { readonly report: AuditReport }) {
         {logs.slice(0, LOGS_SHOWN).map(log => (
           <tr>
             <th scope="row">
-              {log.gid === 0 ? <a href="/groups/0">masters</a> : <GroupTag gid={log.gid} />}
+              {log.gid === 0 ? <a href="/groups/0">shardmasters</a> : <GroupTag gid={log.gid} />}
             </th>
             <td>{slotsText(log)}</td>
             <td>{whole(log.checked)}</td>

@@ -55,6 +55,6 @@ function Deadline({ at, alertAfterMs, nowMs }: BackupJob & { readonly nowMs: num
   return inMs < 0 ? (
     <b class="warn">{`overdue by ${span}`}</b>
   ) : (
-    <span>{`next due within ${span}`}</span>
+    <span class="deadline">{`next due within ${span}`}</span>
   )
 }

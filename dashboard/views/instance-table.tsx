@@ -33,7 +33,7 @@ export function InstanceTable(props: {
     <Table label="Instances" head={hasGroup ? ['Group', ...HEAD] : HEAD}>
       {rows.map(row => (
         <tr>
-          {hasGroup ? <td>{row.gid === 0 ? 'masters' : row.gid}</td> : null}
+          {hasGroup ? <td>{row.gid === 0 ? 'shardmasters' : row.gid}</td> : null}
           <th scope="row" class="num">
             <a href={`/groups/${row.gid}/instances/${row.slot}`}>{whole(row.slot)}</a>
           </th>

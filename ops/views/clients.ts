@@ -36,7 +36,7 @@ export type ClientQuery = {
 }
 
 export type Client = Omit<ClientRow, 'latency'> & {
-  /** Of all requests to the cluster, 0 to 1. */
+  /** The client's share of all requests to the cluster, 0 to 1. */
   readonly share: number
   /** In seconds; null without a timed request. */
   readonly p50: number | null

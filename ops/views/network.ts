@@ -46,7 +46,7 @@ export type NetworkMachine = {
 export type Network = {
   /** `node` if all nodes share one machine: each then stands for a machine of its own. */
   readonly unit: 'machine' | 'node'
-  /** Those with problems first. */
+  /** Machines with problems come first. */
   readonly machines: readonly NetworkMachine[]
   /** The worst first. */
   readonly links: readonly MachineLink[]

@@ -150,17 +150,12 @@ test('every family is exported where the catalog says, with its type, and has a 
     ({ name, on }) => on.some(kind => kind.startsWith('shard')) && !fleet.includes(name),
   )
   // These name tokens only for 10 s after a request, or before an expiry: clients.test.ts has them.
-  const transient = /_(client_(refusals|bytes|latency)|token_(ended|expiry))_/
+  // A link has series only while it is faulty, as it may be just after a node's restart.
+  const transient = /_(client_(refusals|bytes|latency)|token_(ended|expiry)|link_(is|loss|round))_/
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name) && !transient.test(name)),
-    [
-      'snapshot_duration_seconds',
-      'link_is_failing',
-      'link_loss_ratio',
-      'link_round_trip_seconds',
-      'tls_expiry_timestamp_seconds',
-    ].map(name => PREFIX + name),
-    'a snapshot needs a replica that is 10,000 slots behind, all links work, and TLS is off',
+    ['snapshot_duration_seconds', 'tls_expiry_timestamp_seconds'].map(name => PREFIX + name),
+    'a snapshot needs a replica that is 10,000 slots behind, and TLS is off',
   )
 })
 
