@@ -82,7 +82,9 @@ export async function watchRoutine(
   })
   const events = await site.watched.events(since)
   show('timeline', timelineText(events))
-  const findings = causesOf({ findings: events.filter(({ kind, level }) => kind === 'finding' && level !== 'note') })
+  const findings = causesOf({
+    findings: events.filter(({ kind, level }) => kind === 'finding' && level !== 'note'),
+  })
   const unexpected = findings.filter(({ condition }) => !routine.expected.includes(condition))
   const alarms = events.filter(event => event.level === 'bad' || unexpected.includes(event))
   if (alarms.length > 0) throw new Error(`false alarms:\n${timelineText(alarms)}`)

@@ -1,6 +1,6 @@
-// Counts the work of three replicas per put and get, with TLS and tracing. Unlike CPU time, the counts
-// hardly depend on the machine: one request is in flight at a time, so no batch forms by chance, and
-// the work of an idle period is subtracted. Few keys keep the periodic flush of the store out of it.
+// Counts the work of three replicas per put and get, with TLS and tracing. One request is in flight at
+// a time, so no batch forms by chance, and the work of an idle period is subtracted. Few keys keep the
+// periodic flush of the store out of the counts.
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
