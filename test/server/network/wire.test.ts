@@ -62,7 +62,8 @@ test('the first release, which states no version, is not sent what it does not k
 test('the first release understands what it is sent', async () => {
   const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server/host', file))
   const [frames, calls] = [await from('frame.js'), await from('call-schema.js')]
-  const old = MESSAGES.filter(({ type }) => wireOf(type) === 3)
+  // Deltas go only to a group that asks for them: shardkv/config/deltas.test.ts.
+  const old = MESSAGES.filter(({ type, deltas }) => wireOf(type) === 3 && deltas === undefined)
   assert.ok(old.length > 20)
   for (const message of old) frames.decodeFrame(encodeFrame(message).subarray(4))
   const understands = <T>(theirs: unknown, ours: Schema<T>, values: readonly T[]) => {
