@@ -28,6 +28,8 @@ const shardmasters = {
   history: async () => [],
 }
 const session = { shardmasters, isKnown: {}, isJson: false, token: '', timeoutMs: 1 }
+/** For commands that succeed: the timeout also bounds each request that changes something. */
+const patient = { ...session, timeoutMs: 60_000 }
 test.after(() => Promise.all(nodes.map(node => node.close())))
 
 /** Serves as a status and as a link report. */
@@ -50,10 +52,7 @@ test('drain refuses to stop the node between the two, and marks nothing', async 
 
 test('drain lets either end of the link stop', async () => {
   for (const end of ['1/1', '1/2'])
-    assert.is(
-      (await printed(() => drain({ ...session, timeoutMs: 60_000 }, end, {}))).code,
-      CODE.ok,
-    )
+    assert.is((await printed(() => drain(patient, end, {}))).code, CODE.ok)
 })
 
 test('members refuses to remove the node between the two, and promises no margin', async () => {
@@ -105,8 +104,8 @@ test('members calls no link broken that a restarted replica has yet to measure',
 })
 
 test("drain and leader --to take a node's name", async () => {
-  assert.match((await printed(() => drain(session, ' KV1B', {}))).out, '1/1 may stop')
-  const { code, out } = await printed(() => leader(session, undefined, { to: 'kv1a' }))
+  assert.match((await printed(() => drain(patient, ' KV1B', {}))).out, '1/1 may stop')
+  const { code, out } = await printed(() => leader(patient, undefined, { to: 'kv1a' }))
   assert.is(code, CODE.ok)
   assert.match(out, /1\/0 +http\S+ +kv1a/)
 })
