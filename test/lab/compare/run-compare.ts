@@ -3,7 +3,7 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { hasProgram, pause } from '../chaos/command.ts'
+import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
 import { drive, type Generator, httpGenerator, needsWrk } from './drive.ts'
@@ -14,7 +14,6 @@ import { markdownText, writeSection } from './report.ts'
 import { lookAtReplica } from './restarts.ts'
 import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
 import { Shardglass } from './shardglass.ts'
-import type { System } from './system.ts'
 import { detailTable, linesOf, type Outcome, textTable } from './table.ts'
 import { WARM_UP_SECONDS, WarmUps, warmUpSeconds } from './warm-up.ts'
 
@@ -24,8 +23,6 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   redis: 'redis-server',
 }
 const PROBE_SECONDS = 3
-/** For the timers that fell due while a system was stopped. */
-const RESUME_MS = 1_000
 
 const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in turns
 
@@ -97,23 +94,8 @@ async function run(bench: Bench, given: Row, options: PairsOptions): Promise<Out
 
 function sideOf(bench: Bench, { system: name, load, isSeen, beside }: Row['ours']): Side {
   const system = bench.system(name)
-  if (name === 'etcd-tls') return { system, load, beside: whileStopped(bench.system('deployed')) }
   if (isSeen === undefined || !(system instanceof Shardglass)) return { system, load, beside }
   return { system, load, enter: () => system.see(isSeen) }
-}
-
-/** An idle deployment of ours would take a tenth of two cores from etcd's turn. */
-function whileStopped(idle: System): Side['beside'] {
-  return async (_, run) => {
-    const { pids } = idle
-    for (const pid of pids) process.kill(pid, 'SIGSTOP')
-    try {
-      return await run()
-    } finally {
-      for (const pid of pids) process.kill(pid, 'SIGCONT')
-      await pause(RESUME_MS)
-    }
-  }
 }
 
 type All = { readonly outcomes: readonly Outcome[]; readonly hasFailed: boolean }
