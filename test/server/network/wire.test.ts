@@ -335,7 +335,7 @@ test('no message outgrows what the first release takes', async () => {
   const isKnown = (name: string): boolean => first[name] !== undefined
   const bounds = schemas.flatMap(file => {
     const text = readFileSync(resolve(import.meta.dirname, '../../../server', file), 'utf8')
-    const [, names = ''] = /import \{([^}]*)\} from '\.\.\/base\/limits\.ts'/.exec(text) ?? []
+    const [, names = ''] = /import \{([^}]*)\} from '[./]+base\/limits\.ts'/.exec(text) ?? []
     return names
       .split(',')
       .flatMap(name => name.trim() || [])
