@@ -82,7 +82,7 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
   if (tickThrifty(state, leadership)) sendHeartbeat(state, leadership)
   resend(state, leadership)
   const isHeartbeatDue = state.now >= nextHeartbeatAt(state, leadership)
-  if (isHeartbeatDue || isNoticeDue(state, leadership)) sendHeartbeat(state, leadership)
+  if (isHeartbeatDue || state.now >= noticeAt(state, leadership)) sendHeartbeat(state, leadership)
 }
 
 /**
@@ -106,18 +106,20 @@ function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): numbe
   return lastBroadcastAt + (isBusy ? settings.heartbeatBusy : settings.heartbeat)
 }
 
-/** Whether a decision has gone unannounced for so long that it needs a heartbeat of its own. */
-function isNoticeDue(state: PeerState, leadership: Leadership): boolean {
-  const isUnannounced = leadership.announcedDecided < state.log.decided
-  return isUnannounced && state.now - leadership.unannouncedSince >= state.settings.decideNotice
+/**
+ * When an unannounced decision needs a heartbeat of its own, µs. If round trips vary, processes wait
+ * for a CPU, and so does the next accept, which would carry the decision for free.
+ */
+function noticeAt({ log, settings }: PeerState, leadership: Leadership): number {
+  const { announcedDecided, unannouncedSince, roundTrip } = leadership
+  if (announcedDecided >= log.decided) return Number.POSITIVE_INFINITY
+  const jitter = Math.min(Math.ceil(4 * roundTrip.deviation), settings.decideNoticeMax)
+  return unannouncedSince + Math.max(settings.decideNotice, jitter)
 }
 
 /** When `tickLeader` has something to do next, µs. */
 export function leaderWakeAt(state: PeerState, leadership: Leadership): number {
-  let at = nextHeartbeatAt(state, leadership)
-  if (leadership.announcedDecided < state.log.decided) {
-    at = Math.min(at, leadership.unannouncedSince + state.settings.decideNotice)
-  }
+  const at = Math.min(nextHeartbeatAt(state, leadership), noticeAt(state, leadership))
   return Math.min(at, resendWakeAt(leadership), thriftyWakeAt(state, leadership))
 }
 

@@ -7,10 +7,19 @@ import { acceptMessage, type Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
 
 /** The round-trip time of accepts, µs, smoothed as in RFC 6298 (TCP's retransmission timer). */
-export type RoundTrip = { mean: number; deviation: number; isKnown: boolean }
+export type RoundTrip = {
+  mean: number
+  deviation: number
+  /** About the shortest recent sample: what network and disk take without waiting for a CPU. */
+  floor: number
+  isKnown: boolean
+}
+
+/** The floor follows a longer sample by this share, and a shorter one at once. */
+const FLOOR_RISE = 1 / 256
 
 export function unknownRoundTrip(): RoundTrip {
-  return { mean: 0, deviation: 0, isKnown: false }
+  return { mean: 0, deviation: 0, floor: 0, isKnown: false }
 }
 
 /** Adds a sample: the µs from sending an accept to its reply, including the follower's write. */
@@ -19,10 +28,12 @@ export function noteRoundTrip(time: RoundTrip, micros: number): void {
     time.isKnown = true
     time.mean = micros
     time.deviation = micros / 2
+    time.floor = micros
     return
   }
   time.deviation += (Math.abs(micros - time.mean) - time.deviation) / 4
   time.mean += (micros - time.mean) / 8
+  time.floor = Math.min(micros, time.floor + FLOOR_RISE * (micros - time.floor))
 }
 
 /** The time within which nearly every reply arrives, µs, clamped to `min`…`max`. */

@@ -46,8 +46,9 @@ export type Settings = {
   readonly electionRetry: number
   /** The leader steps down if its own write takes this much longer than expected. */
   readonly ownDisk: number
-  /** The leader announces a decision after this long if no other message has carried it. */
+  /** The range of the time after which the leader announces a decision that no message has carried. */
   readonly decideNotice: number
+  readonly decideNoticeMax: number
   /** A gap in the log must last this long before it is fetched, since accepts can be reordered. */
   readonly fetchDelay: number
   /** The range of a fetch's timeout, which doubles with each retry. */
@@ -65,7 +66,7 @@ export type Settings = {
   readonly batchOps: number
   readonly batchBytes: number
   /**
-   * A batch waits for the previous slot if the round trip is at most this. 0: batches never wait.
+   * A batch waits for the previous slot if the round trip's floor is at most this. 0: never.
    */
   readonly batchWaitRoundTrip: number
   /** A batch of this many bytes does not wait for more commands. */
@@ -131,6 +132,7 @@ export const DEFAULT_SETTINGS: Settings = {
   electionRetry: limits.ELECTION_ASK_MS * MS,
   ownDisk: limits.OWN_DISK_TIMEOUT_MS * MS,
   decideNotice: 5 * MS,
+  decideNoticeMax: 25 * MS,
   fetchDelay: limits.FETCH_DELAY_MS * MS,
   fetchTimeoutMin: limits.FETCH_TIMEOUT_MIN_MS * MS,
   fetchTimeout: limits.FETCH_TIMEOUT_MS * MS,

@@ -257,7 +257,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     for (const [, slot] of inFlight)
       if (slot.decidedAt === 0) commandsInFlight += slot.waiters.length
     if (this.queue.isComplete(commandsInFlight, settings)) return false
-    if (commandsInFlight > 0 && roundTrip.isKnown && roundTrip.mean <= settings.batchWaitRoundTrip)
+    if (commandsInFlight > 0 && roundTrip.isKnown && roundTrip.floor <= settings.batchWaitRoundTrip)
       return true
     const isAnswering = applied < log.decided || this.replies.length > 0
     this.isGathering = isAnswering || this.isGrowing

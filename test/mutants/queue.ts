@@ -39,9 +39,30 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'batch-waits-for-a-slow-slot',
     file: 'server/replica/replica.ts',
-    find: ' && roundTrip.mean <= settings.batchWaitRoundTrip',
+    find: ' && roundTrip.floor <= settings.batchWaitRoundTrip',
     replace: '',
     by: { file: QUEUE, test: 'more commands when slots' },
+  },
+  {
+    name: 'batches-shrink-on-a-busy-machine',
+    file: 'server/replica/replica.ts',
+    find: 'roundTrip.floor <=',
+    replace: 'roundTrip.mean <=',
+    by: { file: QUEUE, test: 'some slots are still fast' },
+  },
+  {
+    name: 'round-trip-floor-never-rises',
+    file: 'server/paxos/resend.ts',
+    find: 'const FLOOR_RISE = 1 / 256',
+    replace: 'const FLOOR_RISE = 0',
+    by: { file: QUEUE, test: 'more commands when slots' },
+  },
+  {
+    name: 'notice-ignores-jitter',
+    file: 'server/paxos/leader-duties.ts',
+    find: 'Math.max(settings.decideNotice, jitter)',
+    replace: 'settings.decideNotice',
+    by: { file: QUEUE, test: 'decision waits for the next accept' },
   },
   {
     name: 'batch-waits-for-clients-long-gone',

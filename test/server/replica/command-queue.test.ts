@@ -11,14 +11,14 @@ const test = suite('command queue')
 const GATHER = GATHER_MS * 1000
 let nextId = 1000
 
-/** Its leader has had answers, which took so long. */
-function ledGroup(answerMicros = 0): DirectedGroup {
+/** Its leader has had answers, which took each of these times in turn. */
+function ledGroup(answerMicros = [0], slots = 20): DirectedGroup {
   const group = new DirectedGroup(3, { batchWaitRoundTrip: GATHER })
   group.campaign(0)
   group.settle()
-  for (let count = 0; count < 20; count++) {
+  for (let count = 0; count < slots; count++) {
     ask(group, 'x')
-    group.life(0).micros += answerMicros
+    group.life(0).micros += answerMicros[count % answerMicros.length]
     group.settle()
   }
   return group
@@ -92,12 +92,33 @@ test('clients that are gone are forgotten', () => {
 })
 
 test('a batch does not wait for more commands when slots are slow', () => {
-  const group = ledGroup(2 * GATHER)
+  const group = ledGroup([2 * GATHER], 100)
   ask(group, 'a', 'b')
   ask(group, 'c')
   assert.equal(sent(group), [2], 'more may come with the next turn')
   ask(group)
   assert.equal(sent(group), [2, 1])
+})
+
+test('a batch waits on a busy machine, where some slots are still fast', () => {
+  const group = ledGroup([GATHER / 2, 3 * GATHER, 3 * GATHER], 99)
+  ask(group, 'a', 'b')
+  ask(group, 'c')
+  ask(group)
+  assert.equal(sent(group), [2])
+})
+
+test('a decision waits for the next accept longer if round trips vary, but not if they are long', () => {
+  const noticeMs = group => {
+    let ms = 0
+    for (; !group.wire.some(ofType('heartbeat')); ms++) {
+      group.life(0).micros += 1000
+      ask(group)
+    }
+    return ms
+  }
+  assert.is(noticeMs(ledGroup([GATHER], 100)), 5)
+  assert.is(noticeMs(ledGroup([0, 4 * GATHER], 99)), 25)
 })
 
 test('a batch does not wait before the slot latency is known', () => {
