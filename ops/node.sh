@@ -7,4 +7,7 @@
 # --heap-growing-percent=300: the heap may quadruple between full collections. By default V8 lets a
 #   small heap grow by only 8 MB and counts external memory, such as the log's values: a leader
 #   under load ran a full collection every 1.5 s, which took a tenth of its CPU time.
+# --no-memory-reducer, for shardkv: some seconds after the load ends, V8 would shrink the heap, and
+#   with it discard the optimized code of the request path. Each burst would compile it again.
+case $1 in *start-shardkv.js) set -- --no-memory-reducer "$@" ;; esac
 exec "${NODE:-node}" --v8-pool-size=1 --heap-growing-percent=300 "$@"
