@@ -151,7 +151,8 @@ export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 /**
  * If a slot's round trip takes at most this long, the next batch waits until the clients of the
  * slot in flight have sent their next requests. With longer round trips, clients would notice the
- * wait.
+ * wait. The shortest recent round trip counts: a lack of CPU makes most of them long, and is when
+ * large batches gain most.
  */
 export const GATHER_MS = 5
 /** A batch of this size does not wait, since the overhead per slot no longer matters. */
@@ -592,7 +593,7 @@ export const PEER_IDLE_MS = 60_000
  */
 export const PEER_CHANNELS_PER_PEER_MAX = 4
 /** POSTs in flight to one peer. */
-export const PEER_POSTS_MAX = 64
+export const PEER_POSTS_MAX = 128
 /** The receiver of a POST responds 204 after this time, before the sender gives up. */
 export const PEER_POST_ANSWER_MS = 900
 /** Pending calls to peers. Further ones fail at once. */

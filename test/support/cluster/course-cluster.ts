@@ -39,7 +39,6 @@ export class CourseCluster extends TestCluster {
     return cluster.launch({
       ...sizes,
       joining: [],
-      flags: ['--peer-transport', 'post'],
       shardmasterFlags: ['--shards', String(SHARDS), '--partitioner', 'first-byte'],
       proxy: node => cluster.network.open(node),
       // This process is their network, and must not be slower than their timeouts.

@@ -1,7 +1,8 @@
 // A network between real processes that loses requests and replies, cuts pairs and makes nodes
 // deaf. Each node is known to all others, and to clients, by the URL of a proxy of its own in here;
-// the sender is identified by the peer headers. Messages are lost as in the course: the connection
-// ends without an answer, before the request arrived or after it was carried out.
+// the sender is identified by the peer headers. HTTP requests are lost as in the course: the connection
+// ends without an answer, before the request arrived or after it was carried out. A peer channel
+// loses single frames.
 
 import {
   createServer,
@@ -12,7 +13,11 @@ import {
   type Server,
   type ServerResponse,
 } from 'node:http'
-import type { AddressInfo, Socket } from 'node:net'
+import { type AddressInfo, connect, type Socket } from 'node:net'
+import { CHANNEL_PATH } from '../../../server/network/dial.ts'
+import { FrameReader } from '../../../server/network/frame.ts'
+import { PAXOS_MESSAGES } from '../../../server/paxos/message.ts'
+import { SHARDKV_MESSAGES } from '../../../server/shardkv/wire/message.ts'
 import { nodeName } from '../cluster/topology.ts'
 import { Random } from '../random.ts'
 
@@ -26,6 +31,13 @@ export type Loss = { readonly request: number; readonly reply: number }
 /** Clients all have this name. */
 export const CLIENT = 'client'
 
+/** The frame kinds of accepted, heartbeatReply and callReply. */
+const BINARY_REPLIES = [2, 4, 6]
+const REPLIES = [
+  'callReply',
+  ...Object.values({ ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES }).flatMap(({ answers }) => answers),
+]
+
 type Target = { readonly name: string; readonly port: number }
 
 export class FaultyNetwork {
@@ -37,6 +49,8 @@ export class FaultyNetwork {
   private readonly sockets = new Set<Socket>()
   /** Connections whose request gets no answer until the network heals. */
   private readonly hung = new Set<Socket>()
+  /** The open channels, by the socket of the node that dialled. */
+  private readonly channels = new Map<Socket, readonly [from: string, to: string]>()
   private loss = NO_LOSS
   private isBlocked: (from: string, to: string) => boolean = () => false
   private blockedHow: 'refused' | 'hung' = 'refused'
@@ -50,6 +64,7 @@ export class FaultyNetwork {
     const server = createServer({ keepAliveTimeout: 120_000 }, (incoming, outgoing) =>
       this.carry(target, incoming, outgoing),
     )
+    server.on('upgrade', incoming => this.carryChannel(target, incoming))
     server.on('connection', socket => {
       this.sockets.add(socket)
       socket.on('close', () => this.sockets.delete(socket))
@@ -102,17 +117,71 @@ export class FaultyNetwork {
     this.blockedHow = 'refused'
     for (const socket of this.hung) socket.destroy()
     this.hung.clear()
+    for (const [socket, ends] of this.channels) if (isBlocked(...ends)) socket.destroy()
+  }
+
+  /** Refuses or holds the connection if its way is cut. */
+  private blocks(from: string, to: string, socket: Socket): boolean {
+    if (!this.isBlocked(from, to)) return false
+    this.counts.blocked += 1
+    if (this.blockedHow === 'hung') this.hung.add(socket)
+    else socket.destroy()
+    return true
+  }
+
+  private carryChannel({ name, port }: Target, { url, headers, socket }: IncomingMessage): void {
+    const from = senderOf(headers)
+    socket.on('error', () => undefined).on('end', () => socket.destroy())
+    // A relay would lead around the cut.
+    if (url !== CHANNEL_PATH) return void socket.destroy()
+    if (this.blocks(from, name, socket)) return
+    this.channels.set(socket, [from, name])
+    const node = connect({ host: '127.0.0.1', port, noDelay: true })
+    const lines = Object.entries(headers).map(([field, value]) => `${field}: ${value}\r\n`)
+    node.write(`GET ${url} HTTP/1.1\r\n${lines.join('')}\r\n`)
+    node.on('error', () => undefined).on('close', () => socket.end())
+    socket.on('close', () => {
+      this.channels.delete(socket)
+      node.destroy()
+    })
+    socket.on('data', this.framesTo(node))
+    node.once('data', bytes => {
+      const isOpen = String(bytes).startsWith('HTTP/1.1 101')
+      const onData = isOpen ? this.framesTo(socket) : rest => socket.write(rest)
+      const headBytes = bytes.indexOf('\r\n\r\n') + 4
+      socket.write(bytes.subarray(0, headBytes))
+      onData(bytes.subarray(headBytes))
+      node.on('data', onData)
+    })
+  }
+
+  /** Returns a listener for a channel's bytes, which passes on the frames that are not lost. */
+  private framesTo(socket: Socket): (bytes: Buffer) => void {
+    const reader = new FrameReader()
+    const onFrame = (frame: Buffer): void => {
+      if (this.isLost(frame)) return
+      const length = Buffer.alloc(4)
+      length.writeUInt32LE(frame.length)
+      socket.write(Buffer.concat([length, frame]))
+    }
+    return bytes => reader.push(bytes, onFrame)
+  }
+
+  /** Pings belong to the connection, and arrive as long as it stands. */
+  private isLost(frame: Buffer): boolean {
+    const headerBytes = frame.readUInt32LE(0)
+    const { type } = headerBytes > 0 ? JSON.parse(frame.toString('utf8', 4, 4 + headerBytes)) : {}
+    if (type === 'ping' || type === 'pong') return false
+    const isReply = type === undefined ? BINARY_REPLIES.includes(frame[4]) : REPLIES.includes(type)
+    const isLost = this.random.chance(isReply ? this.loss.reply : this.loss.request)
+    if (isLost) this.counts[isReply ? 'lostReplies' : 'lostRequests'] += 1
+    return isLost
   }
 
   private carry(target: Target, incoming: IncomingMessage, outgoing: ServerResponse): void {
     const from = senderOf(incoming.headers)
     const { socket } = incoming
-    if (this.isBlocked(from, target.name)) {
-      this.counts.blocked += 1
-      if (this.blockedHow === 'hung') this.hung.add(socket)
-      else socket.destroy()
-      return
-    }
+    if (this.blocks(from, target.name, socket)) return
     if (this.random.chance(this.loss.request)) {
       this.counts.lostRequests += 1
       socket.destroy()

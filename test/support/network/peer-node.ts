@@ -4,12 +4,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
 import type { Range } from '../../../server/network/identity.ts'
-import {
-  type PeerNote,
-  type StartCounts,
-  Transport,
-  type TransportMode,
-} from '../../../server/network/transport.ts'
+import { type PeerNote, type StartCounts, Transport } from '../../../server/network/transport.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
@@ -34,7 +29,7 @@ export type PeerNode = {
 export type PeerNodeOptions = {
   readonly gid?: number
   readonly replica: number
-  readonly mode?: TransportMode
+  readonly callsBy?: 'channel' | 'post'
   readonly token?: string
   readonly cluster?: string
   readonly incarnation?: string
@@ -52,7 +47,7 @@ export type PeerNodeOptions = {
 }
 
 export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
-  const { gid = 1, replica, mode = 'channel', incarnation = 'aa', ...more } = options
+  const { gid = 1, replica, callsBy = 'channel', incarnation = 'aa', ...more } = options
   const { token, cluster, port: wantedPort, ...rest } = more
   const urls = new Map<string, string>()
   const received: PeerNode['received'] = []
@@ -62,7 +57,7 @@ export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
     self,
     cluster: cluster ?? 'test',
     peerTokens: () => [token ?? 'secret'],
-    mode,
+    callsBy,
     calls: shardkvCalls,
     resolve: address => urls.get(`${address.gid}/${address.replica}`) ?? null,
     onMessage(from, message) {
