@@ -38,6 +38,8 @@ export type Drive = {
   readonly isImport?: boolean
   /** By load.go: net/http for Shardglass, and etcd's own client for etcd. */
   readonly isGo?: boolean
+  /** Seconds for which the project's own generator runs before it counts. */
+  readonly warmup?: number
 }
 
 /** Latencies in ms, of requests; processor time in µs for each operation. */
@@ -102,9 +104,19 @@ async function own(
   url: string,
   { seconds }: { readonly seconds: number },
 ): Promise<Run> {
-  const { target, op, clients, batch, rate, processes, distribution, count } = load
+  const {
+    target,
+    op,
+    clients,
+    batch,
+    rate,
+    processes,
+    distribution,
+    count,
+    warmup = WARM_UP_SECONDS,
+  } = load
   const plan: Partial<LoadPlan> = {
-    ...{ target, url, op, clients, seconds, warmup: count === undefined ? WARM_UP_SECONDS : 0 },
+    ...{ target, url, op, clients, seconds, warmup: count === undefined ? warmup : 0 },
     keys: load.keys ?? KEYS,
     value: load.valueBytes ?? VALUE_BYTES,
     ...(batch !== undefined && { batch }),

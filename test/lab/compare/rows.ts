@@ -191,7 +191,10 @@ function deployed(
       ...{ name: `deployed-${client}-${op}-${clients}`, clients },
       ours: {
         system: 'deployed',
-        load: client === 'http' ? { ...byGo, target: 'shardglass' } : { ...load, target: 'clerk' },
+        load:
+          client === 'http'
+            ? { ...byGo, target: 'shardglass' }
+            : { ...load, target: 'clerk', warmup: 3 },
       },
       theirs: { system: 'etcd-tls', load: { ...byGo, target: 'etcd' } },
       wanted: [throughput(SPREAD_WORKS[op], ratios[op])],

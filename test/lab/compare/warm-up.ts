@@ -2,6 +2,7 @@
 // passed, which at one client takes minutes. So each system, ours and theirs alike, is warmed up
 // once by each kind of work that is measured of it, before any of it counts.
 
+import { Deployed } from './deployed.ts'
 import { type Drive, drive, type Generator, KEYS } from './drive.ts'
 import type { SystemName } from './rows.ts'
 import type { System } from './system.ts'
@@ -18,8 +19,11 @@ const COMPILED_SECONDS = 5
 /** `seconds`: for one group. Two have twice as many processes that compile the same code. */
 export function warmUpSeconds(system: SystemName, seconds: number): number {
   if (system.startsWith('etcd') || system === 'redis') return Math.min(seconds, COMPILED_SECONDS)
-  return /^(shardglass-split|deployed)/.test(system) ? 2 * seconds : seconds
+  return system.startsWith('shardglass-split') ? 2 * seconds : seconds
 }
+
+/** A new deployment compiles for this many warm-ups: it has six replicas, and TLS slows the load. */
+const FIRST_OF_DEPLOYMENT = 6
 
 export type WarmUp = { readonly seconds: number; readonly generator: Generator }
 
@@ -49,8 +53,9 @@ export class WarmUps {
     const kind = JSON.stringify([target, op, batch, isImport, nodes, hasOptions, keys])
     const kinds = this.done.get(system) ?? new Set()
     if (kinds.has(kind)) return
+    const times = system instanceof Deployed && kinds.size === 0 ? FIRST_OF_DEPLOYMENT : 1
     this.done.set(system, kinds.add(kind))
     if (['get', 'mix', 'list'].includes(op)) await fill(system, load, options)
-    await warmUp(system, load, options)
+    await warmUp(system, load, { ...options, seconds: times * options.seconds })
   }
 }
