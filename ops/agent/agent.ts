@@ -76,7 +76,8 @@ export class Agent {
   private outcome: ReportOutcome | null = null
   private advice: string | null = null
   private isConfirmed = false
-  private hasNews = false
+  /** Ends the pause before the next report. */
+  private reportSoon: () => void = () => {}
   private isStopping = false
   private reporting: Promise<void> | null = null
   private acting: Promise<void> | null = null
@@ -93,9 +94,7 @@ export class Agent {
     this.children = new Children({
       ...options,
       surroundings: () => ({ machine, id, shardmasters: shardmastersOf(file.state) }),
-      onExit: () => {
-        this.hasNews = true
-      },
+      onExit: () => this.reportSoon(),
     })
     this.reporter = new Reporter({
       peerToken,
@@ -137,6 +136,7 @@ export class Agent {
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
     this.isStopping = true
+    this.reportSoon()
     await Promise.all([this.children.stop(), this.reporter.close()])
     await Promise.all([this.reporting, this.acting])
     await this.closeForwarders([])
@@ -145,7 +145,9 @@ export class Agent {
   private async keepReporting(): Promise<void> {
     for (let limitMs = FIRST_REPORT_MS; !this.isStopping; limitMs = REPORT_TIMEOUT_MS) {
       const dueAt = performance.now() + REPORT_EVERY_MS
-      this.hasNews = false
+      const news = new Promise<void>(resolve => {
+        this.reportSoon = resolve
+      })
       await Promise.race([this.children.poll(), sleep(STATUS_WAIT_MS)])
       const outcome = await this.reporter.send(await this.report(), limitMs)
       if (this.isStopping) return
@@ -153,8 +155,10 @@ export class Agent {
       this.acting ??= this.act().finally(() => {
         this.acting = null
       })
-      do await sleep(REPORT_PAUSE_MS_MIN)
-      while (!this.hasNews && !this.isStopping && performance.now() + REPORT_PAUSE_MS_MIN < dueAt)
+      await sleep(REPORT_PAUSE_MS_MIN)
+      const timer = setTimeout(this.reportSoon, Math.max(0, dueAt - performance.now()))
+      await news
+      clearTimeout(timer)
     }
   }
 
@@ -222,7 +226,7 @@ export class Agent {
     if (!isListed && state.refusal === null) return
     const { listed: directories, isConfirmed } = this
     const plan = planMachine(state, { address, directories, isConfirmed })
-    if ((await this.children.stopOthers(plan)) > 0) this.hasNews = true
+    if ((await this.children.stopOthers(plan)) > 0) this.reportSoon()
     await this.closeForwarders(plan.forward)
     await this.moveDirectories(plan)
     let isDone = true
@@ -231,7 +235,7 @@ export class Agent {
       isDone = (await this.attempt(`start ${replicaName(replica.gid)}`, start)) && isDone
     }
     for (const service of plan.services)
-      if (!this.isStopping && this.children.runService(service)) this.hasNews = true
+      if (!this.isStopping && this.children.runService(service)) this.reportSoon()
     if (isDone && !this.isStopping) file.state = withPlanDone(file.state, plan)
     await this.save()
     await this.openForwarders(plan.forward)
@@ -264,7 +268,7 @@ export class Agent {
           // The child of a killed agent runs on for a moment.
           if (await isLocked(directory.path)) throw new Error('a process still uses it')
           await move(directory)
-          this.hasNews = true
+          this.reportSoon()
         })
       }
     }
@@ -291,14 +295,14 @@ export class Agent {
     const { gid, replica, since } = planned
     const owner = this.identity.id
     if (this.isStopping) return
-    const found = directories.list().find(one => one.gid === gid && !one.isSetAside)
+    const found = directories.inUse(gid)
     if (found === undefined && planned.isNew) {
       this.options.file.checkPresent()
       await directories.create(gid, { owner, replica, since, epoch: recordEpoch })
     } else if (found === undefined || planned.isNew || !isSameReplica(found, planned)) {
       throw new Error('its directory is not in place')
     }
-    if (!this.isStopping && children.runReplica(planned)) this.hasNews = true
+    if (!this.isStopping && children.runReplica(planned)) this.reportSoon()
     if (found === undefined) return
     const epoch = Math.max(found.epoch, children.epochOf(planned))
     if (found.owner === null || epoch > found.epoch) {

@@ -45,6 +45,12 @@ export class Directories {
     return [...listIn(this.data, false), ...(fs.existsSync(aside) ? listIn(aside, true) : [])]
   }
 
+  /** Throws like `list`. */
+  inUse(gid: number): DirectoryOnDisk | undefined {
+    const names = fs.readdirSync(this.data).filter(name => name === replicaName(gid))
+    return listIn(this.data, false, names)[0]
+  }
+
   async create(gid: number, marker: Marker): Promise<void> {
     const path = join(this.data, replicaName(gid))
     fs.mkdirSync(path, { recursive: true, mode: 0o700 })
@@ -92,8 +98,12 @@ export class Directories {
   }
 }
 
-function listIn(folder: string, isSetAside: boolean): readonly DirectoryOnDisk[] {
-  return fs.readdirSync(folder).flatMap(name => {
+function listIn(
+  folder: string,
+  isSetAside: boolean,
+  names: readonly string[] = fs.readdirSync(folder),
+): readonly DirectoryOnDisk[] {
+  return names.flatMap(name => {
     const match = (isSetAside ? SET_ASIDE : IN_USE).exec(name)
     const path = join(folder, name)
     const marker = match && readMarker(path)

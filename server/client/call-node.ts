@@ -14,9 +14,10 @@ export type NodeCall = {
 
 /**
  * The shared pool for GET requests over TLS. Callers repeat their requests, and a TLS handshake
- * costs a node far more than a request does. Idle connections do not keep the process alive.
+ * costs a node far more than a request does. Idle connections do not keep the process alive. They
+ * outlast the 30 s between a node's address polls, and end before a node closes them at 65 s.
  */
-const keptTls = new Connections({ perNode: 64 })
+const keptTls = new Connections({ perNode: 64, keepAliveMs: 55_000 })
 
 /** Resolves to the node's response, or to the failure to get one. Never rejects. */
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {

@@ -78,6 +78,8 @@ export type ExchangeLimits = {
 export type ConnectionsOptions = {
   /** The most concurrent exchanges per node; streams do not count. */
   readonly perNode: number
+  /** How long an idle connection is kept; default 30 s. */
+  readonly keepAliveMs?: number
   /** The CAs to trust and this side's certificate, for `https:` URLs. */
   readonly tls?: ClientTls | null
   /** Which http:// URLs may be reached without TLS. Default: all. */
@@ -254,7 +256,8 @@ export class ConnectionPool {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
     this.needsLookup = needsLookup(url)
-    const agentOptions = { keepAlive: true, maxSockets: connectionsMax, timeout: KEEP_ALIVE_MS }
+    const { keepAliveMs: timeout = KEEP_ALIVE_MS } = options
+    const agentOptions = { keepAlive: true, maxSockets: connectionsMax, timeout }
     this.agent = createAgent(url, agentOptions, options.tls ?? null, options.mayBePlain)
     this.token = options.token
     this.send = requestFor(url)

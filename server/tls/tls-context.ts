@@ -1,6 +1,7 @@
 // The certificate and CAs that a process uses at present, and their replacement while it runs.
 
 import type { X509Certificate } from 'node:crypto'
+import { readFileSync, statSync } from 'node:fs'
 import {
   type ConnectionOptions,
   connect,
@@ -51,6 +52,8 @@ export class TlsContext implements TlsConnector {
   private readonly role: TlsRole
   private secureContext: SecureContext
   private readonly verified = new Set<TLSSocket>()
+  /** The `sourceOf` the files when they were last found to hold what is loaded. */
+  private checkedSource: string | null = null
   private reloading: Promise<unknown> = Promise.resolve()
 
   /** Rejects with an error that names the file and its mistake. */
@@ -78,8 +81,17 @@ export class TlsContext implements TlsConnector {
   }
 
   private async replace(): Promise<boolean> {
-    const [previous, next] = [this.loaded, load(this.options, this.role)]
-    if (JSON.stringify(next.pem) === JSON.stringify(previous.pem)) return false
+    const previous = this.loaded
+    // Parsing keys and checking signatures takes milliseconds, and the files are polled.
+    const source = sourceOf(this.options)
+    const isValid = Object.values(previous.expiry).every(end => Date.now() <= end)
+    if (source !== null && source === this.checkedSource && isValid) return false
+    this.checkedSource = null
+    const next = load(this.options, this.role)
+    if (JSON.stringify(next.pem) === JSON.stringify(previous.pem)) {
+      this.checkedSource = source
+      return false
+    }
     await verify(next, this.options, this.role)
     this.secureContext = createSecureContext(next.pem)
     this.loaded = next
@@ -101,6 +113,16 @@ export class TlsContext implements TlsConnector {
   track(socket: TLSSocket): void {
     this.verified.add(socket)
     socket.once('close', () => this.verified.delete(socket))
+  }
+}
+
+/** The files' permissions and bytes. Null if one cannot be read, which `load` explains. */
+function sourceOf({ tlsCert, tlsKey, tlsCa }: TlsOptions): string | null {
+  try {
+    const paths = [tlsCert, tlsKey, tlsCa].filter(path => path !== undefined)
+    return JSON.stringify(paths.map(path => [statSync(path).mode, readFileSync(path, 'latin1')]))
+  } catch {
+    return null
   }
 }
 

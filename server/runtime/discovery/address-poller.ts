@@ -50,6 +50,8 @@ export class AddressPoller {
   private readonly fallbacks: FallbackAddresses
   private fetchManyAt: number
   private turn = 0
+  /** Where in the list of all nodes the next poll of several begins. */
+  private start = randomStart()
 
   constructor(options: PollerOptions, nowMs: number) {
     this.options = options
@@ -69,6 +71,7 @@ export class AddressPoller {
   private async fetchIfDue(nowMs: number): Promise<MemberAddresses | null> {
     const { status, hasMoves, addresses } = this.options
     const mayBeLost = !status().isReady || !addresses.hasConfig
+    if (mayBeLost) this.start = randomStart()
     if (mayBeLost || nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
     if (hasMoves?.() !== true && !addresses.mayLackIdentity) return null
     return (await this.fetchFromOne()) ?? (await this.fetchFromMany(nowMs))
@@ -91,7 +94,9 @@ export class AddressPoller {
   private fetchFromMany(nowMs: number): Promise<MemberAddresses | null> {
     const { addresses, caller } = this.options
     this.fetchManyAt = nowMs + jittered(REFRESH_MS)
-    return fetchMembers(urlsToPoll(addresses), { ...caller, knownConfig: addresses.knownConfig })
+    // Moving on by one node keeps the connections to the others, and so saves their TLS handshakes.
+    const urls = urlsToPoll(addresses, this.start++)
+    return fetchMembers(urls, { ...caller, knownConfig: addresses.knownConfig })
   }
 }
 
@@ -99,10 +104,14 @@ function jittered(ms: number): number {
   return ms * (1 + JITTER * (2 * Math.random() - 1))
 }
 
-/** The shardmasters first, then all nodes from a random starting point. */
-function urlsToPoll(addresses: Addresses): readonly string[] {
+function randomStart(): number {
+  return Math.floor(Math.random() * 2 ** 30)
+}
+
+/** The shardmasters first, then all nodes in a ring. */
+function urlsToPoll(addresses: Addresses, position: number): readonly string[] {
   const others = Object.values(addresses.all().groups).flat()
-  const start = Math.floor(Math.random() * others.length)
+  const start = position % others.length
   const inTurn = [...others.slice(start), ...others.slice(0, start)]
   return [...(addresses.of(0) ?? []), ...inTurn].filter(url => url !== '')
 }

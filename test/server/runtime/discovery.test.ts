@@ -64,6 +64,21 @@ test('a node that is not ready asks all at once, any other about twice a minute'
   assert.equal(questions(), [2, 2, 2, 2])
 })
 
+test('routine polls reach every node in time, but only one new node each', async () => {
+  const others = await Promise.all(Array.from({ length: 12 }, () => scriptedNode(knowing(1, {}))))
+  nodes = [...nodes, ...others]
+  const { poller } = nodeThat({})
+  const reached = () => questions().filter(Boolean).length
+  await poller.poll(40_000)
+  assert.is(reached(), 8)
+  for (let count = 2; count <= nodes.length; count++) {
+    const before = reached()
+    await poller.poll(count * 40_000)
+    assert.ok(reached() <= before + 1)
+  }
+  assert.is(reached(), nodes.length)
+})
+
 test('a node that has nothing but its flags asks until somebody knows more', async () => {
   const { poller, addresses } = nodeThat({ isNew: true })
   for (const node of nodes) node.answer = knowing(-1, {})

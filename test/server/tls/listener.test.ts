@@ -4,7 +4,7 @@ import { rejects } from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect as connectTcp, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -62,6 +62,23 @@ async function exchange(port, request, options = {}) {
   for await (const chunk of socket) result.text += chunk
   return result
 }
+
+test('files that were found unchanged are still checked for expiry, permissions and content', async () => {
+  const { files, tls } = await context()
+  const { now } = Date
+  assert.equal([await tls.reload(), await tls.reload()], [false, false])
+  Date.now = () => tls.loaded.expiry.own + 1
+  await rejects(tls.reload(), /expired at/).finally(() => Object.assign(Date, { now }))
+  assert.is(await tls.reload(), false)
+  chmodSync(files.options.tlsKey, 0o666)
+  await rejects(tls.reload(), /other users/)
+  chmodSync(files.options.tlsKey, 0o600)
+  assert.is(await tls.reload(), false)
+  for (const trusted of [ca.cert + otherCa.cert, ca.cert]) {
+    writeFileSync(files.options.tlsCa, trusted)
+    assert.is(await tls.reload(), true)
+  }
+})
 
 test('a connection that was abandoned in the accept queue costs no handshake', async () => {
   const hello = await new Promise(write => connect({ socket: new Duplex({ read() {}, write }) }))
@@ -320,7 +337,7 @@ test('a server that is slow to shake hands gets one connection from a dial, and 
       self,
       cluster: 'c',
       peerTokens: () => ['wrong'],
-      mode: 'channel',
+      callsBy: 'channel',
       calls: shardkvCalls,
     }
     const transport = new Transport({
