@@ -1,4 +1,4 @@
-// The comparison for people: what docs/concepts/performance.md is made from. A file that has marks for the section
+// The comparison as Markdown. A file that has marks for the section
 // keeps all that stands around them.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

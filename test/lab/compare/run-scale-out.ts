@@ -9,20 +9,29 @@ import { type Drive, drive } from './drive.ts'
 import { memoryOf } from './program.ts'
 import { markdownTable } from './table.ts'
 
-const USAGE = `npm run lab -- scale-out [--groups 1,2,4,8] [--rate 500] [--seconds 15] [--warmup 20]
+const USAGE = `npm run lab -- scale-out [--groups 1,2,4,8] [--rate 50] [--seconds 15] [--warmup 20]
 
 A Clerk offers --rate puts per second. Choose a rate that the most groups sustain on this machine.
-The idle figures are taken before the load.`
+The idle figures are taken after the load.`
 
 const options = {
   groups: { type: 'string', default: '1,2,4,8' },
-  rate: { type: 'string', default: '500' },
+  rate: { type: 'string', default: '50' },
   seconds: { type: 'string', default: '15' },
   warmup: { type: 'string', default: '20' },
 } as const
 const { values } = flagsOf(USAGE, { options }, ['rate', 'seconds', 'warmup'])
 const seconds = Number(values.seconds)
-const LOAD: Drive = { target: 'clerk', op: 'put', clients: 64, keys: 20_000 }
+const LOAD: Drive = {
+  target: 'clerk',
+  op: 'put',
+  clients: 64,
+  keys: 20_000,
+  rate: Number(values.rate),
+}
+/** Until a leader counts as idle, and its store is flushed. */
+const REST_MS = 6_000
+const TICK_MS = 10
 const HEADS = [
   'groups',
   'puts/s',
@@ -46,7 +55,7 @@ function ticksFromNow({ pids }: Deployed): (program?: string) => readonly number
 }
 
 async function idleCells(system: Deployed): Promise<readonly string[]> {
-  await pause(Number(values.warmup) * 1000)
+  await pause(REST_MS)
   const ticks = ticksFromNow(system)
   await pause(seconds * 1000)
   const bytes = sum(system.pids.map(pid => memoryOf(pid).anonymous))
@@ -54,24 +63,24 @@ async function idleCells(system: Deployed): Promise<readonly string[]> {
 }
 
 async function loadCells(system: Deployed): Promise<readonly string[]> {
-  await drive(system, LOAD, { seconds: Number(values.warmup), generator: 'load' })
-  const ticks = ticksFromNow(system)
-  const offered = { ...LOAD, rate: Number(values.rate) }
-  const { perSecond, failed, systemMicros } = await drive(system, offered, {
-    seconds,
-    generator: 'load',
-  })
+  const warmup = Number(values.warmup)
+  await pause(warmup * 1000)
+  // CPU time is sampled inside one run of the generator, without its start and its TLS handshakes.
+  const sample = async (): Promise<readonly number[]> => {
+    await pause(warmup * 1000)
+    const ticks = ticksFromNow(system)
+    await pause(seconds * 1000)
+    const others = ['start-shardmaster', 'start-archive', ''].map(program => sum(ticks(program)))
+    return [Math.max(...ticks('start-shardkv')), ...others]
+  }
+  const [{ perSecond, failed }, parts] = await Promise.all([
+    drive(system, { ...LOAD, warmup }, { seconds, generator: 'load' }),
+    sample(),
+  ])
   if (failed > 0) throw new Error(`${failed} puts failed`)
-  const all = sum(ticks())
-  const parts = [
-    Math.max(...ticks('start-shardkv')),
-    sum(ticks('start-shardmaster')),
-    sum(ticks('start-archive')),
-    all,
-  ]
   return [
     `${Math.round(perSecond)}`,
-    ...parts.map(part => `${Math.round((part / all) * systemMicros)} µs`),
+    ...parts.map(part => `${((TICK_MS * part) / (seconds * perSecond)).toFixed(2)} ms`),
   ]
 }
 
@@ -79,8 +88,9 @@ console.log(markdownTable(HEADS, []))
 for (const groups of values.groups.split(',').map(Number)) {
   const system = await Deployed.start({ groups })
   try {
-    const idle = await idleCells(system)
-    console.log(`| ${[groups, ...(await loadCells(system)), ...idle].join(' | ')} |`)
+    console.log(
+      `| ${[groups, ...(await loadCells(system)), ...(await idleCells(system))].join(' | ')} |`,
+    )
   } finally {
     await system.stop()
   }
