@@ -15,6 +15,13 @@ export const ADMISSION_MUTANTS: readonly Mutant[] = [
     by: { file: UNIT, test: 'delay no read' },
   },
   {
+    name: 'window-grows-by-the-last-of-a-batch',
+    file: 'server/node/admission/window.ts',
+    find: 'Math.max(latency, batchBusy)',
+    replace: 'latency',
+    by: { file: UNIT, test: 'joins a batch late' },
+  },
+  {
     name: 'window-ignores-slow-disks',
     file: 'server/node/admission/window.ts',
     find: ' + LOADED_FACTOR * this.unloadedMicros',

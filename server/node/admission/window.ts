@@ -78,11 +78,17 @@ export class Window {
    */
   afterStep(now: number, busyMicros: number, backlogSince: number): void {
     const { cohorts } = this
+    const batchBusy = busyMicros - (cohorts[0]?.busyMicros ?? busyMicros)
     for (let first = cohorts[0]; first && first.startedAt < backlogSince; first = cohorts[0]) {
       cohorts.shift()
       this.load -= first.cost
       this.requests -= first.requests
-      this.resize(first, Math.max(1, now - first.startedAt), busyMicros - first.busyMicros)
+      this.resize(
+        first,
+        Math.max(1, now - first.startedAt),
+        busyMicros - first.busyMicros,
+        batchBusy,
+      )
       this.updateExpected(first, now)
     }
   }
@@ -107,12 +113,16 @@ export class Window {
     }
   }
 
-  private resize({ load, isUnloaded }: Cohort, latency: number, busy: number): void {
+  /**
+   * `batchBusy` is the CPU time for all cohorts that end together. The last to join a batch waits
+   * little, but its load includes the others, so its latency alone would overstate the capacity.
+   */
+  private resize({ load, isUnloaded }: Cohort, latency: number, busy: number, batchBusy = 0): void {
     this.unloadedMicros = isUnloaded
       ? Math.max(0, latency - busy)
       : Math.min(this.unloadedMicros, latency)
     const target = QUEUEING_MICROS + LOADED_FACTOR * this.unloadedMicros
-    const fitting = load * Math.min(GROWTH_MAX, target / latency)
+    const fitting = load * Math.min(GROWTH_MAX, target / Math.max(latency, batchBusy))
     const size = latency > target ? Math.min(this.size, fitting) : Math.max(this.size, fitting)
     this.size = Math.max(SIZE_MIN, Math.min(SIZE_MAX, size))
   }

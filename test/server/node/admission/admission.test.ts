@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Admission } from '../../../../server/node/admission/admission.ts'
 import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-policy.ts'
+import { Window } from '../../../../server/node/admission/window.ts'
 import { atomic, get, put } from '../../../simulation/overload/rig.ts'
 import { createRig } from '../../../support/core/host-rig.ts'
 
@@ -94,6 +95,17 @@ test('the host steps within a turn that reads thousands of requests', async () =
   for (let count = 0; count < 2_100; count++) await host.submit('request', () => {})
   assert.is(steps.length, 4)
   await host.stop({ graceMs: 0 })
+})
+
+test('a request that joins a batch late does not widen the window of a slow CPU', () => {
+  const window = new Window()
+  const { size } = window
+  window.add(size - 2)
+  window.beforeStep(0, 0)
+  window.add(2)
+  window.beforeStep(100_000, 100_000)
+  window.afterStep(101_000, 101_000, Number.POSITIVE_INFINITY)
+  assert.equal([window.load, window.size], [0, size])
 })
 
 test.run()
