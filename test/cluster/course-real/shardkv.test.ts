@@ -142,8 +142,9 @@ test('with a dead replica in each group the handoffs of a leave complete', async
   await known.check()
   await known.rewrite()
   for (const gid of random.shuffled([1, 2, 3]).slice(0, 2)) {
-    const { num } = await cluster().shardmaster().leave(gid)
-    await completes(`the handoff of group ${gid}`, cluster().settled(num, [gid]), {
+    const { num, groups } = await cluster().shardmaster().leave(gid)
+    const gids = [gid, ...Object.keys(groups).map(Number)]
+    await completes(`the handoff of group ${gid}`, cluster().settled(num, gids), {
       benchmarkMs: 2_000,
     })
     await Promise.all(
