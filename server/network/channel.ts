@@ -62,6 +62,8 @@ export class PeerChannel {
   private measuringDial: { isSlow: boolean } | null = null
   /** Consecutive failed dials, which determine the backoff. */
   private failures = 0
+  /** Consecutive dials that connected and got no response, which slow down the next (dial.ts). */
+  private unansweredDials = 0
   private dialledAt = 0
   private openedAt = 0
   /** When the first frame was written since the last contact from the peer; null if none was. */
@@ -257,8 +259,11 @@ export class PeerChannel {
       if (this.measuringDial === null) this.reportSilence()
       else this.measuringDial.isSlow = true
     }, PEER_SUSPECT_MS)
-    const cancel = dial({ ...this.to, relay }, this.context, dialled => {
+    const { unansweredDials } = this
+    const cancel = dial({ ...this.to, relay, unansweredDials }, this.context, dialled => {
       clearTimeout(slow)
+      const isUnanswered = dialled.type === 'failed' && dialled.isUnanswered
+      this.unansweredDials = isUnanswered ? unansweredDials + 1 : 0
       this.onDialled(dialled, relay)
     })
     this.cancelDial = () => {

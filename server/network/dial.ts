@@ -3,6 +3,10 @@
 // response, further attempts start in parallel, since a network partition may have swallowed the
 // earlier ones; the first response wins. The DNS lookup and the TLS handshake have deadlines of
 // their own.
+//
+// A busy process accepts one connection per turn of its event loop, abandoned ones included. Parallel
+// attempts can then keep its accept queue longer than the deadline for good. So after a dial that
+// connected but got no response, the next one keeps its first connection, and waits twice as long.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -45,7 +49,13 @@ export type Dialled =
       readonly head: Buffer
     }
   /** `refused` is the peer's rejection, if it responded. */
-  | { readonly type: 'failed'; readonly failure: PeerFailure; readonly refused: Refused | null }
+  | {
+      readonly type: 'failed'
+      readonly failure: PeerFailure
+      readonly refused: Refused | null
+      /** The dial timed out although a TCP connection was open. */
+      readonly isUnanswered?: boolean
+    }
 
 export type DialTarget = {
   /** The replica that must respond, or null for any replica of the cluster. */
@@ -54,6 +64,8 @@ export type DialTarget = {
   readonly url: string
   /** The base URL of the node to connect through, if any. */
   readonly relay?: string | null
+  /** How many dials in a row have just failed with `isUnanswered`. */
+  readonly unansweredDials?: number
 }
 
 /** The identity and TLS settings of the dialling process. */
@@ -86,6 +98,7 @@ class Dialling {
   private readonly attempts = new Set<ClientRequest>()
   private deadline: NodeJS.Timeout | undefined
   private retryTimer: NodeJS.Timeout | undefined
+  private isConnected = false
   private isOver = false
 
   constructor(
@@ -117,15 +130,23 @@ class Dialling {
     this.retryTimer ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
   }
 
+  private onConnect(socket: Duplex): void {
+    const { unansweredDials = 0 } = this.target
+    this.isConnected = true
+    if ('encrypted' in socket) this.awaitHandshake(HANDSHAKE_TIMEOUT_MS)
+    else if (unansweredDials > 0)
+      this.awaitHandshake(Math.min(HANDSHAKE_TIMEOUT_MS, PEER_CONNECT_MS * 2 ** unansweredDials))
+  }
+
   /**
-   * Stops further attempts and starts the TLS handshake's deadline. The TCP connection is open, so
+   * Stops further attempts and starts the handshake's deadline. The TCP connection is open, so
    * more attempts would only add to the peer's load.
    */
-  private awaitHandshake(): void {
+  private awaitHandshake(timeoutMs: number): void {
     if (this.isOver) return
     clearInterval(this.retryTimer)
     clearTimeout(this.deadline)
-    this.deadline = setTimeout(() => this.fail('timeout'), HANDSHAKE_TIMEOUT_MS)
+    this.deadline = setTimeout(() => this.fail('timeout'), timeoutMs)
   }
 
   private attempt(): void {
@@ -144,7 +165,7 @@ class Dialling {
     attempts.add(request)
     request.on('socket', socket => {
       socket.once('lookup', () => this.startTimers())
-      if ('encrypted' in socket) socket.once('connect', () => this.awaitHandshake())
+      socket.once('connect', () => this.onConnect(socket))
     })
     request.on('upgrade', (response, socket, head) => {
       attempts.delete(request)
@@ -187,7 +208,8 @@ class Dialling {
   }
 
   private fail(failure: PeerFailure, refused: Refused | null = null): void {
-    this.finish({ type: 'failed', failure, refused })
+    const isUnanswered = failure === 'timeout' && this.isConnected
+    this.finish({ type: 'failed', failure, refused, isUnanswered })
   }
 
   private finish(dialled: Dialled): void {

@@ -70,6 +70,13 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     by: { file: CUTS, test: 'a dial that was connected' },
   },
   {
+    name: 'dials-swamp-busy-peer',
+    file: 'server/network/dial.ts',
+    find: 'else if (unansweredDials > 0)',
+    replace: 'else if (false)',
+    by: { file: CUTS, test: 'accept queue of a busy peer' },
+  },
+  {
     name: 'dial-waits-for-tcp',
     file: 'server/network/dial.ts',
     find: 'setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)',

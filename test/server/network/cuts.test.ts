@@ -51,9 +51,15 @@ class CutProxy {
   isMute = false
   /** Of each byte, on connections from now on. */
   delayMs = 0
+  /** If set, new connections wait here until the test accepts them. */
+  acceptQueue: (() => void)[] | null = null
   private readonly pairs: [Socket, Socket][] = []
   private readonly mute: Socket[] = []
-  private readonly server = createServer(socket => this.carry(socket))
+  private readonly server = createServer(socket => {
+    if (this.acceptQueue === null) return this.carry(socket)
+    this.mute.push(socket.on('error', () => socket.destroy()))
+    this.acceptQueue.push(() => this.carry(socket))
+  })
   private readonly port: number
 
   constructor(port: number) {
@@ -313,6 +319,20 @@ test('a dial that was connected and is not answered is not waited for', async ()
   await until(() => newest(b) === 1, 'the message')
   const tookMs = performance.now() - startedAt
   assert.ok(tookMs < PEER_CONNECT_MS / 2, `${tookMs} ms`)
+})
+
+test('dials do not keep the accept queue of a busy peer full', async () => {
+  const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
+  const proxy = await new CutProxy(b.port).start()
+  // Others have connected before, and each connection takes one slow turn of the event loop.
+  proxy.acceptQueue = Array.from({ length: 6 }, () => () => {})
+  const turns = setInterval(() => proxy.acceptQueue.shift()?.(), PEER_CONNECT_MS / 4)
+  open.push(a, b, proxy, { close: () => clearInterval(turns) })
+  introduce(a, b)
+  a.urls.set('1/1', proxy.url)
+  const { failures } = a.transport.counters
+  await sayUntil(a, b, () => newest(b) > 0 || failures.timeout > 3)
+  assert.ok(newest(b) > 0, `${proxy.acceptQueue.length} connections wait`)
 })
 
 test('a large amount of data in flight is given the time that it needs', async () => {
