@@ -152,9 +152,7 @@ function StepDown({
     <Panel title="Leadership">
       <form class="row" method="post" action={`/groups/${group.gid}/step-down`}>
         <Csrf session={context.session} />
-        <button type="submit" disabled={group.leader === null}>
-          Transfer leadership
-        </button>
+        <button type="submit">Transfer leadership</button>
         <span class="dim">
           Another replica takes over in well under a second; in-flight requests are retried
           automatically.

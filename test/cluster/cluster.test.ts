@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { Connections } from '../../server/client/connections.ts'
 import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
+import { changeLeader } from '../support/cluster/make-leader.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
 
@@ -74,10 +75,10 @@ test('a repeated request runs once, also at another node', async () => {
 test('a leader that is told to steps down at once, and writes go on', async () => {
   const writers = new Writers(cluster.clerk(), 4)
   for (const gid of [0, 1]) {
-    const before = await cluster.leader(gid)
-    const answer = await send(before.url, 'POST', '/v1/leader/step-down')
-    assert.is(answer.status, 200, answer.body)
-    await until('another leader', async () => (await cluster.leader(gid)).name !== before.name)
+    await changeLeader(
+      () => cluster.leader(gid),
+      async ({ url }) => (await send(url, 'POST', '/v1/leader/step-down')).status === 200,
+    )
   }
   const acknowledged = writers.acknowledged
   await until('writes go on', () => writers.acknowledged > acknowledged + 50)

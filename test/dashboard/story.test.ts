@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark, isBenchmark } from '../support/benchmark.ts'
 import { until } from '../support/cluster/cluster.ts'
+import { changeLeader } from '../support/cluster/make-leader.ts'
 import { costOf } from '../support/cluster/process-cost.ts'
 import {
   axeFindings,
@@ -223,11 +224,17 @@ test('a killed leader and its successor are shown without a reload', async () =>
 })
 
 test('the leader steps down on request, on a page that shows the disk of each replica', async () => {
-  const before = await site.cluster.leader(3)
-  await page.goto(`${site.url}/groups/3`)
-  await sees(/(?:[\d.]+ [KMGT]iB · [\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
-  await press(/Transfer leadership/)
-  await until('another leader', async () => (await site.cluster.leader(3)).name !== before.name)
+  const transfer = async () => {
+    await page.goto(`${site.url}/groups/3`)
+    await sees(/(?:[\d.]+ [KMGT]iB · [\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
+    const [response] = await Promise.all([
+      page.waitForResponse(/step-down$/),
+      page.waitForEvent('load'),
+      press(/Transfer leadership/),
+    ])
+    return response.status() === 303
+  }
+  await changeLeader(() => site.cluster.leader(3), transfer)
 })
 
 test('a user opens earlier configurations, and compares them', async () => {

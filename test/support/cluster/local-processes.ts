@@ -14,6 +14,7 @@ import { Connections } from '../../../server/client/connections.ts'
 import { readSecret } from '../../../server/credentials/secrets.ts'
 import { built, Child } from './child.ts'
 import { freeBase, until } from './cluster.ts'
+import { changeLeader } from './make-leader.ts'
 
 export class LocalProcesses {
   readonly folder = mkdtempSync(join(tmpdir(), 'observed-'))
@@ -135,14 +136,15 @@ export class LocalProcesses {
   }
 
   /** The leader gives its leadership to another replica. */
-  async stepDown(gid: number): Promise<void> {
-    const name = await this.leader(gid)
-    const url = this.group(gid).find(node => node.name === name)?.url ?? ''
+  stepDown(gid: number): Promise<void> {
     const headers = { authorization: `Bearer ${this.adminToken}` }
     const request = { method: 'POST', path: '/v1/leader/step-down', headers, body: '' } as const
-    const answer = await this.connections.exchange(url, request, { timeoutMs: 5_000 })
-    if (answer.type === 'failed' || answer.status !== 200) throw new Error(`${name} still leads`)
-    await until('another leader', async () => (await this.leader(gid)) !== name)
+    const ask = async (name: string): Promise<boolean> => {
+      const url = this.group(gid).find(node => node.name === name)?.url ?? ''
+      const answer = await this.connections.exchange(url, request, { timeoutMs: 5_000 })
+      return answer.type === 'answer' && answer.status === 200
+    }
+    return changeLeader(() => this.leader(gid), ask)
   }
 
   async stop(): Promise<void> {
