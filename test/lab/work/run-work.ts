@@ -1,5 +1,5 @@
 // Counts the work of three replicas per put and get, with TLS and tracing. One request is in flight at
-// a time, so no batch forms by chance, and the work of an idle period is subtracted. Few keys keep the
+// a time, so no batch forms by chance, and idle work is subtracted. Few keys keep the
 // periodic flush of the store out of the counts.
 
 import { once } from 'node:events'
@@ -14,6 +14,7 @@ import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { pause } from '../chaos/command.ts'
+import { spreadOf } from '../compare/pairs.ts'
 import { markdownTable } from '../compare/table.ts'
 import { sampleValue } from '../load/target.ts'
 import { flagsOf } from '../usage.ts'
@@ -26,7 +27,7 @@ const { values } = flagsOf(USAGE, { options }, ['requests'])
 const REQUESTS = Number(values.requests)
 const VALUE = sampleValue(256)
 const BATCH = 32
-const IDLE_MS = 4_000
+const IDLE_MS = 2_000
 /** Long enough for the work that follows a response: the third replica's share, and span exports. */
 const TAIL_MS = 1_200
 const COUNTS = { calls: 'function calls', bytes: 'bytes allocated', syscalls: 'reads and writes' }
@@ -93,20 +94,24 @@ async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<
   for (const workload of all) await repeat(workload, REQUESTS / 10)
   await pause(TAIL_MS)
   await takeWork(cluster)
-  await pause(IDLE_MS)
-  const idle = await takeWork(cluster)
-  const rows = []
+  const turns = []
   for (const workload of all) {
+    await pause(IDLE_MS)
+    const idle = await takeWork(cluster)
     await repeat(workload, REQUESTS)
     await pause(TAIL_MS)
-    const work = await takeWork(cluster)
+    turns.push({ workload, idle, work: await takeWork(cluster) })
+  }
+  // The median, because a background job can multiply the work of one idle period.
+  const idlePerMs = (name: string) =>
+    spreadOf(turns.map(({ idle }) => idle(name) / idle('ms'))).median
+  return turns.map(({ workload, work }) => {
     const cells = Object.keys(COUNTS).map(name => {
-      const own = work(name) - (idle(name) * work('ms')) / idle('ms')
+      const own = work(name) - idlePerMs(name) * work('ms')
       return Number((own / (REQUESTS * workload.operations)).toPrecision(3)).toLocaleString('en')
     })
-    rows.push([workload.name, ...cells])
-  }
-  return rows
+    return [workload.name, ...cells]
+  })
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-work-'))
