@@ -90,6 +90,23 @@ export function isBehindCut(_: Evidence, { series, target, observation }: Eviden
   return running.has(target?.url ?? series.labels.machine ?? '')
 }
 
+const cutOffGroups = new WeakMap<Observation, ReadonlySet<number | null>>()
+
+/** Whether a cut that no relay bridges lies between the group and another that moves shards. */
+export function isMoveAcrossCut(_: Evidence, { gid, observation }: Evidence): boolean {
+  const groups = cutOffGroups.get(observation) ?? movingGroupsAtCuts(observation)
+  cutOffGroups.set(observation, groups)
+  return groups.has(gid)
+}
+
+function movingGroupsAtCuts(observation: Observation): ReadonlySet<number | null> {
+  const moving = new Set(observation.details('movingShards').map(({ labels }) => labels.group))
+  const pairs = faultsIn(observation, 'brokenLinks', nodesIn(observation))
+    .filter(({ from, to, state }) => state === 'unreachable' && from.gid !== to.gid)
+    .map(({ from, to }) => [from.gid, to.gid])
+  return new Set(pairs.filter(pair => pair.every(gid => moving.has(String(gid)))).flat())
+}
+
 /** Builds the sentence once per scrape: a partition can match the rule thousands of times. */
 function explaining(
   query: keyof typeof LINK_QUERIES,

@@ -2,7 +2,7 @@
 // their cause, and Alertmanager suppresses them while the cause fires. The relation has no cycles.
 
 import type { Evidence } from '../health/evidence.ts'
-import { isBehindCut, isRefusedByClock } from '../health/link-explanations.ts'
+import { isBehindCut, isMoveAcrossCut, isRefusedByClock } from '../health/link-explanations.ts'
 import { isDownWithMachine, isShortOfMachine } from '../health/machines.ts'
 import { ALERTS } from './alert-rules.ts'
 
@@ -304,6 +304,14 @@ export const CAUSES: readonly Inhibition[] = [
     // These alerts have no hosts label, so Alertmanager suppresses none.
     equal: ['cluster', 'hosts'],
     matches: isBehindCut,
+  },
+  {
+    why: 'Shards cannot move across a cut that no relay bridges.',
+    causes: ['ShardglassLinkBroken'],
+    effects: ['ShardglassHandoffStuck'],
+    // A handoff has no hosts label, so Alertmanager suppresses none.
+    equal: ['cluster', 'hosts'],
+    matches: isMoveAcrossCut,
   },
   {
     why: 'Requests that cross a faulty link are slow, or time out.',

@@ -101,14 +101,16 @@ export const INCIDENTS: Readonly<Record<string, Incident<Site, Layout>>> = {
   },
   'stuck-move': {
     summary: 'a shard is moved between two groups that a firewall separates',
-    condition: 'ShardglassHandoffStuck',
-    remedy: /cancel/,
+    condition: 'ShardglassLinkBroken',
+    symptom: 'ShardglassHandoffStuck',
+    isCritical: true,
+    remedy: /firewall/,
     layout: { groups: [1, 1], hasFirewall: true },
     cause: async site => {
       const shardmasters = site.shardmasters()
       site.firewall.partition(['kv1-0'], ['kv2-0'])
       await shardmasters.move((await shardmasters.query()).shards.indexOf(1), 2)
-      return { subject: /from group 1 to group 2/, repair: () => site.firewall.heal() }
+      return { subject: /between kv1-0 and kv2-0/, repair: () => site.firewall.heal() }
     },
   },
   'corrupt-replica': {

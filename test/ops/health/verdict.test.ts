@@ -368,6 +368,23 @@ test('an observer behind a cut names the link, and still reports a node that is 
   assert.deepEqual(names(it.scrape().findings).sort(), ['LinkBroken', 'ReplicaDown'])
 })
 
+for (const [name, address, state, expected] of [
+  ['kv2a', '2/0', 'unreachable', ['LinkBroken']],
+  ['kv2a', '2/0', 'relayed', ['HandoffStuck', 'LinkBroken']],
+  ['kv1b', '1/1', 'unreachable', ['HandoffStuck', 'LinkBroken']],
+  ['sm1', '0/0', 'unreachable', ['HandoffStuck', 'LinkBroken']],
+]) {
+  test(`a stuck move, with ${name} ${state} from its source, is reported as ${expected}`, () => {
+    const it = new Watched()
+    move(it)
+    const cut = { [`link_is_failing{link="1/0 ${address}",hosts="a and b",state="${state}"}`]: 1 }
+    for (const end of ['kv1a', name]) it.set(end, cut)
+    const { findings } = it.restart().at(-1)
+    assert.deepEqual(names(findings), expected)
+    assert.equal(findings[0].level, 'bad')
+  })
+}
+
 test('a replica that has just restarted is not blamed for its silence while it was down', () => {
   const it = new Watched()
   it.set('kv1a', { 'paxos_peer_silence_seconds{peer="2"}': 15 })
