@@ -18,8 +18,11 @@ import { hasBenchmarks, runsNpm, TIERS, type Tier, tierOf } from './support/runn
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-/** Twelve nodes need the machine to themselves if they start at once, or talk through proxies. */
-const ALONE = /\/course-real\/shardkv|\/local-cluster\.test/
+/**
+ * Twelve nodes need the machine to themselves if they start at once, or talk through proxies. So does
+ * a deployment that must raise no alarm: starved of CPU, it raises true ones.
+ */
+const ALONE = /\/course-real\/shardkv|\/local-cluster\.test|\/long-quiet\.test/
 /** Ends a file that hangs: several times what the longest takes. */
 const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
