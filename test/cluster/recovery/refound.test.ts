@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { isSilent } from '../../../server/shardmaster/fleet/view.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
@@ -124,6 +125,10 @@ step('the shardmasters are founded again on new machines', async () => {
 
 step('a group whose machines are lost begins empty on others, and they are retired', async () => {
   for (const number of [1, 2, 3]) await cluster.kill(number)
+  // Until then their last reports count, and show that the group has data.
+  await cluster.untilFleet('the lost machines are silent', ({ machines }) =>
+    machines.filter(({ name }) => hosts(1, 2, 3).includes(name)).every(isSilent),
+  )
   await beginEmpty(4, 5, 6)
   for (const host of hosts(1, 2, 3)) await shardctl(0, 'machine', 'decommission', host, '--wait')
 })
