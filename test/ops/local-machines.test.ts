@@ -58,7 +58,7 @@ test('heals after the kill that it suggests, and leaves nothing behind', async (
     assert.match(second.output, /running|has 4 machines/)
   }
   process.kill(Number(/kill -9 (\d+) +# m1/.exec(started.output)[1]), 'SIGKILL')
-  await untilPrinted(/m1 has ended[\s\S]*on m1 has been down[\s\S]*at full strength/)
+  await untilPrinted(/m1 has ended[\s\S]*-m1 has been down[\s\S]*at full strength/)
   const { machines } = JSON.parse(await shardctl('machines', '--json'))
   const running = machines.map(
     ({ replicas }) => replicas.filter(({ order }) => order === 'run').length,
