@@ -193,6 +193,7 @@ if (!hasPrometheus) {
   test('every alert looks at series that exist', async () => {
     const seldom: string[] = RECORDINGS.filter(one => one.emptyWhile).map(one => one.record)
     seldom.push(...quiet.flatMap(expr => parsed(expr).selectors.map(({ metric }) => metric)))
+    seldom.push('shardglass_machine_free_bytes') // this cluster has no agents
     const asked = ALERTS.flatMap(({ name, expr }) =>
       parsed(expr).selectors.map(({ metric }) => ({ at: name, expr: metric })),
     ).filter(({ expr }) => !seldom.includes(expr))
@@ -287,6 +288,8 @@ if (!hasPrometheus) {
   })
 
   test('alerts go when the cause goes', async () => {
+    // The load takes all the CPU, and the archive starts at a low priority.
+    await load.stop()
     await strace?.detach()
     strace = null
     for (const { name } of [...cluster.group(1), ...cluster.group(3)]) {
