@@ -6,6 +6,7 @@ import { isFinished, type UpgradeState } from '../../server/client/upgrade-state
 import { splitList } from '../../server/process/arguments.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import {
+  isUpgraded,
   NO_ROLLBACK,
   nextLines,
   oldLeader,
@@ -18,6 +19,8 @@ import { CODE, microsOf, type Session, say, sayFailure, show, UsageError } from 
 
 export type FinishFlags = { readonly without?: readonly string[]; readonly waitSeconds: string }
 
+type Reading = { readonly state: UpgradeState; readonly views: readonly NodeView[] }
+
 const POLL_MS = 500
 
 export async function upgrade(session: Session): Promise<number> {
@@ -29,7 +32,8 @@ export async function upgrade(session: Session): Promise<number> {
 export async function finish(session: Session, flags: FinishFlags): Promise<number> {
   const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
   const without = (flags.without ?? []).flatMap(splitList).map(replicaName)
-  const { state, views } = await readUpgrade(session)
+  const deadline = performance.now() + waitMs
+  const { state, views } = await untilDetected(session, without, deadline)
   if (isFinished(state)) {
     show(session, state, `the cluster is already at version ${state.rules}: nothing to do`)
     return CODE.ok
@@ -41,18 +45,33 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
     return CODE.refused
   }
   const isBegun = state.rules === state.newest && without.length === 0
-  if (isBegun) return untilFinished(session, state, waitMs)
+  if (isBegun) return untilFinished(session, state, deadline)
   if (!session.isJson) say(`upgrading to cluster version ${state.newest}: ${NO_ROLLBACK}`)
-  return untilFinished(session, await session.shardmasters.finishUpgrade(without), waitMs)
+  return untilFinished(session, await session.shardmasters.finishUpgrade(without), deadline)
+}
+
+/** Waits while only upgraded replicas block the upgrade, as after a restart or an election. */
+async function untilDetected(
+  session: Session,
+  without: readonly string[],
+  deadline: number,
+): Promise<Reading> {
+  for (;;) {
+    const reading = await readUpgrade(session)
+    const { rules, newest, waitsFor } = reading.state
+    const missing = rules < newest ? waitsFor.filter(name => !without.includes(name)) : []
+    const isImminent = missing.every(name => isUpgraded(name, newest, reading.views))
+    if (missing.length === 0 || !isImminent || performance.now() >= deadline) return reading
+    await sleep(POLL_MS)
+  }
 }
 
 async function untilFinished(
   session: Session,
   begun: UpgradeState,
-  waitMs: number,
+  deadline: number,
 ): Promise<number> {
   session.hasChanged = true
-  const deadline = performance.now() + waitMs
   let state = begun
   let lastText = ''
   while (!isFinished(state) && performance.now() < deadline) {
@@ -77,9 +96,7 @@ async function untilFinished(
   return CODE.unavailable
 }
 
-async function readUpgrade(
-  session: Session,
-): Promise<{ readonly state: UpgradeState; readonly views: readonly NodeView[] }> {
+async function readUpgrade(session: Session): Promise<Reading> {
   const { views } = await allNodes(session)
   const old = oldLeader(views)
   if (old !== null) {

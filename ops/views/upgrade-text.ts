@@ -58,8 +58,7 @@ export function waitingLines(
   views: readonly NodeView[],
 ): readonly string[] {
   const shown = waitsFor.slice(0, NAMED_MAX).map(name => {
-    const [gid = 0, replica = 0] = name.split('/').map(Number)
-    const address = { gid, replica }
+    const address = addressOf(name)
     return { name, reason: reasonOf(address, newest, views), url: viewOf(address, views)?.url }
   })
   const lines = shown.map(({ name, reason, url }) => {
@@ -71,6 +70,16 @@ export function waitingLines(
   if (silent.length === 0) return lines
   const command = `shardctl upgrade finish --without ${silent.join(' ')}`
   return [...lines, `if the unreachable replicas are permanently lost: ${command}`]
+}
+
+/** Whether the replica runs this release, although the shardmasters may not have learned that yet. */
+export function isUpgraded(name: string, newest: number, views: readonly NodeView[]): boolean {
+  return reasonOf(addressOf(name), newest, views) === 'new'
+}
+
+function addressOf(name: string): Address {
+  const [gid = 0, replica = 0] = name.split('/').map(Number)
+  return { gid, replica }
 }
 
 /** Reasons why a leader may not know which cluster version a replica supports. */

@@ -1,0 +1,45 @@
+import '../../support/steady-clock.ts'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { CODE } from '../../../ops/shardctl/session.ts'
+import { finish } from '../../../ops/shardctl/upgrade.ts'
+import { simulated } from '../../support/dashboard/simulated-nodes.ts'
+
+const test = suite('shardctl upgrade finish')
+
+const stateAt = (rules, waitsFor = []) => ({
+  ...{ rules, newest: 4, waitsFor, without: [] },
+  groups: [{ gid: 1, rules, members: [] }],
+})
+
+/** The shardmasters wait for replica 1/0 at the first reading, and for none at the second. */
+async function exitCode({ newest, waitSeconds }) {
+  const { config, statuses } = simulated(4, 1)
+  const status = { ...statuses.get(config.groups[1][0]), rules: { current: 3, newest } }
+  const node = createServer((_, response) => response.end(JSON.stringify(status)))
+  await once(node.listen(0, '127.0.0.1'), 'listening')
+  const states = [stateAt(3, ['1/0']), stateAt(3)]
+  const shardmasters = {
+    query: async () => ({ ...config, groups: { 1: [`http://127.0.0.1:${node.address().port}`] } }),
+    upgrade: async () => states.shift(),
+    finishUpgrade: async () => stateAt(4),
+  }
+  const session = { shardmasters, givenMasters: [], knownNodes: [], token: 'admin' }
+  return finish(session, { waitSeconds }).finally(() => node.close())
+}
+
+test('waits for an upgraded replica that a new leader has yet to report', async () => {
+  assert.is(await exitCode({ newest: 4, waitSeconds: '60' }), CODE.ok)
+})
+
+test('waits no longer than --wait-seconds', async () => {
+  assert.is(await exitCode({ newest: 4, waitSeconds: '0' }), CODE.refused)
+})
+
+test('does not wait for a replica of an older release', async () => {
+  assert.is(await exitCode({ newest: 3, waitSeconds: '60' }), CODE.refused)
+})
+
+test.run()
