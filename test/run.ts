@@ -18,11 +18,15 @@ import { hasBenchmarks, runsNpm, TIERS, type Tier, tierOf } from './support/runn
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-/**
- * Twelve nodes need the machine to themselves if they start at once, or talk through proxies. So does
- * a deployment that must raise no alarm: starved of CPU, it raises true ones.
- */
-const ALONE = /\/course-real\/shardkv|\/local-cluster\.test|\/long-quiet\.test/
+/** These need the machine to themselves. */
+const ALONE = [
+  // Twelve nodes that start at once, or talk through proxies.
+  '/course-real/shardkv',
+  '/local-cluster.test',
+  // Starved of CPU, a cluster raises true alarms, and its archive misses scrapes.
+  '/long-quiet.test',
+  '/real-prometheus.test',
+]
 /** Ends a file that hangs: several times what the longest takes. */
 const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
@@ -105,8 +109,9 @@ async function runFiles(files: readonly string[], jobs: number): Promise<Map<str
     else for (const [, line] of run.output.matchAll(MEASURED)) console.log(`    ${line}`)
   }
   await compile(ROOT)
-  for (const file of files) if (ALONE.test(file)) await runFile(file)
-  const others = files.filter(file => !ALONE.test(file))
+  const alone = files.filter(file => ALONE.some(part => file.includes(part)))
+  for (const file of alone) await runFile(file)
+  const others = files.filter(file => !alone.includes(file))
   await inParallel(others, jobs, runFile)
   return results
 }
