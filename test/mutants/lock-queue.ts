@@ -108,7 +108,7 @@ export const LOCK_QUEUE_MUTANTS: readonly Mutant[] = [
     file: TRANSACTIONS,
     find: 'transaction.until - GRANT_MICROS',
     replace: 'transaction.until',
-    by: wide('more waiters than'),
+    by: { file: 'test/server/shardkv/atomic/contention.test.ts', test: 'stops waiting for a lock' },
   },
   {
     name: 'prepare-progress-gains-no-time',

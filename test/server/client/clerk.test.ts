@@ -131,11 +131,10 @@ test('a silent leader is given half a second, then the others, then itself twice
     refusal(421, 'wrong-group', { config: 1, gid: 1, leader: 0, outcome: 'not_applied' }),
   )
   const { clerk } = await clerkOf([leader, follower], { timeoutMs: 5_000 })
-  const startedAt = performance.now()
   await clerk.put('a', 'x')
-  const tookMs = performance.now() - startedAt
   assert.is(puts, 3)
-  assert.ok(tookMs >= 1_490, `${tookMs} ms`)
+  const halfSeconds = leader.waitedMs.map(ms => Math.round(ms / 500))
+  assert.equal(halfSeconds, [1, 2], `${leader.waitedMs} ms`)
 })
 
 test('a refusal that names the leader is followed at once, and remembered', async () => {

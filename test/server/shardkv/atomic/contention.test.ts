@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ATOMIC_MS } from '../../../../server/base/limits.ts'
 import { KeyQueues } from '../../../../server/shardkv/atomic/key-queues.ts'
 import { fingerprintOfItems } from '../../../../server/shardkv/atomic/task.ts'
 import { DirectedShards, KEYS, ofKind } from '../../../support/core/directed-shards.ts'
@@ -364,6 +365,19 @@ test('a lease can be renewed, but not released, while a transaction that checks 
     assert.is(world.said(guarded), 'ok()')
     if (item.write === null) assert.is(world.read(2, 'g'), version === 4 ? 'ok(old)' : 'noSuchKey')
   }
+})
+
+test('a transaction stops waiting for a lock a second before its deadline', () => {
+  const outcomes = [ATOMIC_MS - 1_500, ATOMIC_MS - 500].map(heldMs => {
+    const world = cluster()
+    const release = lock(world, 2, put('g'))
+    const id = begin(world, 1, 'waiter', put('d'), put('g'))
+    world.pass(heldMs)
+    release()
+    world.settle()
+    return world.said(id)
+  })
+  assert.equal(outcomes, ['ok()', 'givenUp'])
 })
 
 test.run()
