@@ -11,12 +11,7 @@ import { confirmGroupRecovery, lostShards, previewGroupRecovery } from './group-
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { lostLines, notLeadingText, strengthLines } from './recovery-text.ts'
-import {
-  isRepairPaused,
-  previewShardmasters,
-  runShardmasters,
-  type ShardmasterRecovery,
-} from './shardmaster-recovery.ts'
+import { isRepairPaused, previewShardmasters, runShardmasters } from './shardmaster-recovery.ts'
 
 const TOO_OLD =
   'a shardmaster runs a release before 0.3.0: recover one group at a time, starting with group 0'
@@ -58,10 +53,8 @@ async function run(
   options: RunOptions,
 ): Promise<ProcedureResult> {
   const { masters } = preview
-  if (masters !== null) {
-    const problem = await recoverShardmasters(access, masters, options)
-    if (problem !== null) return problem
-  }
+  const unfinished = await recoverShardmasters(access, preview, options)
+  if (unfinished !== null) return unfinished
   // Shardmasters that have been rebuilt may know more groups than the preview did.
   const { groups, skipped } = clusterPreview(await readCluster(access), null)
   const problems = skipped.map(({ gid, detail }) => `group ${gid} is not recovered: ${detail}`)
@@ -80,13 +73,15 @@ async function run(
 /** Returns null once they serve, and otherwise the result of the whole procedure. */
 async function recoverShardmasters(
   access: ClusterAccess,
-  masters: ShardmasterRecovery,
+  { masters, groups }: ClusterPreview,
   options: RunOptions,
 ): Promise<ProcedureResult | null> {
+  if (masters === null) return null
   options.onProgress?.(
     masters.survivor ? startText(masters.survivor) : 'rebuilding the shardmasters',
   )
-  const result = await runShardmasters(access, masters, options)
+  const following = groups.map(({ gid }) => gid)
+  const result = await runShardmasters(access, masters, options, following)
   if (result.type === 'done') return null
   return result.type === 'refused' ? result : { ...result, lines: [...result.lines, REPEAT] }
 }

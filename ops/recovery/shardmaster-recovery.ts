@@ -90,14 +90,18 @@ export async function isRepairPaused(access: ClusterAccess): Promise<boolean> {
   return (await readCluster(access, { hasHistory: false })).machines.length > 0
 }
 
+/** `following`: the groups that are recovered right after the shardmasters. */
 export async function runShardmasters(
   access: ClusterAccess,
   { survivor, plan }: ShardmasterRecovery,
   options: RunOptions,
+  following: readonly number[] = [],
 ): Promise<ProcedureResult> {
   const source = survivor === null ? 'the groups' : `0/${survivor.chosen.replica}`
   const reason = options.reason || `recovered from ${source}`
-  const rebuild = () => access.shardmasters.recovery.rebuild(plan.absent, reason)
+  // A report stays valid for some seconds, so the plan may count on a leader that is gone.
+  const without = [...new Set([...plan.absent, ...following])]
+  const rebuild = () => access.shardmasters.recovery.rebuild(without, reason)
   if (survivor === null) {
     const { num } = await rebuild()
     options.onDecided?.()

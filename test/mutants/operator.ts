@@ -105,4 +105,11 @@ export const OPERATOR_MUTANTS: readonly Mutant[] = [
     replace: 'if (more.length < 0)',
     by: { file: 'test/ops/recovery/cluster-recovery.test.ts', test: 'the preview has not named' },
   },
+  {
+    name: 'cluster-recovery-waits-for-a-group-that-it-recovers',
+    file: 'ops/recovery/shardmaster-recovery.ts',
+    find: '[...plan.absent, ...following]',
+    replace: 'plan.absent',
+    by: { file: 'test/ops/recovery/cluster-recovery.test.ts', test: 'had a leader in its survey' },
+  },
 ]

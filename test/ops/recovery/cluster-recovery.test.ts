@@ -98,6 +98,20 @@ test('a recovery that stopped part-way is finished by the same command', async (
   assert.equal([again.code, steps], [CODE.ok, [0, 'rebuild', 2, 1]])
 })
 
+test('the rebuild goes without the groups that the preview names, even if they had a leader in its survey', async () => {
+  const { recovery } = session.shardmasters
+  const plan = await recovery.planRebuild()
+  recovery.planRebuild = async () => ({ ...plan, absent: [1], unlocated: [0] })
+  recovery.rebuild = async without => steps.push(without)
+  await run('0', { yes: true })
+  assert.equal(steps, [0, [1]], 'the preview of the shardmasters alone does not name group 2')
+
+  statuses[0] = survivor(0)
+  steps = []
+  const { code } = await run(undefined, { yes: true })
+  assert.equal([code, steps], [CODE.ok, [0, [1, 2], 1, 2]])
+})
+
 test('a group is not recovered if it would lose shards that the preview has not named', async () => {
   session.shardmasters.recovery.rebuild = async () => {
     statuses[2].machine.shards[0].isLost = true
