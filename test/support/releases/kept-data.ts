@@ -16,8 +16,8 @@ export function unpackData(release: Release) {
 
 /** Sessions, TTLs and history expire by the wall clock, so processes run shortly after the data was written. */
 export function setClockOfChildren({ configs }: Facts): void {
-  const shift = `const { now } = Date; Date.now = () => now() + ${configs[0].at + 600_000 - Date.now()}`
-  process.env.NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shift)}`
+  const preload = new URL('./shifted-clock.mjs', import.meta.url)
+  process.env.NODE_OPTIONS = `--import=${preload}?ms=${configs[0].at + 600_000 - Date.now()}`
 }
 
 /** The lines of the dashboard's event files. */

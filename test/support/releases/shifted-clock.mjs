@@ -1,0 +1,12 @@
+// Preloaded into a process, shifts its wall clock by the `ms` in this module's URL.
+
+import { subscribe } from 'node:diagnostics_channel'
+
+const shiftMs = Number(new URL(import.meta.url).searchParams.get('ms'))
+const { now } = Date
+Date.now = () => now() + shiftMs
+
+// A restore reads the cluster's time from this header, which Node does not take from Date.now.
+subscribe('http.server.request.start', ({ response }) => {
+  response.setHeader('Date', new Date(Date.now()).toUTCString())
+})
