@@ -118,6 +118,8 @@ export type Rules = {
   readonly retiredMachinesKept: number
   /** The entries of the fleet's history that the shardmasters keep. */
   readonly fleetHistoryKept: number
+  /** A touch can ask never to shorten its key's TTL. Locks are renewed that way. */
+  readonly extendsLeases: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -167,6 +169,7 @@ const VERSION_0 = {
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
+  extendsLeases: false,
 } as const
 
 const VERSION_1 = {
@@ -219,9 +222,15 @@ const VERSION_4 = {
   fleetHistoryKept: 1_000,
 } as const
 
+const VERSION_5 = {
+  ...VERSION_4,
+  number: 5,
+  extendsLeases: true,
+} as const
+
 /**
  * The rules of each cluster version, indexed by version. Version 0 was released with commit
- * 5bd4582, 1 and 2 with fa4d86b, and 3 with 78150234. Version 4 may still change.
+ * 5bd4582, 1 and 2 with fa4d86b, 3 with 78150234, and 4 with 5b299278. Version 5 may still change.
  */
 export const RULES = [
   VERSION_0,
@@ -229,4 +238,5 @@ export const RULES = [
   VERSION_2,
   VERSION_3,
   VERSION_4,
+  VERSION_5,
 ] as const satisfies readonly Rules[]

@@ -55,9 +55,27 @@ const VERSION_3 = {
   recovers: true,
   takesBackups: true,
 }
+const VERSION_4 = {
+  ...VERSION_3,
+  number: 4,
+  hasJobRoles: true,
+  hasIdentity: true,
+  backupJobsMax: 32,
+  addsExactly: true,
+  marksReplays: true,
+  touchesInTransactions: true,
+  resultsHaveTtl: true,
+  wakesWaiters: true,
+  touchPassesChecks: true,
+  readsAtOnce: true,
+  hasConfigDeltas: true,
+  machinesMax: 1_000,
+  retiredMachinesKept: 100,
+  fleetHistoryKept: 1_000,
+}
 
 /** Only a new release adds a row. */
-const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3]
+const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3, VERSION_4]
 
 test('a released row is never changed', () => {
   for (const row of RELEASED) assert.equal(RULES[row.number], { ...RULES[row.number], ...row })
