@@ -19,8 +19,11 @@ export type ChildOptions = {
 }
 
 const RESTART_MS = [200, 600, 1_000, 2_000, 5_000]
-/** After a refusal to start. The first may be due to a predecessor that still holds the port. */
-const REFUSED_RESTART_MS = [2_000, 5_000, 15_000, 60_000]
+/** After a failed start, by exit code. */
+const RESTART_MS_BY_CODE = new Map<number | null, readonly number[]>([
+  [EXIT.transient, [2_000, 5_000, 10_000]],
+  [EXIT.refused, [2_000, 5_000, 15_000, 60_000]],
+])
 /** A process that has run this long is restarted without backoff. */
 const STEADY_MS = 10_000
 /** A process ends by itself within 3 s of SIGTERM, unless it is stuck. */
@@ -36,7 +39,7 @@ const SIGNS: Readonly<Record<Obstacle, RegExp>> = {
 
 /** The pause before a restart, after this many quick exits in a row. */
 export function restartDelayMs(code: number | null, quickExits: number): number {
-  const delays = code === EXIT.refused ? REFUSED_RESTART_MS : RESTART_MS
+  const delays = RESTART_MS_BY_CODE.get(code) ?? RESTART_MS
   return delays[Math.min(quickExits, delays.length - 1)] ?? 0
 }
 
@@ -130,7 +133,8 @@ export class Child {
 
   private restartLater(code: number | null, signal: string | null, lastLine: string): void {
     const { name, log, onExit } = this.options
-    const hasReason = code === EXIT.failed || code === EXIT.refused
+    const isRefusal = code === EXIT.refused || code === EXIT.transient
+    const hasReason = isRefusal || code === EXIT.failed
     this.lastObstacle = OBSTACLES.find(one => hasReason && SIGNS[one].test(lastLine)) ?? null
     // SIGTERM itself ends a process that has not installed its handler yet.
     const isClean = code === EXIT.stopped || signal === 'SIGTERM'
@@ -138,7 +142,7 @@ export class Child {
     if (!isClean && this.lastObstacle !== 'port') this.crashes = withCrash(this.crashes, Date.now())
     const restartMs = restartDelayMs(code, this.quickExits++)
     const fields = { process: name, restartMs }
-    if (code === EXIT.refused) log('error', 'a process refuses to start', { ...fields, lastLine })
+    if (isRefusal) log('error', 'a process refuses to start', { ...fields, lastLine })
     else log('warn', 'a process exited', { ...fields, exit: signal ?? code })
     this.restartTimer = setTimeout(() => this.start(), restartMs)
     onExit()

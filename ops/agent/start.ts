@@ -1,4 +1,6 @@
 // Starts the agent of a machine's folder: checks the folder, locks it, and opens the agent's port.
+// A step that fails for a transient cause is repeated here. An exit would not do: the units of
+// release 0.4.0 give up after 20 starts in a minute.
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,6 +21,7 @@ import {
   type Running,
   runProcess,
 } from '../../server/process/lifecycle.ts'
+import { retryTransient, transient } from '../../server/process/transient.ts'
 import { introductionRoute } from '../../server/runtime/discovery/introductions.ts'
 import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts'
 import { processTls, startTls } from '../../server/tls/process-tls.ts'
@@ -35,54 +38,97 @@ import { StateFile } from './state-file.ts'
 const RESERVE_BYTES = 512 * 1024
 const REQUESTS_MS = 200
 
-/** Runs until it is stopped, and then exits the process. `folder` is an absolute path. */
-export async function runAgent(folder: string): Promise<void> {
-  const machine = readMachineFile(folder)
-  const { variables, warnings } = readAgentEnv(folder, machine)
+type Address = { readonly host: string; readonly port: number }
+
+/**
+ * Runs until it is stopped, and then exits the process. `folder` is an absolute path. Under a
+ * supervisor it waits for a folder or a port that is in use; a person is told at once.
+ */
+export async function runAgent(folder: string, isSupervised: boolean): Promise<void> {
+  const machine = await retryTransient(() => readMachineFile(folder), printWait)
+  const { variables, warnings } = await retryTransient(
+    () => readAgentEnv(folder, machine),
+    printWait,
+  )
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
   Object.assign(process.env, variables)
   // The agent kills a child that does not stop, and must outlast it.
-  await runProcess('agent', lifecycle => start(folder, machine, lifecycle), { stopMsMax: null })
+  await runProcess('agent', lifecycle => start(folder, machine, isSupervised, lifecycle), {
+    stopMsMax: null,
+  })
 }
 
-async function start(folder: string, machine: MachineFile, lifecycle: Lifecycle): Promise<Running> {
+export function printWait(error: Error): void {
+  console.error(`shardglass run: waiting to start: ${describe(error)}`)
+}
+
+/** Explains why an address cannot be bound. */
+export function listenRefusal(address: Address, cause: unknown, isSupervised: boolean): Refusal {
+  if (isCode(cause, 'EADDRINUSE')) return inUse(formatHostPort(address), isSupervised)
+  if (!isCode(cause, 'EADDRNOTAVAIL'))
+    return new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
+  return transient(
+    new Refusal(
+      `${address.host} is not an address of this machine: if the network is up, use its own folder, or init --bind 0.0.0.0 behind NAT`,
+    ),
+  )
+}
+
+function inUse(what: string, isSupervised: boolean): Refusal {
+  const refusal = new Refusal(`${what} is in use: is this machine running already?`)
+  return isSupervised ? transient(refusal) : refusal
+}
+
+async function start(
+  folder: string,
+  machine: MachineFile,
+  isSupervised: boolean,
+  lifecycle: Lifecycle,
+): Promise<Running> {
   const { log } = lifecycle
+  const onWait = (error: Error): void =>
+    log('warn', 'waiting to start', { reason: describe(error) })
+  const step = <T>(work: () => T | Promise<T>): Promise<T> =>
+    lifecycle.unlessStopped(retryTransient(work, onWait))
   const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
-  readSecret(at('tokens'))
-  const peerTokens = followPeerTokens(at('peerToken'), lifecycle)
-  const tokens = new AcceptedTokens(at('tokens'), peerTokens, lifecycle)
+  await step(() => readSecret(at('tokens')))
+  const peerTokens = await step(() => followPeerTokens(at('peerToken'), lifecycle))
+  const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, lifecycle))
   const tlsFiles = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
-  finishInstall(folder)
-  await startTls(tlsFiles, { isPeer: true, host: machine.host }, lifecycle)
+  await step(() => finishInstall(folder))
+  await step(() => startTls(tlsFiles, { isPeer: true, host: machine.host }, lifecycle))
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
-  await prepareData(at('data'), lifecycle)
-  const file = new StateFile(folder, log)
+  await step(() => prepareData(at('data'), isSupervised, lifecycle))
+  const file = await step(() => new StateFile(folder, log))
   const peerToken = (): string => peerTokens()[0]
-  const following = await followCluster(`agent ${machine.name}`, tokens, {
-    folder: at('data'),
-    shardmasters: machine.seeds,
-    // Any replica knows where the shardmasters are, even if all seeds have moved.
-    get nodes() {
-      return Object.values(file.state.assignment?.groups ?? {}).flat()
-    },
-    credential: peerToken,
-    log,
-  })
+  const following = await step(() =>
+    followCluster(`agent ${machine.name}`, tokens, {
+      folder: at('data'),
+      shardmasters: machine.seeds,
+      // Any replica knows where the shardmasters are, even if all seeds have moved.
+      get nodes() {
+        return Object.values(file.state.assignment?.groups ?? {}).flat()
+      },
+      credential: peerToken,
+      log,
+    }),
+  )
   const options: AgentOptions = {
     ...{ folder, machine, file, tls, peerToken, log },
     auth: tokens.auth,
     groups: following.groups,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
-  const agent = new Agent(options)
-  const server = await listen(options, [
+  const agent = await step(() => new Agent(options))
+  const routes = [
     ...routesOf(agent),
     ...refoundingRoutes(options, agent),
     ...credentialRoutes(options, () => agent.reload()),
-  ])
+  ]
+  const server = await step(() => listen(options, routes, isSupervised))
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
     log('error', 'the cluster has refused this machine', { reason: file.state.refusal })
@@ -118,7 +164,7 @@ function routesOf(agent: Agent): readonly Route[] {
 }
 
 /** Creates and locks the folder. On a full or read-only disk, the port serves as the lock. */
-async function prepareData(data: string, { log }: Lifecycle): Promise<void> {
+async function prepareData(data: string, isSupervised: boolean, { log }: Lifecycle): Promise<void> {
   try {
     mkdirSync(data, { recursive: true, mode: 0o700 })
   } catch (error) {
@@ -126,13 +172,16 @@ async function prepareData(data: string, { log }: Lifecycle): Promise<void> {
   }
   const warn = (error: unknown): void =>
     log('warn', `cannot write to ${data}`, { error: describe(error) })
-  if ((await lockFolder(data).catch(warn)) === null)
-    throw new Refusal(`${data} is in use: is this machine running already?`)
   const missing = RESERVE_BYTES - reservedBytes(data)
+  if ((await lockFolder(data).catch(warn)) === null) throw inUse(data, isSupervised)
   if (missing > 0) await growReserve(data, missing).catch(warn)
 }
 
-async function listen(options: AgentOptions, routes: readonly Route[]): Promise<HttpServer> {
+async function listen(
+  options: AgentOptions,
+  routes: readonly Route[],
+  isSupervised: boolean,
+): Promise<HttpServer> {
   const address = listenAddress(options.machine, 'agent')
   try {
     return await startHttpServer({
@@ -143,12 +192,6 @@ async function listen(options: AgentOptions, routes: readonly Route[]): Promise<
       onUpgrade: (_, socket) => socket.destroy(),
     })
   } catch (cause) {
-    if (isCode(cause, 'EADDRINUSE'))
-      throw new Refusal(`${formatHostPort(address)} is in use: is this machine running already?`)
-    if (!isCode(cause, 'EADDRNOTAVAIL'))
-      throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
-    throw new Refusal(
-      `${address.host} is not an address of this machine: use its own folder, or init --bind 0.0.0.0 behind NAT`,
-    )
+    throw listenRefusal(address, cause, isSupervised)
   }
 }

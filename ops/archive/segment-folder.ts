@@ -3,6 +3,7 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { transient } from '../../server/process/transient.ts'
 import { type Db, lockFolder, NewerSegment, type OpenOptions } from './segment-schema.ts'
 import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
 import { DamagedBlock } from './span-block.ts'
@@ -96,7 +97,7 @@ function lockOf(folder: string): Db {
     return lockFolder(join(folder, 'lock.db'))
   } catch (cause) {
     if (!codeOf(cause).startsWith('SQLITE_BUSY')) throw cause
-    throw new Error(`another archive is using the directory ${folder}`, { cause })
+    throw transient(new Error(`another archive is using the directory ${folder}`, { cause }))
   }
 }
 

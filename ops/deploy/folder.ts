@@ -20,7 +20,7 @@ import { expiryMs } from '../../server/tls/certificates.ts'
 import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
-import { machineFile, SUPERVISOR_FILES } from './machine-files.ts'
+import { isSupersededUnit, machineFile, SUPERVISOR_FILES } from './machine-files.ts'
 import { createCa, DAY_MS, issueCertificate } from './openssl.ts'
 import { groupUrls, type Machine, type ManagedPlan, machinesOf, PLAN, type Plan } from './plan.ts'
 import { unmanagedFiles } from './unmanaged/processes.ts'
@@ -193,6 +193,7 @@ export class DeploymentFolder {
   private writeDerived(path: string, text: string, previous: string | undefined): void {
     const stored = this.read(path)
     if (text === stored) return
+    if (stored !== undefined && isSupersededUnit(stored)) return this.write(path, text)
     if (stored !== undefined && text === previous) return this.offer(path, text)
     if (stored !== undefined && stored !== previous) {
       const file = join(this.path, path)

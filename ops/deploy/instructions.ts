@@ -63,6 +63,14 @@ export function changeLines(folder: DeploymentFolder): Lines {
       `Afterwards copy the new Procfile and units to ${names.join(', ')}, and restart one machine at a time.`,
     )
   }
+  const units = changed.flatMap(
+    file => /^(.*)\/systemd\/shardglass\.service$/.exec(file)?.[1] ?? [],
+  )
+  if (units.length > 0) {
+    lines.push(
+      `Under systemd, copy the new systemd/shardglass.service to /etc/systemd/system on ${units.join(', ')}, and run systemctl daemon-reload there.`,
+    )
+  }
   for (const part of ['admin/prometheus', 'admin/grafana', 'admin/backup']) {
     if (changed.some(file => file.startsWith(part)))
       lines.push(`${join(path, part)} has changed: install it again.`)

@@ -6,13 +6,14 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
-import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { readSecret } from '../../server/credentials/secrets.ts'
 import { hostPort } from '../../server/process/flag-values.ts'
 import { EXIT, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
+import { retryTransient } from '../../server/process/transient.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { isManaged } from '../agent/folder.ts'
-import { runAgent } from '../agent/start.ts'
+import { listenRefusal, printWait, runAgent } from '../agent/start.ts'
 import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
 import { readMachineEnv } from './machine-env.ts'
 
@@ -22,15 +23,19 @@ const PROCFILE_LINE = /^(?:$|#|[\w-]+:\s*\S)/
 export async function run(argv: readonly string[]): Promise<number> {
   const command = new Command('shardglass run')
     .argument('<dir>', "this machine's folder, as shardglass init wrote it")
-    .option('--agent-only', 'refuse a folder without machine.json, instead of running its Procfile')
+    .option(
+      '--agent-only',
+      'for supervisors: refuse a folder without machine.json, and wait while the folder or its port is in use',
+    )
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT.refused))
     .parse(argv, { from: 'user' })
   const [folder = ''] = command.args
-  if (isManaged(folder) || command.opts().agentOnly === true) {
-    await runAgent(resolve(folder))
+  const isSupervised = command.opts().agentOnly === true
+  if (isSupervised || isManaged(folder)) {
+    await runAgent(resolve(folder), isSupervised)
     return EXIT.stopped
   }
-  await checkFolder(folder)
+  await retryTransient(() => checkFolder(folder), printWait)
   const { variables, warnings } = readMachineEnv(folder)
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
   const env = {
@@ -78,11 +83,6 @@ async function checkAddress(address: string): Promise<void> {
     await once(server.listen(place), 'listening')
     await once(server.close(), 'close')
   } catch (error) {
-    if (isCode(error, 'EADDRINUSE'))
-      throw new Refusal(`${address} is in use: is this machine running already?`)
-    if (!isCode(error, 'EADDRNOTAVAIL')) throw error
-    throw new Refusal(
-      `${place.host} is not an address of this machine: use its own folder, or init --bind 0.0.0.0 behind NAT`,
-    )
+    throw listenRefusal(place, error, false)
   }
 }

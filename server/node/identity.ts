@@ -15,6 +15,7 @@ import {
   shownMode,
   whyNotMade,
 } from '../process/file-access.ts'
+import { transient } from '../process/transient.ts'
 import { writeFileAtomically } from '../storage/atomic-file.ts'
 import { syncDirectory } from '../storage/log/files.ts'
 import { lockFolder } from './identity-lock.ts'
@@ -59,6 +60,7 @@ export class DataDirectoryError extends Error {
 
 const FORMAT = 1
 const FILE = 'identity.json'
+const OWNER_FIELDS = ['cluster', 'kind', 'gid', 'replica'] as const
 const FOLDERS = ['log', 'store'] as const
 /** The files and folders that belong to one incarnation. */
 export const INCARNATION_FILES: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
@@ -71,7 +73,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   const { dir } = options
   await makePrivate(dir)
   const release = await lockFolder(dir)
-  if (release === null) refuse(dir, 'is in use by another process')
+  if (release === null) refuseLocked(options)
   try {
     const found = readIdentity(dir)
     if (found !== null) checkIdentity(dir, found, options)
@@ -166,7 +168,7 @@ function parseIdentity(dir: string, text: string): Identity {
 }
 
 function checkIdentity(dir: string, found: Identity, wanted: DataDirectoryOptions): void {
-  for (const field of ['cluster', 'kind', 'gid', 'replica'] as const) {
+  for (const field of OWNER_FIELDS) {
     if (found[field] === wanted[field]) continue
     refuse(dir, `belongs to ${field} ${found[field]}, not ${wanted[field]}`)
   }
@@ -178,6 +180,15 @@ function writeIdentity(options: DataDirectoryOptions): Identity {
   const identity: Identity = { cluster, gid, replica, kind, incarnation }
   writeFileAtomically(dir, FILE, `${JSON.stringify({ format: FORMAT, ...identity }, null, 2)}\n`)
   return identity
+}
+
+/** The holder may be this replica's predecessor, which is about to exit. */
+function refuseLocked(options: DataDirectoryOptions): never {
+  const { dir } = options
+  const found = readIdentity(dir)
+  const error = new DataDirectoryError(`data directory ${dir} is in use by another process`)
+  const isForeign = found !== null && OWNER_FIELDS.some(field => found[field] !== options[field])
+  throw isForeign ? error : transient(error)
 }
 
 function refuse(dir: string, why: string): never {

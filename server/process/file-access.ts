@@ -65,12 +65,25 @@ function userName(uid: number): string {
   return uid === ROOT ? 'root' : `user ${uid}`
 }
 
+export const NOT_MOUNTED = 'check that its disk is mounted'
+
 /** Explains why a folder could not be created, by naming the ancestor that is at fault. */
 export function whyNotMade(folder: string, error: unknown): string {
   let above = path.resolve(folder)
-  while (!fs.existsSync(above)) above = path.dirname(above)
+  for (; !fs.existsSync(above); above = path.dirname(above)) {
+    const target = linkTarget(above)
+    if (target !== null) return `${above} links to ${target}, which does not exist: ${NOT_MOUNTED}`
+  }
   if (!fs.statSync(above).isDirectory()) return `${above} is a file, not a folder`
   return accessProblem(above) ?? (error instanceof Error ? error.message : String(error))
+}
+
+function linkTarget(file: string): string | null {
+  try {
+    return fs.readlinkSync(file)
+  } catch {
+    return null
+  }
 }
 
 /** Why this process cannot access the file, or null if it can. */

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { InvariantError } from '../base/assert.ts'
 import { createLogs, type Log } from './log.ts'
+import { isTransient } from './transient.ts'
 
 /** Exit codes. Supervisors and operators rely on them. */
 export const EXIT = {
@@ -14,7 +15,9 @@ export const EXIT = {
   stopped: 0,
   /** A broken invariant, a failing disk, or a bug. */
   failed: 70,
-  /** Cannot start: wrong flags, a foreign or damaged data directory, or a port in use. */
+  /** Cannot start yet: a port in use, a missing address, a wrong clock or a full disk. */
+  transient: 75,
+  /** Cannot start until an operator acts: wrong flags, or a foreign or damaged data directory. */
   refused: 78,
 } as const
 
@@ -104,7 +107,7 @@ export async function runProcess(
     running = await start({ log, onFatal, onReload, unlessStopped })
   } catch (error) {
     always('error', 'refuses to start', { reason: describe(error) })
-    process.exit(EXIT.refused)
+    process.exit(isTransient(error) ? EXIT.transient : EXIT.refused)
   }
   const reason = await stopping
   always('info', 'stopping', { reason })

@@ -12,6 +12,7 @@ import {
 } from 'node:tls'
 import type { TlsConnector } from '../client/connect.ts'
 import { describe } from '../process/lifecycle.ts'
+import { transient } from '../process/transient.ts'
 import {
   expiryMs,
   issuersOf,
@@ -134,11 +135,13 @@ function load({ tlsCert, tlsKey, tlsCa }: TlsOptions, role: TlsRole): Loaded {
     return { pem: trust, fingerprints, own: null, expiry: {} }
   const { chain, key } = readKeyPair({ cert: tlsCert, key: tlsKey })
   const issuers = issuersOf(chain, trusted)
-  const isForeign = role.isPeer && issuers === null
-  const fault = isForeign ? `is not signed by a root CA in ${tlsCa}` : validityFault(chain[0])
-  if (fault !== null) throw new Error(`the certificate ${tlsCert} ${fault}`)
+  if (role.isPeer && issuers === null)
+    throw new Error(`the certificate ${tlsCert} is not signed by a root CA in ${tlsCa}`)
+  // The clock may be wrong, as it often is at boot.
+  const fault = validityFault(chain[0])
+  if (fault !== null) throw transient(new Error(`the certificate ${tlsCert} ${fault}`))
   const issuerFault = issuers?.map(validityFault).find(Boolean)
-  if (issuerFault) throw new Error(`the CA of the certificate ${tlsCert} ${issuerFault}`)
+  if (issuerFault) throw transient(new Error(`the CA of the certificate ${tlsCert} ${issuerFault}`))
   const ca = issuers && { ca: Math.min(...issuers.map(expiryMs)) }
   const pem = { ...trust, cert: toPem(chain), key }
   return { pem, fingerprints, own: chain[0], expiry: { own: expiryMs(chain[0]), ...ca } }

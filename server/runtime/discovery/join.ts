@@ -14,6 +14,7 @@ import { isRecord } from '../../base/json.ts'
 import { decodeMembers } from '../../client/config-decode.ts'
 import { Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { transient } from '../../process/transient.ts'
 import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import { advertised, type JoinOptions } from '../options.ts'
@@ -61,18 +62,22 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
     })) ?? saved
   if (found === null) {
     const why = [...reasons].map(([url, reason]) => `${url} ${reason}`).join('; ')
-    throw new Refusal(`--join: no node knows its group: ${why}`)
+    throw transient(new Refusal(`--join: no node knows its group: ${why}`))
   }
   const servers = found[String(gid)]
   if (servers === undefined) {
-    throw new Refusal(`--join: there is no group ${gid} yet: start its first replicas with --peers`)
+    throw transient(
+      new Refusal(`--join: there is no group ${gid} yet: start its first replicas with --peers`),
+    )
   }
   const replica = replicaIn(found)
   if (replica === null) {
     const who = options.replica === undefined ? `at ${url}` : String(options.replica)
-    throw new Refusal(
+    const refusal = new Refusal(
       `--join: group ${gid} has no replica ${who}: shardctl members add ${gid} ${url}`,
     )
+    // A node with saved addresses has been a member, and was removed.
+    throw saved === null ? transient(refusal) : refusal
   }
   const listed = replicaIdOf(servers, url)
   if (saved === null && listed !== null && listed !== replica) {

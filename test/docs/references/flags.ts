@@ -24,7 +24,7 @@ export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   reset: LOCAL_CLUSTER_FLAGS,
   observe: 'Takes no flags. `SHARDGLASS_DATA` names the folder of the local cluster.',
   init: deploy.INIT_FLAGS,
-  run: "Its one argument is the machine's folder. `--agent-only` refuses a folder without `machine.json`.",
+  run: "Its one argument is the machine's folder. `--agent-only` is for supervisors: it refuses a folder without `machine.json`, and waits while the folder or its port is in use.",
   add: deploy.ADD_FLAGS,
   replace: deploy.REPLACE_FLAGS,
   remove: deploy.REMOVE_FLAGS,

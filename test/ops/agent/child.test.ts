@@ -41,13 +41,14 @@ test('a refusal to start is reported with its reason, and retried ever more rare
     [0, 1, 2, 3, 99].map(exits => restartDelayMs(78, exits) / 1000),
     [2, 5, 15, 60, 60],
   )
+  assert.is(restartDelayMs(75, 99), 10_000)
 })
 
 test('the last line of a failed process names its obstacle, and a port in use is no crash', async () => {
   const cases = [
-    ['listen EADDRINUSE: address already in use', 78, 'port', false],
+    ['listen EADDRINUSE: address already in use', 75, 'port', false],
     ['EIO: i/o error, fdatasync', 70, 'io', true],
-    ['data is on a read-only file system', 78, 'read-only', true],
+    ['data is on a read-only file system', 75, 'read-only', true],
     ['a slot is decided once', 70, null, true],
     ['an earlier warning about EIO', 137, null, true],
   ]

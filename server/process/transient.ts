@@ -1,0 +1,54 @@
+// Tells a failed start that may succeed later, with the same settings, from a mistake in them. At
+// boot a machine may still lack its address, its clock or a disk.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { NOT_MOUNTED } from './file-access.ts'
+
+/** Matched in messages, since errors lose their codes in threads and when they are reworded. */
+const SIGNS: readonly RegExp[] = [
+  /\b(?:EADDRNOTAVAIL|EADDRINUSE|ENOTFOUND|EAI_AGAIN|EAI_FAIL|ENETDOWN)\b/,
+  /\b(?:ENOSPC|EDQUOT|EROFS|EIO|ESTALE|EBUSY|SQLITE_FULL)\b/,
+  /\b(?:EMFILE|ENFILE|ENOMEM|ENOBUFS|EAGAIN)\b/,
+  // As LMDB and SQLite word them.
+  /no space left on device|disk is full|quota exceeded|read-only file system/i,
+  /input\/output error|disk I\/O error|too many open files|cannot allocate memory/i,
+  new RegExp(NOT_MOUNTED),
+]
+const RETRY_MS = 1_000
+/** A wait repeats its reason this often, so that the last lines of a log have it. */
+const REMINDER_MS = 60_000
+
+const marked = new WeakSet<Error>()
+
+/** Marks an error whose cause may pass by itself, and returns it. */
+export function transient<Failure extends Error>(error: Failure): Failure {
+  marked.add(error)
+  return error
+}
+
+export function isTransient(error: unknown): error is Error {
+  if (!(error instanceof Error)) return false
+  if (marked.has(error) || SIGNS.some(sign => sign.test(error.message))) return true
+  return isTransient(error.cause)
+}
+
+/** Repeats `step` while it fails for a transient cause. A failed step must leave nothing open. */
+export async function retryTransient<T>(
+  step: () => T | Promise<T>,
+  onWait: (error: Error) => void,
+): Promise<T> {
+  let reported = { message: '', at: 0 }
+  for (;;) {
+    try {
+      return await step()
+    } catch (error) {
+      if (!isTransient(error)) throw error
+      const now = { message: error.message, at: performance.now() }
+      if (now.message !== reported.message || now.at - reported.at >= REMINDER_MS) {
+        reported = now
+        onWait(error)
+      }
+    }
+    await sleep(RETRY_MS)
+  }
+}
