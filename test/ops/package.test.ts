@@ -47,6 +47,15 @@ test('the package has its runtime files, and no sources, tests or maps', () => {
   )
 })
 
+test('the Python and Go packages are there whole, without their tests', () => {
+  const tracked = run('git', ['ls-files'], join(ROOT, 'ops/clients')).trim().split('\n')
+  const found = readdirSync(join(app, 'node_modules/shardglass/ops/clients'), { recursive: true })
+  assert.equal(
+    tracked.filter(file => found.includes(file)),
+    tracked.filter(file => !/test_|_test/.test(file)),
+  )
+})
+
 test("the package's types hold in a strict program that checks libraries too", () => {
   const program = `import { Clerk, type ClerkOptions, ShardglassError } from 'shardglass'
     const options: ClerkOptions = { shardmasters: ['http://127.0.0.1:1'], token: 'token' }

@@ -1,11 +1,20 @@
 """Tests against `shardglass dev`, which must be on the PATH: python3 -m unittest"""
 
-import json, os, socket, ssl, subprocess, threading, time, unittest
+import io
+import json
+import os
+import socket
+import ssl
+import subprocess
+import threading
+import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 from urllib.error import URLError
 from urllib.parse import urlsplit
 
+import shardglass
 from shardglass import discover, get, lock, put, register, renewed_lock, request, watch
 
 
@@ -34,10 +43,12 @@ class Client(unittest.TestCase):
 
     def test_a_write_whose_response_is_lost_is_applied_once(self):
         url = os.environ["SHARDGLASS_URL"]
+
         def drop_response():
             with proxy.accept()[0] as client, socket.create_connection(urlsplit(url).netloc.split(":")) as node:
                 node.sendall(client.recv(65536))
                 return node.recv(12)
+
         with socket.create_server(("127.0.0.1", 0)) as proxy, ThreadPoolExecutor() as pool:
             dropped = pool.submit(drop_response)
             with patch.dict(os.environ, SHARDGLASS_URL=f"http://127.0.0.1:{proxy.getsockname()[1]},{url}"):
@@ -81,12 +92,15 @@ class Client(unittest.TestCase):
                 self.assertLess(deadline, time.monotonic() + 20)
                 put("turns", json.dumps(json.loads(get("turns") or "[]") + [fencing_token]))
                 return fencing_token
+
         with ThreadPoolExecutor(5) as pool:
             tokens = set(pool.map(work, range(5)))
         self.assertEqual(json.loads(get("turns")), sorted(tokens))
 
     def test_a_lock_is_renewed_and_its_loss_is_reported(self):
-        remaining = lambda: json.loads(request("GET", "locks/leader")[2])["holder"]["ttl"]
+        def remaining():
+            return json.loads(request("GET", "locks/leader")[2])["holder"]["ttl"]
+
         with renewed_lock("leader", ttl=16) as (_, lost):
             request("POST", "touch", key="leader", ttl=3600)
             while remaining() > 16:  # until a renewal sets the TTL back
@@ -106,3 +120,77 @@ class Client(unittest.TestCase):
         thread.join()
         self.assertIsNone(get("web/1"))
         self.assertIn({}, instances)
+
+    def test_a_write_or_delete_with_a_version_needs_that_version(self):
+        first = shardglass.compare_and_set("cas", 0, "a", ttl=600)
+        self.assertIsNone(shardglass.compare_and_set("cas", 0, "b"))
+        entry = shardglass.get_entry("cas")
+        self.assertEqual((entry.value, entry.version, 0 < entry.ttl <= 600), (b"a", first, True))
+        second = shardglass.compare_and_set("cas", first, "c")
+        self.assertEqual(shardglass.get_entry("cas"), ("cas", b"c", second, None))
+        self.assertEqual([shardglass.delete("cas", version) for version in (first, second, None)], [False, True, False])
+        self.assertRaises(TypeError, shardglass.compare_and_set, "cas", None, "d")
+
+    def test_a_list_goes_through_all_its_pages(self):
+        values = {"pages/a": b"", "pages/b +": "é".encode(), "pages/c": b"\xff", "pages/d": b"4", "pages/e": b"5"}
+        entries = [(key, value, put(key, value), None) for key, value in values.items()]
+        self.assertEqual(list(shardglass.list_keys("pages/", limit=2, values=True)), entries)
+        page, after = shardglass.list_page("pages/", limit=2, reverse=True, from_="pages/c")
+        self.assertEqual([(entry.key, entry.value) for entry in page], [("pages/e", None), ("pages/d", None)])
+        self.assertEqual([entry.key for entry in shardglass.list_keys("pages/", after, reverse=True)][0], "pages/c")
+
+    def test_a_value_is_bytes_text_a_file_or_chunks(self):
+        for value in [bytearray(b"ab"), memoryview(b"ab"), "ab", io.BytesIO(b"ab"), io.StringIO("ab"), [b"a", b"b"]]:
+            put("forms", value)
+            self.assertEqual(get("forms"), b"ab")
+        for value in [2, {}, {"a": 1}, ["a"]]:
+            self.assertRaises(TypeError, put, "forms", value)
+
+    def test_a_value_that_is_too_large_is_refused_at_once(self):
+        with self.assertRaises(shardglass.Error) as raised:
+            put("large", bytes(2_000_000))
+        self.assertEqual((raised.exception.code, raised.exception.status), ("too-large", 413))
+
+    def test_every_form_of_response_reaches_the_caller(self):
+        put("forms/a", "1")
+        batch = json.dumps({"ops": [{"op": "get", "key": "forms/a"}]})
+        self.assertIn(b'"value":"1"', request("POST", "batch", batch)[2])
+        self.assertIn(b'"value":"1"', request("POST", "atomic", batch)[2])
+        self.assertIn(b'"count":1', request("GET", "keys", prefix="forms/", count=True)[2])
+        self.assertIn(b"forms/a", request("GET", "keys", headers={"accept": "application/x-ndjson"})[2])
+        self.assertEqual([request("HEAD", f"kv/forms/{key}", expect=[404])[0] for key in "ab"], [200, 404])
+        self.assertIn(b'"deleted":1', request("DELETE", "keys", prefix="forms/")[2])
+
+    def test_a_long_cursor_goes_into_the_body(self):
+        with patch("shardglass._watches.CURSOR_IN_URL_MAX", 0):
+            instances = discover("long/")
+            self.assertEqual(next(instances), {})
+            put("long/1", "a")
+            self.assertEqual(next(instances), {"long/1": "a"})
+
+    def test_a_held_lock_is_refused_when_the_wait_ends(self):
+        with lock("taken", ttl=600):
+            for wait in (0, 0.2):
+                with self.assertRaisesRegex(shardglass.Error, "lock-held"), lock("taken", wait=wait):
+                    self.fail("the lock has two holders")
+
+    def test_a_forked_child_has_connections_of_its_own(self):
+        put("parent", "p")
+        put("child", "c")
+        if (child := os.fork()) == 0:
+            os._exit(any(pool.idle for pool in shardglass._connections._pools.values()) or get("child") != b"c")
+        self.assertEqual((get("parent"), os.waitpid(child, 0)[1]), (b"p", 0))
+
+    def test_the_proxy_of_the_environment_is_used(self):
+        def respond():
+            with proxy.accept()[0] as client:
+                head = client.recv(65536)
+                client.sendall(b'HTTP/1.1 200 OK\r\nETag: W/"7"\r\nConnection: close\r\n\r\nproxied')
+                return head
+
+        with socket.create_server(("127.0.0.1", 0)) as proxy, ThreadPoolExecutor() as pool:
+            head, address = pool.submit(respond), f"127.0.0.1:{proxy.getsockname()[1]}"
+            variables = {"SHARDGLASS_URL": f"http://{address}/base", "http_proxy": f"http://a:b@{address}"}
+            with patch.dict(os.environ, variables, no_proxy=""):
+                self.assertEqual(shardglass.get_entry("a"), ("a", b"proxied", 7, None))
+        self.assertRegex(head.result(), rb"(?s)^GET http://[\d.:]+/base/v1/kv.*Proxy-Authorization: Basic YTpi")
