@@ -271,7 +271,7 @@ groups:
           severity: warning
         annotations:
           summary: "Machine {{ $labels.machine }} waits to be admitted"
-          description: "It has started without its data, or replaces a machine that still responds. Without its data, its replicas are rebuilt once repair is due."
+          description: "It has started without its data, replaces a machine that still responds, or was retired. Unless it was retired, lost replicas are rebuilt once repair is due."
           action: "Check the mount of its data folder; shardctl machines says what it waits for."
           panel: "overview: Machines that are not admitted"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinewaiting"

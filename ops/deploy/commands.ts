@@ -1,11 +1,11 @@
 // `shardglass add`, `replace`, `remove` and `refresh`. Each updates the admin folder from the
 // cluster, and returns the lines that tell the operator what to do next. A new machine joins by
-// being started, so only `remove` changes the cluster itself.
+// being started. Only one that has the name of a retired machine needs a change of the cluster.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { parseFlags } from '../../server/process/flags.ts'
-import { Refusal } from '../../server/process/lifecycle.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import {
   type FleetView,
@@ -113,6 +113,7 @@ async function addMachines(
   const plan = { ...state.plan, machines: [...state.plan.machines, ...added] }
   const firstStarts = new Map(names.map(name => [name, null]))
   folder.update(previous, plan, { newMachines: { seeds: seedsIn(state), firstStarts } })
+  await liftBars(folder, state, names)
   const next = isFilled
     ? [`The cluster then moves replicas there by itself: ${shardctl(folder)} machines`]
     : addReplicaLines(folder, plan, names)
@@ -138,6 +139,7 @@ async function addGroups(
   const urls = { 0: state.members[0] ?? [], ...urlsOf(groups) }
   const firstStarts = new Map(added.map(one => [one.name, firstStartIn(urls, one)]))
   folder.update(previous, plan, { newMachines: { seeds: seedsIn(state), firstStarts } })
+  await liftBars(folder, state, names)
   for (const warning of foundingWarnings(groups)) folder.warnings.add(warning)
   return [...startLines(folder, plan, names), 'The new groups join by themselves.']
 }
@@ -174,6 +176,7 @@ async function replaceMachine(
     : { replicas: [], services: [], replaces: name, shardmasters: [...seeds] }
   const firstStarts = new Map([[successor.name, firstStart]])
   folder.update(previous, plan, { newMachines: { seeds, firstStarts } })
+  await liftBars(folder, state, [successor.name])
   if (records?.some(({ last, silentMs }) => last !== null && silentMs < MACHINE_SILENT_MS)) {
     folder.warnings.add(
       `${name} is running: nothing moves until it stops. Is it the right machine?`,
@@ -230,7 +233,10 @@ function removeMachine(
         throw new Refusal([...lines, ...(isRegistered ? [alternative] : [])].join('\n'))
       }
       if (isRegistered) state = await retire(client, state.plan, name)
-      else folder.warnings.add(`${name} was never admitted: stop it for good, or it may still join`)
+      else if (state.fleet.machines.some(one => one.name === name))
+        await client.changeMachines({ op: 'decommission', name })
+      if (!isRegistered && !(await isBarred(client, name)))
+        folder.warnings.add(`${name} was never admitted: stop it for good, or it may still join`)
     }
     if (recordsOf(state.fleet, name).length > 0) {
       folder.update(previous, state.plan)
@@ -256,6 +262,25 @@ async function retire(
     const state = await stateOf(client, plan)
     if (recordsOf(state.fleet, name).length === 0 || performance.now() >= deadline) return state
     await sleep(POLL_MS)
+  }
+}
+
+async function isBarred(client: ShardmasterClient, name: string): Promise<boolean> {
+  return (await client.machines(0)).barred?.some(one => one.name === name) === true
+}
+
+/** Lets in the new machines that have the name or the host of a retired one. */
+async function liftBars(
+  folder: DeploymentFolder,
+  { plan, fleet }: KnownState,
+  hosts: readonly string[],
+): Promise<void> {
+  for (const { name, host } of fleet?.barred ?? []) {
+    if (!hosts.includes(name) && !hosts.includes(host)) continue
+    const admit = (client: ShardmasterClient) => client.changeMachines({ op: 'admit', name })
+    await withCluster(folder, plan, `admit ${name} again`, admit).catch(error => {
+      folder.warnings.add(`${describe(error)}; run: ${shardctl(folder)} machine admit ${name}`)
+    })
   }
 }
 

@@ -102,7 +102,7 @@ async function startedMachines(
   if (fleet !== null) {
     // During a conversion some machines have replicas but no agent. No step may run ahead of them.
     const hasStarted = (machine: Machine): boolean =>
-      fleet.machines.some(({ name }) => name === machine.name) ||
+      fleet.machines.some(({ name, state }) => name === machine.name && state !== 'retired') ||
       firstStartIn(members, machine).replicas.length > 0
     return machines.filter(hasStarted)
   }

@@ -83,7 +83,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: 'Machine {{ $labels.machine }} waits to be admitted',
     description:
-      'It has started without its data, or replaces a machine that still responds. Without its data, its replicas are rebuilt once repair is due.',
+      'It has started without its data, replaces a machine that still responds, or was retired. Unless it was retired, lost replicas are rebuilt once repair is due.',
     action: 'Check the mount of its data folder; shardctl machines says what it waits for.',
     page,
     panel: ['overview', 'Machines that are not admitted'],

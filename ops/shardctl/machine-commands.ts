@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { addGroup } from './group-add.ts'
-import { decommission } from './machine-decommission.ts'
+import { admit, decommission } from './machine-decommission.ts'
 import { drainMachine } from './machine-drain.ts'
 import { machines } from './machines.ts'
 import { repairAfter, repairStatus, steer } from './repair.ts'
@@ -14,7 +14,9 @@ export function addMachineCommands(program: Command, run: Run): void {
     .description("list the machines with their replicas and services, and the controller's work")
     .action(run(machines))
 
-  const machine = program.command('machine').description('take a machine out of service')
+  const machine = program
+    .command('machine')
+    .description('take a machine out of service, or let it back in')
   machine
     .command('drain <name>')
     .description('hold off repair and move leadership away; exits with 0 if it may reboot')
@@ -26,6 +28,10 @@ export function addMachineCommands(program: Command, run: Run): void {
     .option('--yes', 'do not ask for confirmation')
     .option('--undo', 'keep the machine; possible until it is retired')
     .action(run(decommission))
+  machine
+    .command('admit <name>')
+    .description('let a retired machine join again, with an empty data folder')
+    .action(run(admit))
 
   const repair = program.command('repair').description('watch and steer the controller')
   repair

@@ -1,4 +1,5 @@
 // `shardctl machine decommission`: previews the moves, gives the order, and waits for retirement.
+// `shardctl machine admit` lets the name in again.
 
 import { escaped } from '../../server/process/log.ts'
 import { type FleetView, isSilent } from '../../server/shardmaster/fleet/view.ts'
@@ -33,11 +34,13 @@ export async function decommission(
     showResult(session, { ...result, effects })
     return CODE.ok
   }
+  const action = { op: 'decommission', name } as const
   if (state === 'retired') {
+    // This takes back an `admit` that no machine has used.
+    if (!isPreview) await shardmasters.changeMachines(action)
     showResult(session, { effects: [retiredText(name)], warnings: [], gid: null })
     return CODE.ok
   }
-  const action = { op: 'decommission', name } as const
   const preview = await shardmasters.changeMachines(action, { isPreview: true })
   if (isPreview || !isJson) showResult(session, preview)
   if (isPreview) return CODE.ok
@@ -50,6 +53,14 @@ export async function decommission(
     say(escaped(`until ${name} is retired, ${advice}--undo takes the order back`))
   }
   return flags.wait === true ? waitForRetirement(session, name, timeout) : CODE.ok
+}
+
+export async function admit(session: Session, text: string): Promise<number> {
+  const fleet = await managedFleet(session)
+  // A name stays barred after its record has been dropped.
+  const { name } = fleet.barred?.find(one => one.name === text) ?? machineNamed(fleet, text)
+  showResult(session, await session.shardmasters.changeMachines({ op: 'admit', name }))
+  return CODE.ok
 }
 
 async function waitForRetirement(

@@ -118,6 +118,8 @@ export type Rules = {
   readonly retiredMachinesKept: number
   /** The entries of the fleet's history that the shardmasters keep. */
   readonly fleetHistoryKept: number
+  /** The names of retired machines that stay barred (shardmaster/fleet/bars.ts); 0 if none does. */
+  readonly barredMachinesKept: number
   /** A touch can ask never to shorten its key's TTL. Locks are renewed that way. */
   readonly extendsLeases: boolean
 }
@@ -169,6 +171,7 @@ const VERSION_0 = {
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
+  barredMachinesKept: 0,
   extendsLeases: false,
 } as const
 
@@ -225,6 +228,7 @@ const VERSION_4 = {
 const VERSION_5 = {
   ...VERSION_4,
   number: 5,
+  barredMachinesKept: 1_000,
   extendsLeases: true,
 } as const
 

@@ -440,7 +440,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         return { type: 'config', config: config ?? latest, isNew: false }
       }
       case 'fleet':
-        return { type: 'fleet', view: this.fleet.view(context.now, request.historyLimit) }
+        return { type: 'fleet', view: this.fleet.fullView(context, request.historyLimit) }
       case 'history': {
         const limit = Math.min(request.limit, HISTORY_MAX)
         return { type: 'history', configs: history.newestFirst(store, limit) }

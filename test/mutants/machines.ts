@@ -57,6 +57,13 @@ export const MACHINE_MUTANTS: readonly Mutant[] = [
     by: run('reused replica id'),
   },
   {
+    name: 'machines-retired-name-joins-again',
+    file: `${FLEET}/state.ts`,
+    find: 'withBars(settings?.bars ?? this.bars(rules), leaving)',
+    replace: 'withBars([], [])',
+    by: run('waits for the operator'),
+  },
+  {
     name: 'machines-repair-too-early',
     file: `${FLEET}/controller-losses.ts`,
     find: 'seenAt + round.repairAfter - round.now',

@@ -6,9 +6,38 @@ const FLEET = 'server/shardmaster/fleet'
 const TESTS = 'test/server/shardmaster/fleet'
 const ADMISSION = `${TESTS}/admission.test.ts`
 const REGISTRY = `${TESTS}/registry.test.ts`
+const BARS = `${TESTS}/bars.test.ts`
 const MERGE = `${TESTS}/merge.test.ts`
 
 export const REGISTRY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'registry-bars-only-the-name',
+    file: `${FLEET}/bars.ts`,
+    find: ' ?? sharing(hostOf)',
+    replace: '',
+    by: { file: BARS, test: 'waits for one command' },
+  },
+  {
+    name: 'registry-bars-only-once-retired',
+    file: `${FLEET}/state.ts`,
+    find: "({ id, state }) => state !== 'active' &&",
+    replace: "({ id, state }) => state === 'retired' &&",
+    by: { file: BARS, test: 'waits for one command' },
+  },
+  {
+    name: 'registry-applies-a-barred-admission',
+    file: `${FLEET}/admit.ts`,
+    find: 'if (fleet.barOn(machine, rules) !== undefined) return null',
+    replace: '',
+    by: { file: BARS, test: 'in flight' },
+  },
+  {
+    name: 'registry-bars-at-version-4',
+    file: `${FLEET}/state.ts`,
+    find: 'if (barredMachinesKept === 0) return []',
+    replace: '',
+    by: { file: BARS, test: 'version 4 bars nobody' },
+  },
   {
     name: 'registry-admits-a-copied-folder',
     file: `${FLEET}/admission.ts`,

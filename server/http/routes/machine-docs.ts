@@ -73,7 +73,8 @@ export const MACHINES_DOC: OperationDoc = {
   ],
   responses: {
     200: {
-      description: 'the fleet; it has no machines in a cluster without agents',
+      description:
+        'the fleet; it has no machines in a cluster without agents. `barred`, if present, has the `name` and `host` of each machine that waits for `admit`',
       ...jsonWith({
         revision: integer,
         repairAfterMs: integer,
@@ -114,7 +115,7 @@ export const MACHINES_DOC: OperationDoc = {
 export function actionDoc(schema: object): OperationDoc {
   return {
     operationId: 'change-machines',
-    summary: 'Steer the controller, drain or decommission a machine, or add a group',
+    summary: 'Steer the controller, drain, decommission or admit a machine, or add a group',
     description: 'Safe to retry. `addGroup` needs a `gid`, which a preview chooses.',
     parameters: [
       {
@@ -134,7 +135,7 @@ export function actionDoc(schema: object): OperationDoc {
         ...jsonWith({ effects: listOf(text), warnings: listOf(text), gid }),
       },
       404: { description: 'not-found: no machine has this name' },
-      409: { description: 'conflict: no machine to spare, or the cluster version is below 4' },
+      409: { description: 'conflict: no machine to spare, or the cluster version is too low' },
     },
   }
 }

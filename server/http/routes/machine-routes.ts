@@ -44,7 +44,7 @@ const ACTION = z.discriminatedUnion('op', [
   z.strictObject({ op: z.enum(['pause', 'resume']) }),
   z.strictObject({ op: z.literal('repairAfter'), ms: count }),
   z.strictObject({ op: z.literal('drain'), name, forMs: count }),
-  z.strictObject({ op: z.enum(['decommission', 'recommission', 'readmit']), name }),
+  z.strictObject({ op: z.enum(['decommission', 'recommission', 'readmit', 'admit']), name }),
   z.strictObject({ op: z.literal('addGroup'), gid: chosen, size: chosen }),
   z.strictObject({ op: z.literal('refoundGroup'), gid: z.int().min(1) }),
 ])

@@ -1,9 +1,11 @@
 // What an operator's action does to the registry. actions.ts has checked it, and resolved its name.
 
 import { unreachable } from '../../base/assert.ts'
+import type { Applied } from '../../base/machine.ts'
+import { withBars } from './bars.ts'
 import type { FleetCommandOf } from './command.ts'
 import { refound } from './refound-group.ts'
-import type { AssignedReplica, MachineRecord } from './registry.ts'
+import type { AssignedReplica, Bar, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
 import { found, runningOf, type StepScene } from './step-effects.ts'
 
@@ -11,11 +13,16 @@ import { found, runningOf, type StepScene } from './step-effects.ts'
 export function effectOfAction(
   { action, actor, machines }: FleetCommandOf<'act'>,
   scene: StepScene,
-  wallMs: number,
+  { wallMs, rules }: Pick<Applied, 'wallMs' | 'rules'>,
 ): Edit | string | null {
   const { fleet } = scene
   const { pausedBy, repairAfterMs, readmitted } = fleet.settings
   const live = machines.flatMap(id => fleet.live(id) ?? [])
+  const bars = fleet.bars(rules)
+  const setBars = (next: readonly Bar[]): Edit | null =>
+    rules.barredMachinesKept === 0 || next.length === bars.length
+      ? null
+      : { settings: { bars: next } }
   switch (action.op) {
     case 'pause':
       return pausedBy === null ? { settings: { pausedBy: actor || 'an operator' } } : null
@@ -25,8 +32,13 @@ export function effectOfAction(
       return repairAfterMs === action.ms ? null : { settings: { repairAfterMs: action.ms } }
     case 'drain':
       return setAll(live, { drainedUntil: action.forMs === 0 ? 0 : wallMs + action.forMs })
-    case 'decommission':
-      return setAll(live, { state: 'decommissioning' })
+    case 'decommission': {
+      // Repeated on a machine that is out already, it takes back an `admit`.
+      const named = fleet.registry.machines.filter(({ name }) => name === action.name)
+      return setAll(live, { state: 'decommissioning' }) ?? setBars(withBars(bars, named))
+    }
+    case 'admit':
+      return setBars(bars.filter(({ name }) => name !== action.name))
     case 'recommission':
       if (live.length === 0) return `machine ${action.name} is retired already`
       return setAll(live, { state: 'active', successor: null })

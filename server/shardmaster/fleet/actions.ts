@@ -9,7 +9,7 @@ import type { ControllerInputs } from './controller.ts'
 import { DRAIN_MS_MAX, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
 import { type Preview, planGroup, previewDecommission, previewDrain } from './previews.ts'
 import { planRefounding } from './refound-group.ts'
-import type { MachineRecord } from './registry.ts'
+import type { Bar, MachineRecord } from './registry.ts'
 import type { ActionResult, FleetAction } from './step.ts'
 import { runningOf } from './step-effects.ts'
 import type { Applicant } from './view.ts'
@@ -23,7 +23,10 @@ export type ActionPlan = {
   readonly result: ActionResult
 }
 
-export type ActionInputs = ControllerInputs & { readonly applicants: readonly Applicant[] }
+export type ActionInputs = ControllerInputs & {
+  readonly applicants: readonly Applicant[]
+  readonly bars: readonly Bar[]
+}
 
 type ActionOf<Op> = Extract<FleetAction, { op: Op }>
 type OnMachine = Extract<FleetAction, { name: string }>
@@ -59,8 +62,11 @@ export function planAction(
 function onMachine(action: OnMachine, inputs: ActionInputs): ActionPlan | Refusal {
   const { name } = action
   const records = inputs.registry.machines.filter(record => record.name === name)
+  if (action.op === 'admit' && inputs.bars.some(bar => bar.name === name))
+    return planned(action, `machine ${name} may join again, with an empty data folder`)
   if (records.length === 0) return refuse('unknown-group', noSuchMachine(name, inputs))
   const live = records.filter(({ state }) => state !== 'retired')
+  if (action.op === 'admit') return planned(action, `machine ${name} may join already`)
   if (action.op === 'readmit') return readmit(action, records, inputs)
   if (live.length === 0) {
     const retired = `machine ${name} is retired already`

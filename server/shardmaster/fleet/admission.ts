@@ -4,6 +4,7 @@
 //   retired, or at another address than its record?  → refused
 //   this start of the agent not verified yet?        → unverified, then refused, waiting or on
 //   the shardmasters lack data?                      → waiting, or merge (merge.ts)
+//   a new id under a barred name or host (bars.ts)?  → waiting
 //   a new id, while its predecessor may come back?   → waiting
 //   otherwise                                        → admit it if it is new, then its orders
 
@@ -124,8 +125,9 @@ export class Admission {
     if (rules.machinesMax === 0)
       return waiting(`${NO_FLEET_YET}; a new cluster gets there by itself`)
     if (wasRetired(report, this.fleet)) {
+      const admit = rules.barredMachinesKept === 0 ? '' : ` and run shardctl machine admit ${name}`
       return refused(
-        `machine ${name} (${id}) is retired: switch it off, or move its data folder away to let it join as a new machine`,
+        `machine ${name} (${id}) is retired: switch it off, or move its data folder away${admit} to let it join as a new machine`,
       )
     }
     // The dashboard has the highest port.
@@ -147,6 +149,14 @@ export class Admission {
     const { id, name, host, basePort, zone, isFilled, firstStart, record, retired } = report
     const known = fleet.get(id)
     if (at.doubt !== null) return waiting(at.doubt)
+    const bar = known === undefined ? fleet.barOn(record ?? report, at.rules) : undefined
+    if (bar !== undefined) {
+      const subject =
+        bar.name === name ? name : `${bar.name}, which had the name or the host of ${name},`
+      return waiting(
+        `machine ${subject} was taken out of the cluster: switch it off, or run shardctl machine admit ${bar.name} to let it join`,
+      )
+    }
     // A replica of a joined group implies configurations, whose loss takes a rebuild to repair.
     // So does a shardmaster that was founded again.
     const isSeated = record?.replicas.some(

@@ -14,14 +14,15 @@ export type Explained = { readonly edit: Edit; readonly reason: string | null }
 export function effectOfAdmit(
   { machine, silent }: FleetCommandOf<'admit'>,
   scene: Scene,
-  { machinesMax }: Rules,
+  rules: Rules,
 ): Explained | null {
   const { fleet } = scene
   if (fleet.isRetired(machine.id)) return null
   const known = fleet.get(machine.id)
   if (known !== undefined) return relabel(known, machine, fleet)
+  if (fleet.barOn(machine, rules) !== undefined) return null
   const predecessors = predecessorsOf(machine, fleet)
-  if (fleet.liveCount >= machinesMax || predecessors.some(({ id }) => !silent.includes(id)))
+  if (fleet.liveCount >= rules.machinesMax || predecessors.some(({ id }) => !silent.includes(id)))
     return null
   const { id, name, host, basePort, zone, isFilled, firstStart } = machine
   const replicas = firstEntries(machine, predecessors, scene)

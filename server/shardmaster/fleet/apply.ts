@@ -41,7 +41,7 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
       explain(effectOfAdmit(command, scene, applied.rules), 'admit', command.machine.name, context)
       return null
     case 'merge': {
-      const merge = effectOfMerge(command, scene)
+      const merge = effectOfMerge(command, scene, applied.rules)
       if (merge === null) return null
       const loss = merge.reason === null ? null : lossShownBy(command, fleet, applied.wallMs)
       const edit = { ...merge.edit, settings: { ...merge.edit.settings, ...loss } }
@@ -56,7 +56,7 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
       const { action, actor, reason, result } = command
       const { wallMs, rules } = applied
       const inputs = { wallMs, rules, actor, reason, isSettled: false }
-      const edit = effectOfAction(command, stepSceneOf(scene, inputs), wallMs)
+      const edit = effectOfAction(command, stepSceneOf(scene, inputs), applied)
       if (edit === null || typeof edit === 'string') return edit
       if (edit.config) context.append(edit.config)
       const note = { op: action.op, purpose: null, actor, reason }

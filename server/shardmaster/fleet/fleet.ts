@@ -18,8 +18,8 @@ import { assignmentOf } from './assignment.ts'
 import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { Driver } from './driver.ts'
-import { FLEET_HISTORY_MAX, NO_FLEET_YET } from './limits.ts'
-import type { MachineRecord } from './registry.ts'
+import { FLEET_HISTORY_MAX, NO_BARS_YET, NO_FLEET_YET } from './limits.ts'
+import type { Bar, MachineRecord } from './registry.ts'
 import { type Orders, REPORT_EVERY_MS } from './report.ts'
 import type { FleetView, MachineView } from './view.ts'
 
@@ -54,7 +54,7 @@ export class Fleet {
     if (request.type === 'fleet' && request.isStale && latest !== null && !isLed(context)) {
       return context.reply(id, {
         type: 'fleet',
-        view: this.view(context.now, request.historyLimit),
+        view: this.fullView(context, request.historyLimit),
       })
     }
     if (!context.isLeader || this.driver === null || latest === null)
@@ -124,6 +124,15 @@ export class Fleet {
     }
   }
 
+  /** The view with the barred machines, as clients get it. */
+  fullView({ now, rules }: Context, historyLimit: number): FleetView {
+    const { fleet } = this.state
+    const isBack = (bar: Bar): boolean =>
+      fleet.named(bar.name).some(({ state, host }) => state === 'active' && host === bar.host)
+    const barred = fleet.bars(rules.current).filter(bar => !isBack(bar))
+    return { ...this.view(now, historyLimit), ...(barred.length > 0 && { barred }) }
+  }
+
   get isLeading(): boolean {
     return this.driver !== null
   }
@@ -167,8 +176,10 @@ export class Fleet {
     context: Context,
   ): void {
     const { now, rules } = context
-    if (rules.current.machinesMax === 0) {
-      const detail = NO_FLEET_YET
+    const { machinesMax, barredMachinesKept } = rules.current
+    // Replicas of earlier releases cannot decode `admit`.
+    if (machinesMax === 0 || (wanted.op === 'admit' && barredMachinesKept === 0)) {
+      const detail = machinesMax === 0 ? NO_FLEET_YET : NO_BARS_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     const needsReports = ['drain', 'decommission', 'addGroup', 'readmit'].includes(wanted.op)
@@ -179,7 +190,12 @@ export class Fleet {
       this.guards.recovery.refusal({ op: 'abandon', gid: wanted.gid }, latest, context)
     if (alive) return context.reply(id, alive)
     const applicants = this.admission.applicants(now.micros)
-    const plan = planAction(wanted, isPreview, { ...this.inputsOf(latest, context), applicants })
+    const bars = this.state.fleet.bars(rules.current)
+    const plan = planAction(wanted, isPreview, {
+      ...this.inputsOf(latest, context),
+      applicants,
+      bars,
+    })
     if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })
     const { action, machines, reason, result } = plan
     if (isPreview) return context.reply(id, { type: 'actionResult', result })

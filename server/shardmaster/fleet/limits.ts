@@ -1,6 +1,8 @@
 // The limits of the fleet. Those that decide how a command is applied are in base/rules.ts.
 
 export const NO_FLEET_YET = 'machines need cluster version 4: see shardctl upgrade'
+export const NO_BARS_YET =
+  'below cluster version 5, a retired machine joins again once its data folder is empty'
 
 const DAY_MS = 86_400_000
 

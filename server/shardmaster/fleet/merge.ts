@@ -7,6 +7,7 @@
 // 3. The machine's next report confirms it. The newer of the two records wins, and gets the next
 //    revision, so the agent accepts it. A retirement wins over any record.
 
+import type { Rules } from '../../base/rules.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import { type Config, placesOf } from '../config.ts'
 import { type Explained, firstEntries } from './admit.ts'
@@ -39,14 +40,14 @@ export function wasRetired({ id, record }: Knowledge, fleet: FleetState): boolea
 }
 
 /** The effect of the command; null if there is nothing to merge any more. */
-export function effectOfMerge(known: Knowledge, scene: Scene): Explained | null {
+export function effectOfMerge(known: Knowledge, scene: Scene, rules: Rules): Explained | null {
   const { fleet } = scene
   const { id, record: theirs } = known
   if (wasRetired(known, fleet) || !needsMerge(known, fleet)) return null
   const own = fleet.get(id)
   const isLearned = theirs !== null && (own === undefined || isNewer(theirs, own))
   const winner = isLearned ? theirs : own
-  if (winner === undefined) return null
+  if (winner === undefined || (own === undefined && fleet.barOn(winner, rules))) return null
   const retirements = lostRetirements(known.retired, fleet).filter(other => other.id !== id)
   const records = new Map(retirements.map(record => [record.id, asRetired(record)]))
   const merged = withFirstStart(withServices(winner, records, fleet), known, scene)

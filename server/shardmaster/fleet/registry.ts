@@ -63,6 +63,9 @@ export type MachineRecord = MachineAddress & {
   readonly revision: number
 }
 
+/** A machine that may not join under a new id (bars.ts). */
+export type Bar = Pick<MachineAddress, 'name' | 'host'>
+
 export type Registry = {
   /** Rises with every change. */
   readonly revision: number

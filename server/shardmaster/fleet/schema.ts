@@ -27,7 +27,7 @@ import {
   ZONE_CHARS_MAX,
 } from './limits.ts'
 import { MANAGED_GID_MAX } from './ports.ts'
-import { type AssignedReplica, type MachineRecord, SERVICES } from './registry.ts'
+import { type AssignedReplica, type Bar, type MachineRecord, SERVICES } from './registry.ts'
 import type {
   AgentIdentity,
   Assignment,
@@ -230,6 +230,7 @@ export const fleetAction = union<FleetAction, 'op'>('op', {
   decommission: variant({ name: words }),
   recommission: variant({ name: words }),
   readmit: variant({ name: words }),
+  admit: variant({ name: words }),
   addGroup: variant({ gid: nullable(uint), size: nullable(uint) }),
   refoundGroup: variant({ gid: uint }),
 })
@@ -250,6 +251,8 @@ export const historyEntry = object<HistoryEntry>({
   actor: words,
   reason: words,
 })
+
+export const bars = list(object<Bar>({ name: words, host: words }), LISTED_MAX)
 
 export const fleetView = object<FleetView>({
   standstill: nullable(words),
@@ -281,4 +284,5 @@ export const fleetView = object<FleetView>({
     APPLICANTS_MAX,
   ),
   history: list(historyEntry, FLEET_HISTORY_MAX),
+  barred: optional(bars),
 })

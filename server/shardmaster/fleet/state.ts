@@ -5,21 +5,25 @@
 //   `mr` + machine id → its record
 //   `mh` + revision (16 decimal digits) → a history entry
 
+import { assert } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
-import { list, nullable, object, type Schema, uint } from '../../base/schema.ts'
+import type { Rules } from '../../base/rules.ts'
+import { list, nullable, object, optional, type Schema, uint } from '../../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import type { Config } from '../config.ts'
 import { fromJson, words } from '../config-schema.ts'
+import { barOn, withBars } from './bars.ts'
 import { urlAt } from './ports.ts'
 import {
+  type Bar,
   type MachineAddress,
   type MachineRecord,
   REPAIR_AFTER_MS,
   type Registry,
   type Service,
 } from './registry.ts'
-import { historyEntry, machineId, machineRecord } from './schema.ts'
+import { bars, historyEntry, machineId, machineRecord } from './schema.ts'
 import type { HistoryEntry } from './step.ts'
 
 export type Settings = Omit<Registry, 'machines'> & {
@@ -31,6 +35,8 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly continuedAt: number
   /** Ids that were readmitted since then, which agents may still list as retired. */
   readonly readmitted: readonly string[]
+  /** Oldest first. Absent until the first change at cluster version 5. */
+  readonly bars?: readonly Bar[]
 }
 
 /** One change of the registry. */
@@ -79,6 +85,7 @@ const settingsSchema = object<Settings>({
   forgottenUpTo: uint,
   continuedAt: uint,
   readmitted: ids,
+  bars: optional(bars),
 })
 
 export class FleetState {
@@ -121,6 +128,18 @@ export class FleetState {
     return this.retired.has(id)
   }
 
+  /** Machines that left before cluster version 5 are barred as far as their records are kept. */
+  bars({ barredMachinesKept }: Rules): readonly Bar[] {
+    if (barredMachinesKept === 0) return []
+    const isOut = ({ state }: MachineRecord): boolean => state !== 'active'
+    return this.settings.bars ?? withBars([], this.registry.machines.filter(isOut))
+  }
+
+  /** The bar that keeps this machine out while its id is unknown. */
+  barOn(machine: Bar, rules: Rules): Bar | undefined {
+    return barOn(machine, this.bars(rules), this.byId.values())
+  }
+
   /** The live records with this name. There are several while a lost disk is being replaced. */
   named(name: string): readonly MachineRecord[] {
     return this.find(`name ${name}`)
@@ -154,7 +173,7 @@ export class FleetState {
   /** Applies an edit under the next revision. Returns its history entry, if it has a note. */
   commit(edit: Edit, note: Note | null, context: Commit): HistoryEntry | null {
     const { transaction, applied } = context
-    const before = { ...this.settings, ...edit.settings }
+    const before = { ...this.settings, ...edit.settings, ...this.barsAfter(edit, applied.rules) }
     const revision = before.revision + 1
     let { retired } = before
     for (const record of edit.records ?? []) {
@@ -177,6 +196,19 @@ export class FleetState {
     const excess = Math.max(0, this.history.length - applied.rules.fleetHistoryKept)
     for (const old of this.history.splice(0, excess)) transaction.delete(historyKey(old))
     return entry
+  }
+
+  /** Bars the machines that the edit takes out of service. */
+  private barsAfter(edit: Edit, rules: Rules): Pick<Settings, 'bars'> {
+    if (rules.barredMachinesKept === 0) return {}
+    const { records = [], settings, confirms } = edit
+    const entering = records.find(({ id }) => id === confirms && !this.byId.has(id))
+    assert(!entering || !this.barOn(entering, rules), 'a barred machine is not admitted')
+    const leaving = records.filter(
+      ({ id, state }) => state !== 'active' && (this.byId.get(id)?.state ?? 'active') === 'active',
+    )
+    const all = withBars(settings?.bars ?? this.bars(rules), leaving)
+    return { bars: all.slice(-rules.barredMachinesKept) }
   }
 
   /** Drops the oldest retired machines above the limit. */

@@ -68,6 +68,8 @@ export type FleetAction =
   | { readonly op: 'recommission'; readonly name: string }
   /** Lets a retired machine in again, so that `recover` can use its directories. */
   | { readonly op: 'readmit'; readonly name: string }
+  /** Lets a machine with a new id join under the name of a retired one (bars.ts). */
+  | { readonly op: 'admit'; readonly name: string }
   /** A preview chooses `gid` if it is null. The change itself needs it, to be safe to repeat. */
   | { readonly op: 'addGroup'; readonly gid: number | null; readonly size: number | null }
   /** Starts a group that has lost all its disks on empty directories. Refused once it has a log. */
@@ -88,7 +90,7 @@ export type HistoryEntry = {
   readonly slot: number
   /** Wall time, in ms since 1970. */
   readonly at: number
-  readonly op: Step['op'] | FleetAction['op'] | 'admit' | 'merge'
+  readonly op: Step['op'] | FleetAction['op'] | 'merge'
   /** Null for an operator's action, and for a machine's admission. */
   readonly purpose: Purpose | null
   /** `controller`, a machine's name, or a token's name. */

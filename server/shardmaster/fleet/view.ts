@@ -1,6 +1,6 @@
 // The fleet as `GET /v1/machines` shows it, for shardctl, the dashboard and the metrics.
 
-import type { MachineRecord } from './registry.ts'
+import type { Bar, MachineRecord } from './registry.ts'
 import type { MachineReport } from './report.ts'
 import type { HistoryEntry, Purpose } from './step.ts'
 
@@ -63,6 +63,8 @@ export type FleetView = ControllerStatus & {
   readonly applicants: readonly Applicant[]
   /** Newest first. */
   readonly history: readonly HistoryEntry[]
+  /** The machines that join again only after `admit`. Absent if there are none. */
+  readonly barred?: readonly Bar[]
 }
 
 export function isSilent({ silentMs }: MachineView): boolean {

@@ -29,6 +29,8 @@ export class Invariants {
   private readonly unreplaced = new Set<Replica>()
   /** The incarnations of voters that a forced recovery has given up. */
   private readonly givenUp = new Set<string>()
+  /** The names for which the operator has sent `admit`. */
+  private readonly invited = new Set<string>()
   private readonly leaderlessSince = new Map<number, number>()
 
   constructor(site: Site) {
@@ -45,6 +47,7 @@ export class Invariants {
       case 'applied':
         return replica.gid === 0 ? this.onConfig(replica.stateMachine.config()) : undefined
       case 'fleetChanged':
+        this.checkAdmission(replica, event.entry)
         return this.onEntry(event.entry)
       case 'learnerRefused':
         return this.site.note('outcome', 'a learner without a seat is refused')
@@ -89,6 +92,24 @@ export class Invariants {
     if (this.givenUp.has(node.incarnation)) {
       throw new Violation(`data: ${name} is deleted, and may hold writes that a recovery has lost`)
     }
+  }
+
+  onAdmitOrder(name: string): void {
+    this.invited.add(name)
+  }
+
+  /** A new disk joins by itself only while its machine is active. */
+  private checkAdmission(replica: Replica, { op, actor, revision }): void {
+    if (op !== 'admit' || this.invited.has(actor)) return
+    const { machines } = replica.stateMachine.registry()
+    const named = machines.filter(({ name }) => name === actor)
+    const isNew = named.some(one => one.revision === revision && one.state === 'active')
+    const earlier = named.filter(one => one.revision < revision)
+    // A disk that this one replaces is changed by the same entry.
+    const isOut =
+      earlier.length === named.length - 1 && earlier.every(one => one.state !== 'active')
+    if (isNew && earlier.length > 0 && isOut)
+      throw new Violation(`retired: ${actor} joins again without an operator`)
   }
 
   private isNeededVoter(replica: Replica): boolean {

@@ -117,6 +117,17 @@ test('a machine that knows only dead shardmasters is found by their successors',
   assert.is(counters.get('step: admit'), 11)
 })
 
+test('a retired machine that boots with an empty disk waits for the operator', async () => {
+  const counters = await play({}, async run => {
+    const machine = run.site.machines[2]
+    await run.terminal.act({ op: 'decommission', name: machine.name })
+    await run.settle(0)
+    machine.switchOff()
+    machine.switchOn(machine.emptyVolume())
+  })
+  assert.is(counters.get('remedy: admit again'), 1)
+})
+
 test('a new group that loses a machine before it has the cluster version gets no shards', async () => {
   await play({ machines: 9 }, async run => {
     const { site, terminal } = run

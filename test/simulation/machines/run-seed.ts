@@ -191,6 +191,11 @@ export class MachinesRun {
     if (view === null) return
     if (view.pausedBy !== null && (await terminal.act({ op: 'resume' })))
       site.note('remedy', 'resume')
+    for (const { name, reason } of view.applicants) {
+      if (!reason.includes('was taken out')) continue
+      site.invariants.onAdmitOrder(name)
+      if (await terminal.act({ op: 'admit', name })) site.note('remedy', 'admit again', name)
+    }
     const gids = presentGids(site)
     const size = Math.max(...gids.map(gid => groups.places(gid).filter(Boolean).length))
     const isBlocked = view.standstill !== null || view.work.some(({ state }) => state === 'blocked')

@@ -213,6 +213,8 @@ test('a retired machine stays refused after its record has been dropped', () => 
   )
   masters.first.restart()
   assert.is(agents[0].report(masters.elect(0)).type, 'refused')
+  assert.is(newDisk().report(masters).type, 'waiting')
+  masters.act({ op: 'admit', name: 'm1' })
   assert.is(newDisk().report(masters).type, 'assigned')
 })
 
