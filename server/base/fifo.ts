@@ -23,6 +23,11 @@ export class Fifo<Item> {
     return this.front.pop()
   }
 
+  /** The items, oldest first. */
+  toArray(): Item[] {
+    return [...this.front].reverse().concat(this.back)
+  }
+
   /** Removes and returns the items that match, oldest first. */
   extract(matches: (item: Item) => boolean): Item[] {
     const extracted: Item[] = []

@@ -4,6 +4,7 @@
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import { Call, type NodeAnswer } from './call.ts'
 import { type Connections, failure } from './connections.ts'
+import { type Lane, LEASE_PUTS_QUEUED_MAX } from './lanes.ts'
 import { NodeQueue } from './node-queue.ts'
 import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
@@ -58,13 +59,13 @@ const BACKLOGGED = outOfTime(
 export class Attempts {
   private readonly options: AttemptOptions
   private readonly parts: Parts
-  /** Base URL → the queue of calls for that node. */
-  private readonly queues = new Map<string, NodeQueue>()
+  /** Lane → base URL → the queue of calls for that node. */
+  private readonly queues = queuesByLane()
   /**
-   * Base URL → a second queue, for calls on unavailable keys. In the main queue these calls would
-   * delay the batches of all other keys.
+   * The same for calls on unavailable keys. In the main queue these calls would delay the batches
+   * of all other keys.
    */
-  private readonly stalledQueues = new Map<string, NodeQueue>()
+  private readonly stalledQueues = queuesByLane()
   /** Shards whose last response reported them as unavailable. */
   private readonly stalledShards = new Set<number>()
   private lastError: { source: unknown; isWrite: boolean; error: ShardglassError } | null = null
@@ -79,7 +80,13 @@ export class Attempts {
    * attempt allocates no promise: with thousands of calls in flight, promises were most of the
    * garbage collector's work.
    */
-  begin(operation: Operation, options: CallOptions, listener: Listener, index = 0): void {
+  begin(
+    operation: Operation,
+    options: CallOptions,
+    lane: Lane,
+    listener: Listener,
+    index = 0,
+  ): void {
     const { timeoutMs = this.options.timeoutMs, signal } = options
     const hasDefaultTimeout = timeoutMs === undefined
     const call = new Call(operation, {
@@ -87,6 +94,7 @@ export class Attempts {
       signal,
       hasDefaultTimeout,
     })
+    call.lane = lane
     const target = call.hasTime() ? this.parts.router.target(call.key) : null
     if (target === null) return this.keepTrying(call, null, listener, index)
     const queue = this.queueFor(call, target)
@@ -216,7 +224,10 @@ export class Attempts {
     // Without shardmasters (group 0) the client does not know the shard of a key.
     const isForStalled = gid === 0 ? call.isStalled : this.stalledShards.has(shard)
     const queues = isForStalled ? this.stalledQueues : this.queues
-    const known = queues.get(base)
+    const isUnsent = call.lane === 'lease' && call.numbers === null
+    if (isUnsent && !mayOvertake(call, queues.lease.get(base), queues.bulk.get(base)))
+      call.lane = 'bulk'
+    const known = queues[call.lane].get(base)
     if (known !== undefined) return known
     const { connections, numbering, router } = this.parts
     const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
@@ -232,11 +243,26 @@ export class Attempts {
       numbering,
       headers,
       isForStalled,
+      isUrgent: call.lane !== 'bulk',
       ...silence,
     })
-    queues.set(base, queue)
+    queues[call.lane].set(base, queue)
     return queue
   }
+}
+
+function queuesByLane(): Readonly<Record<Lane, Map<string, NodeQueue>>> {
+  return { lock: new Map(), lease: new Map(), bulk: new Map() }
+}
+
+/** Whether a call may take the lease lane. It never overtakes a queued write of its own key. */
+function mayOvertake(
+  { operation, key }: Call,
+  lease: NodeQueue | undefined,
+  bulk: NodeQueue | undefined,
+): boolean {
+  if (operation.op === 'put' && (lease?.waiting.length ?? 0) >= LEASE_PUTS_QUEUED_MAX) return false
+  return bulk?.waiting.hasWrite(key) !== true
 }
 
 function finalError({ isApplied }: Call, error: unknown): unknown {

@@ -28,6 +28,8 @@ export class Backlog {
   /** The recent time per call of `calls`; 0 while no call had to be shed. */
   private msPerCall = 0
   private requestMs = 0
+  /** Key → its latest write. Null unless `hasWrite` needs it, so bulk work alone pays nothing. */
+  private writes: Map<string, Call> | null = null
 
   get length(): number {
     return this.calls.length + this.hot.length
@@ -36,8 +38,23 @@ export class Backlog {
   push(call: Call): void {
     call.passedBefore = this.passed
     const waitMs = this.calls.length * this.msPerCall
-    if (waitMs > 0 && this.isTooLate(waitMs, call.patienceMs() - waitMs)) this.refused.push(call)
-    else this.calls.push(call)
+    if (waitMs > 0 && this.isTooLate(waitMs, call.patienceMs() - waitMs))
+      return void this.refused.push(call)
+    this.calls.push(call)
+    if (!call.isRead) this.writes?.set(call.key, call)
+  }
+
+  /** Whether a write of the key waits here. */
+  hasWrite(key: string): boolean {
+    if (this.length === 0) return false
+    this.writes ??= new Map(
+      [this.hot, this.calls]
+        .flatMap(queue => queue.toArray())
+        .filter(call => !call.isRead)
+        .map(call => [call.key, call]),
+    )
+    const call = this.writes.get(key)
+    return call?.request === null && call.end === null
   }
 
   /** Puts calls back before all others. */
@@ -60,6 +77,7 @@ export class Backlog {
 
   takeAll(): readonly Call[] {
     this.msPerCall = 0
+    this.writes = null
     return [this.hot, this.calls].flatMap(queue => queue.extract(() => true))
   }
 
@@ -79,6 +97,8 @@ export class Backlog {
     }
     this.restore(left)
     this.passed += others.length - left.length
+    // Most entries are of calls that have left.
+    if (this.writes !== null && this.writes.size >= 2 * this.length) this.writes = null
     if (this.calls.length === 0) this.msPerCall = 0
     else if (this.msPerCall > 0 && others[0]) this.measure(others[0], performance.now())
     return all.length === 0 ? null : batch
@@ -96,6 +116,7 @@ export class Backlog {
         continue
       }
       if (queue === this.calls) this.measure(call, now)
+      if (this.writes?.get(call.key) === call) this.writes.delete(call.key)
       call.answer(SHED)
     }
     return live

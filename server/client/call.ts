@@ -4,6 +4,7 @@
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Answer } from './connections.ts'
+import type { Lane } from './lanes.ts'
 import type { Numbers } from './numbering.ts'
 import { type KvAnswer, keyBytes, type Operation } from './operation.ts'
 import { CallTime } from './retry.ts'
@@ -53,6 +54,7 @@ export class Call extends CallTime {
   numbers: Numbers | null = null
   /** The write's request number, which every retry reuses. */
   number = 0
+  lane: Lane = 'bulk'
   /** The call must be sent by itself from now on. */
   isUnbatched = false
   /** Attempts that got no response, or that timed out at the node. */

@@ -28,6 +28,7 @@ import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
 import { type WaitOptions, waitForChange } from './key-wait.ts'
+import { type Lane, laneOf } from './lanes.ts'
 import {
   type CountOptions,
   countKeys,
@@ -38,7 +39,7 @@ import {
 } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
 import { type LockInfo, lockInfo } from './lock-info.ts'
-import { lockStore } from './lock-store.ts'
+import { type LockStore, lockStore } from './lock-store.ts'
 import { NODE_CONNECTIONS } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
 import type { Operation, Result, WriteCondition } from './operation.ts'
@@ -137,6 +138,22 @@ export class Clerk {
    * other calls.
    */
   private readonly unbatched: Connections
+  /** The connections on which locks read their queues, which must not wait for `unbatched`. */
+  private readonly lockReads: Connections
+  /** The writes of locks, which pass all other calls. */
+  private readonly lockWrites: LockStore['clerk'] = {
+    put: (key, value, options) =>
+      this.run(() => operationOf({ op: 'put', key, value }, options), options, writtenOf, 'lock'),
+    touch: (key, ttlMs, options) =>
+      this.run(
+        () => operationOf({ op: 'touch', key, ttlMs }, options),
+        options,
+        keyExisted,
+        'lock',
+      ),
+    delete: (key, options) =>
+      this.run(() => operationOf({ op: 'delete', key }, options), options, keyExisted, 'lock'),
+  }
   private readonly numbering = new Numbering()
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
@@ -151,6 +168,7 @@ export class Clerk {
     this.options = { ...common, token }
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
     this.unbatched = new Connections({ perNode: 64, ...settings })
+    this.lockReads = new Connections({ perNode: 64, ...settings })
     this.shardmasters =
       shardmasters === undefined
         ? null
@@ -244,12 +262,18 @@ export class Clerk {
    * docs/develop/locks.md.
    */
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
-    return takeLock(lockStore(name, this, this.router, this.sources()), name, options)
+    const sources = { ...this.sources(), connections: this.lockReads }
+    return takeLock(lockStore(name, this.lockWrites, this.router, sources), name, options)
   }
 
   /** Reads who holds the lock `name`, and who waits for it. `timeoutMs` applies to each request. */
   lockInfo(name: string, options: CallOptions = NO_OPTIONS): Promise<LockInfo> {
-    return lockInfo(this, lockStore(name, this, this.router, this.sources()), name, options)
+    return lockInfo(
+      this,
+      lockStore(name, this.lockWrites, this.router, this.sources()),
+      name,
+      options,
+    )
   }
 
   /**
@@ -320,7 +344,7 @@ export class Clerk {
       const listener = { onResult, onError }
       for (const [index, operation] of given.entries()) {
         try {
-          this.attempts.begin(operationOfBatch(operation), options, listener, index)
+          this.attempts.begin(operationOfBatch(operation), options, 'bulk', listener, index)
         } catch (error) {
           onError(index, error)
         }
@@ -381,8 +405,8 @@ export class Clerk {
   /** Closes all connections. Calls in flight fail. */
   async close(): Promise<void> {
     this.endRefresh()
-    const { connections, unbatched, shardmasters } = this
-    await Promise.all([connections.close(), unbatched.close(), shardmasters?.close()])
+    const { connections, unbatched, lockReads, shardmasters } = this
+    await Promise.all([connections, unbatched, lockReads, shardmasters].map(one => one?.close()))
   }
 
   /**
@@ -393,9 +417,11 @@ export class Clerk {
     build: () => Operation,
     options: CallOptions,
     unwrap: (result: Result) => T,
+    lane?: Lane,
   ): Promise<T> {
     const result = new Promise<Result>((resolve, reject) => {
-      this.attempts.begin(build(), options, {
+      const operation = build()
+      this.attempts.begin(operation, options, lane ?? laneOf(operation), {
         onResult: (_, value) => resolve(value),
         onError: (_, error) => reject(error),
       })

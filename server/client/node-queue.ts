@@ -7,6 +7,7 @@ import { Backlog } from './backlog.ts'
 import { type Batch, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
 import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.ts'
+import { LANES } from './lanes.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
 import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './operation.ts'
 
@@ -17,8 +18,13 @@ const REQUESTS_MAX = 4
  * mostly wait, and a key that has recovered should not queue behind them.
  */
 const STALLED_REQUESTS_MAX = 12
-/** The connections that one node needs, for its normal queue and its queue for unavailable keys. */
-export const NODE_CONNECTIONS = REQUESTS_MAX + STALLED_REQUESTS_MAX
+/** The connections that one node needs: each lane has a normal queue and one for unavailable keys. */
+export const NODE_CONNECTIONS = LANES.length * (REQUESTS_MAX + STALLED_REQUESTS_MAX)
+/**
+ * A node may be silent for longer while request bodies are in transit to it. An urgent request
+ * spends at most this share of its time on that, so that it can still reach another node.
+ */
+const URGENT_TRANSIT_SHARE = 1 / 3
 /**
  * The deadline given to the node in a first attempt. It is shorter than the silence after which the
  * client tries another node.
@@ -49,6 +55,8 @@ export type NodeQueueOptions = {
   readonly silenceMsMax: number
   /** This queue takes the keys that were last found unavailable. */
   readonly isForStalled?: boolean
+  /** This queue takes the calls of a lane that passes bulk work. */
+  readonly isUrgent?: boolean
 }
 
 export class NodeQueue {
@@ -58,8 +66,8 @@ export class NodeQueue {
   config = -1
   /** The number of such responses. */
   served = 0
+  readonly waiting = new Backlog()
   private readonly options: NodeQueueOptions
-  private readonly waiting = new Backlog()
   private inFlight = 0
   private readonly requestsMax: number
   private opsMax: number
@@ -196,18 +204,21 @@ export class NodeQueue {
    * with earlier deadlines time out by themselves.
    */
   private limitsOf(calls: readonly Call[]) {
-    const { silenceMsFirst, silenceMsMax } = this.options
+    const { silenceMsFirst, silenceMsMax, isUrgent } = this.options
     let endsAt = 0
     let timeouts = 0
     for (const call of calls) {
       endsAt = Math.max(endsAt, call.endsAt())
       timeouts = Math.max(timeouts, call.timeouts)
     }
+    const leftMs = Math.max(1, endsAt - performance.now())
+    // Double the wait with each timeout: if all nodes are slow, quick retries would make them
+    // slower.
+    const silenceMs = Math.min(silenceMsMax, silenceMsFirst * 2 ** timeouts)
+    const mayMoveOn = isUrgent === true && Number.isFinite(silenceMsFirst)
     return {
-      timeoutMs: Math.max(1, endsAt - performance.now()),
-      // Double the wait with each timeout: if all nodes are slow, quick retries would make them
-      // slower.
-      silenceMs: Math.min(silenceMsMax, silenceMsFirst * 2 ** timeouts),
+      timeoutMs: mayMoveOn ? Math.min(leftMs, silenceMs + leftMs * URGENT_TRANSIT_SHARE) : leftMs,
+      silenceMs,
       usesContinue: timeouts < CONTINUE_TIMEOUTS_MAX,
     }
   }

@@ -2,6 +2,7 @@
 // retries. A call that finds none left waits longer instead of failing, so it still succeeds
 // if the overload ends well before its deadline.
 
+import type { Lane } from './lanes.ts'
 import { ShardglassError } from './problem.ts'
 import type { Attempt, CallTime } from './retry.ts'
 
@@ -39,17 +40,21 @@ export class RetryBudget {
     if (this.balance < RETRIES_MAX * SUCCESSES_PER_RETRY) this.balance += 1
   }
 
-  /** Retries a refused call after a pause, or fails it now if the pause would use up its time. */
+  /**
+   * Retries a refused call after a pause, or fails it now if the pause would use up its time. A
+   * lock does not pay for the retries of bulk work.
+   */
   afterRefusal(
     error: ShardglassError,
     retryAfterMs: number,
-    time: Pick<CallTime, 'leftMs'>,
+    time: Pick<CallTime, 'leftMs'> & { readonly lane?: Lane },
   ): Attempt<never> {
     const isPrompt = this.balance >= SUCCESSES_PER_RETRY
     // In whole seconds, so that the calls of a batch return together.
     const quarterMs = 1_000 * Math.floor(time.leftMs() / 4_000)
     const longMs = Math.max(LONG_PAUSE_MS_MIN, Math.min(LONG_PAUSE_MS_MAX, quarterMs))
-    const waitMs = Math.ceil(this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : longMs))
+    const unpaidMs = time.lane === 'lock' ? 0 : longMs
+    const waitMs = Math.ceil(this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : unpaidMs))
     // An attempt with almost no time left would only turn `not_applied` into `unknown`.
     if (waitMs + retryAfterMs / 2 >= time.leftMs())
       return { type: 'failed', error: outOfTime(error) }

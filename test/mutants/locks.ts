@@ -8,6 +8,13 @@ const waits = 'test/server/http/watch/waiting.test.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
   {
+    name: 'lock-renewal-behind-bulk-work',
+    file: 'server/client/attempts.ts',
+    find: 'call.lane = lane',
+    replace: '',
+    by: { file: 'test/server/client/lanes.test.ts', test: 'a lock passes the keep-alives' },
+  },
+  {
     name: 'lock-dead-waiter-passes-turn',
     file: 'server/client/lock-waiter.ts',
     find: '!event.isExpired && ',

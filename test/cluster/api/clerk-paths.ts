@@ -30,9 +30,11 @@ export function clerkPaths(newClerk: () => Clerk, others: readonly object[]): Re
     lastResult(await clerk.atomic([], [...first, defined(call)], { results: true }))
   return {
     'single call': path(single),
-    'coalesced call': path(
-      async (clerk, call) => (await Promise.all([single(clerk, call), clerk.get('other')]))[0],
-    ),
+    'coalesced call': path(async (clerk, call) => {
+      // One companion in each lane that the call may take.
+      const companions = [clerk.get('other'), clerk.touch('absent companion', 1_000)]
+      return (await Promise.all([single(clerk, call), ...companions]))[0]
+    }),
     cas: path(cas, ({ op, condition }) => op === 'put' && condition?.ifVersion !== undefined),
     batch: path(batch),
     atomic: path(atomic([]), isAtomic),

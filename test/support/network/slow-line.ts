@@ -12,8 +12,8 @@ export async function slowLine(port: number, bytesPerSecond: number): Promise<Sl
   const sockets = new Set<Socket>()
   const up = new Lane(bytesPerSecond)
   const down = new Lane(bytesPerSecond)
-  const server = createServer(client => {
-    const node = connect(port, '127.0.0.1')
+  const server = createServer({ noDelay: true }, client => {
+    const node = connect({ port, host: '127.0.0.1', noDelay: true })
     for (const [from, to, lane] of [
       [client, node, up],
       [node, client, down],
