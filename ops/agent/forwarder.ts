@@ -3,7 +3,7 @@
 
 import type { Agent, ClientRequest, IncomingMessage, ServerResponse } from 'node:http'
 import { request } from 'node:https'
-import { createAgent } from '../../server/client/connect.ts'
+import { ConnectionPool } from '../../server/client/connections.ts'
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import { problem } from '../../server/http/gate/problem.ts'
 import { splitTarget } from '../../server/http/gate/target.ts'
@@ -47,22 +47,14 @@ export function isForwarded(listener: Listener, path: string): boolean {
 export class Forwarder {
   private readonly options: ForwarderOptions
   private readonly app: HttpApp
-  /** The machine's certificate is shown only for a client that has one of the cluster itself. */
-  private readonly pools: Readonly<Record<'certified' | 'anonymous', Agent>>
+  private readonly pools = new Map<string, ConnectionPool>()
   private server: HttpServer | null = null
   /** Advances when a target fails. */
   private turn = 0
 
   private constructor(options: ForwarderOptions) {
-    const { tls } = options
-    const pool = (settings: () => TlsContext['loaded']['pem']): Agent =>
-      createAgent({ protocol: 'https:', host: '' }, { keepAlive: true, timeout: IDLE_MS }, settings)
     this.options = options
     this.app = createApp(options, [])
-    this.pools = {
-      certified: pool(() => tls.loaded.pem),
-      anonymous: pool(() => ({ ...tls.loaded.pem, cert: undefined, key: undefined })),
-    }
   }
 
   /** Rejects with a Refusal if the port is in use. */
@@ -83,7 +75,7 @@ export class Forwarder {
 
   async close(): Promise<void> {
     await this.server?.close({ graceMs: CLOSE_MS })
-    for (const pool of Object.values(this.pools)) pool.destroy()
+    for (const pool of this.pools.values()) pool.close()
   }
 
   private serve(incoming: IncomingMessage, outgoing: ServerResponse): void {
@@ -107,8 +99,13 @@ export class Forwarder {
       return exchange.respond(problem('not-ready', MOVED))
     }
     const upstream = this.requestAt(new URL(target), incoming)
-    const connecting = setTimeout(() => upstream.destroy(new Error('no connection')), CONNECT_MS)
-    const abandon = (): void => void upstream.destroy()
+    const abandon = (): void => {
+      upstream.destroy()
+      // A request that still waits for a connection emits no error.
+      onFailed()
+    }
+    const connecting = setTimeout(abandon, CONNECT_MS)
+    let hasFailed = false
     let isSent = false
     const send = (): void => {
       clearTimeout(connecting)
@@ -116,10 +113,7 @@ export class Forwarder {
       incoming.pipe(upstream)
     }
     outgoing.once('close', abandon)
-    upstream.once('socket', socket => {
-      if (upstream.reusedSocket) send()
-      else socket.once('secureConnect', send)
-    })
+    upstream.once('socket', () => hasFailed || send())
     upstream.on('continue', () => outgoing.writeContinue())
     upstream.on('response', response => {
       const headers = without(response.rawHeaders, [...HOP_HEADERS, 'transfer-encoding'])
@@ -128,15 +122,29 @@ export class Forwarder {
       outgoing.writeHead(response.statusCode ?? 502, headers).flushHeaders()
       response.on('error', () => outgoing.destroy()).pipe(outgoing)
     })
-    upstream.on('error', () => {
+    const onFailed = (): void => {
       clearTimeout(connecting)
-      if (outgoing.headersSent) return
+      if (hasFailed || outgoing.headersSent) return
+      hasFailed = true
       outgoing.off('close', abandon)
       this.turn += 1
       // A closed connection tells the client that the outcome is unknown.
       if (isSent || outgoing.destroyed) outgoing.destroy()
       else this.tryTargets(others, incoming, outgoing)
-    })
+    }
+    upstream.on('error', onFailed)
+  }
+
+  /** The machine's certificate is shown only for a client that has one of the cluster itself. */
+  private agentFor({ host }: URL, isCertified: boolean): Agent {
+    const own = isCertified ? {} : { cert: undefined, key: undefined }
+    const tls = () => ({ ...this.options.tls.loaded.pem, ...own })
+    const key = `${host} ${isCertified}`
+    const pool =
+      this.pools.get(key) ??
+      new ConnectionPool(`https://${host}`, Number.POSITIVE_INFINITY, { tls, keepAliveMs: IDLE_MS })
+    this.pools.set(key, pool)
+    return pool.agent
   }
 
   private requestAt(target: URL, incoming: IncomingMessage): ClientRequest {
@@ -144,7 +152,7 @@ export class Forwarder {
     const isSameOrigin = headers.origin === `https://${headers.host}`
     const replaced = ['host', ...(isSameOrigin ? ['origin'] : [])]
     return request({
-      agent: this.pools[peerCertificateProblem(socket) === null ? 'certified' : 'anonymous'],
+      agent: this.agentFor(target, peerCertificateProblem(socket) === null),
       ...{ host: target.hostname.replace(/^\[|\]$/g, ''), port: target.port, method, path },
       headers: [
         ...['Host', target.host, 'Via', VIA],

@@ -249,6 +249,9 @@ function trustCa(path: string, isJson: boolean): void {
     const current = reloadedFile(path, read, keepingPrevious('CAs', isJson))
     setTlsConnector({
       isEnforced: false,
+      get loaded() {
+        return current()
+      },
       connect: options => connect({ ...options, secureContext: current() }).setNoDelay(true),
     })
   } catch (error) {

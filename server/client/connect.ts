@@ -4,26 +4,25 @@
 import { X509Certificate } from 'node:crypto'
 import { Agent, type AgentOptions, request as httpRequest } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
-import { isIPv6 } from 'node:net'
+import { isIPv6, type Socket } from 'node:net'
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import {
   type ConnectionOptions,
   checkServerIdentity,
-  connect,
   type PeerCertificate,
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls'
-import { lookupHost } from './host-lookup.ts'
+import { lookupHost, needsLookup } from './host-lookup.ts'
+import { type TlsConnector, TlsSessions } from './tls-sessions.ts'
+
+export type { TlsConnector }
 
 type Scheme = Pick<URL, 'protocol'>
 type Address = Pick<URL, 'protocol' | 'host'>
-type Pool = Pick<AgentOptions, 'keepAlive' | 'maxSockets' | 'timeout'>
-
-/** Opens TLS connections with the CAs and the certificate that the process has at that moment. */
-export type TlsConnector = {
-  /** Use TLS for http:// URLs too: configurations from before a migration still contain them. */
-  readonly isEnforced: boolean
-  connect(options: ConnectionOptions): TLSSocket
+type Pool = Pick<AgentOptions, 'keepAlive' | 'maxSockets' | 'timeout'> & {
+  /** Shared by agents with the same TLS settings. Default: the agent's own. */
+  readonly sessions?: TlsSessions
 }
 
 /** The CAs to trust and this side's certificate. A function is called for each new connection. */
@@ -40,6 +39,13 @@ export const ANY_PLAIN: PlainRule = () => true
  * overloaded server busy with abandoned handshakes.
  */
 export const HANDSHAKE_TIMEOUT_MS = 8_000
+/** The timeout of a TCP connect. A dead host may send no reset, so only a timeout detects it. */
+const CONNECT_TIMEOUT_MS = 1_000
+
+export const CONNECT_OPTIONS = { lookup: lookupHost, checkServerIdentity: serverNameError }
+
+/** The agents of Bun and Deno open their connections themselves. */
+export const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
 
 let connector: TlsConnector | null = null
 let processRule: PlainRule | null = null
@@ -73,29 +79,61 @@ export function plainRuleFor(
   return ({ host }) => hosts.has(host)
 }
 
+/** Whether an agent that is created now reaches the address over TLS. */
+export function usesTls(address: Address, tls: ClientTls | null, mayBePlain = ANY_PLAIN): boolean {
+  const isEnforced = tls === null && connector?.isEnforced === true
+  return address.protocol === 'https:' || isEnforced || !(processRule ?? mayBePlain)(address)
+}
+
 /**
  * Creates the agent for one address. If `tls` is null, TLS connections use the process's connector
  * or, without one, the runtime's defaults.
  */
 export function createAgent(
   address: Address,
-  pool: Pool,
+  { sessions = new TlsSessions(), ...pool }: Pool,
   tls: ClientTls | null,
   mayBePlain: PlainRule = ANY_PLAIN,
 ): Agent {
-  const options = { ...pool, lookup: lookupHost, checkServerIdentity: serverNameError }
+  const options = { ...pool, ...CONNECT_OPTIONS }
+  if (!usesTls(address, tls, mayBePlain)) return new Agent(options)
   const isHttps = address.protocol === 'https:'
   const shared = tls === null ? connector : null
-  if (!isHttps && !shared?.isEnforced && (processRule ?? mayBePlain)(address)) {
-    return new Agent(options)
-  }
-  if (isHttps && shared === null && typeof tls !== 'function') {
+  if (!IS_NODE && isHttps && shared === null && typeof tls !== 'function') {
     return new HttpsAgent({ ...options, ...tls })
   }
   const createConnection = (given: ConnectionOptions): TLSSocket =>
-    shared?.connect(given) ??
-    connect({ ...given, ...(typeof tls === 'function' ? tls() : tls) }).setNoDelay(true)
+    sessions.connect(given, shared ?? (typeof tls === 'function' ? tls() : tls) ?? {})
   return Object.assign(isHttps ? new HttpsAgent(options) : new Agent(options), { createConnection })
+}
+
+/**
+ * Calls `done` once a new socket can carry requests, or with an error if the connect or the
+ * handshake is too slow. Does not call it if the socket closes first.
+ */
+export function whenConnected(socket: Socket, url: URL, done: (late: Error | null) => void): void {
+  let timer: NodeJS.Timeout | undefined
+  const stop = (): void => {
+    clearTimeout(timer)
+    timer = undefined
+  }
+  const allow = (ms: number): void => {
+    stop()
+    if (socket.destroyed) return
+    const late = () => timer === own && done(new Error('the connection attempt timed out'))
+    // Read the sockets first: this process may have been too busy to notice the progress.
+    const own: NodeJS.Timeout = setTimeout(() => setImmediate(late), ms).unref()
+    timer = own
+  }
+  // Start the timer only after the DNS lookup, which has its own timeout.
+  if (needsLookup(url)) socket.once('lookup', () => allow(CONNECT_TIMEOUT_MS))
+  else allow(CONNECT_TIMEOUT_MS)
+  const isTls = 'encrypted' in socket
+  if (isTls) socket.once('connect', () => allow(HANDSHAKE_TIMEOUT_MS))
+  socket.once('close', stop).once(isTls ? 'secureConnect' : 'connect', () => {
+    stop()
+    done(null)
+  })
 }
 
 /** The `request` function that goes with this URL's agent. */

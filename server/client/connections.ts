@@ -3,12 +3,20 @@
 // slow connect, a full pool) certainly had none.
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
-import { type ClientTls, createAgent, type PlainRule, requestFor } from './connect.ts'
+import {
+  type ClientTls,
+  createAgent,
+  IS_NODE,
+  type PlainRule,
+  requestFor,
+  usesTls,
+} from './connect.ts'
 import { RunningExchange } from './exchange.ts'
-import { needsLookup } from './host-lookup.ts'
 import { watchLiveness } from './liveness.ts'
 import { ShardglassError } from './problem.ts'
 import { explainTls, TlsError } from './tls-error.ts'
+import { TlsPool } from './tls-pool.ts'
+import { TlsSessions } from './tls-sessions.ts'
 
 const KEEP_ALIVE_MS = 30_000
 const PROBE: Exchange = { method: 'GET', path: '/healthz', headers: {} }
@@ -106,6 +114,7 @@ export class Connections {
    */
   private readonly running: RunningExchange[] = []
   private readonly probes = new Map<string, Promise<boolean>>()
+  private readonly sessions = new TlsSessions()
   private readonly options: ConnectionsOptions
 
   constructor(options: ConnectionsOptions) {
@@ -130,7 +139,8 @@ export class Connections {
         const { probeMs, timeoutMs } = limits
         if (probeMs !== undefined && 2 * probeMs < timeoutMs) {
           stopProbing = watchLiveness(pool, probeMs, {
-            probe: () => void this.probe(base, probeMs),
+            // A first handshake is as good as a probe, which would only begin a second one.
+            probe: () => void (pool.tls?.isConnecting || this.probe(base, probeMs)),
             onSilent: () => running.fail('timeout', new Error('no response in time')),
           })
         }
@@ -166,10 +176,14 @@ export class Connections {
   ): Promise<AsyncIterable<string> | StreamRefusal> {
     if (this.isClosed) throw closed()
     const sent = this.streamPool(base).request(request)
-    const abort = (): void => void sent.destroy()
-    signal.addEventListener('abort', abort, { once: true })
-    sent.on('close', () => signal.removeEventListener('abort', abort))
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const abort = (): void => {
+        sent.destroy()
+        // A request that still waits for a connection emits no error.
+        reject(new Error('aborted by the caller'))
+      }
+      signal.addEventListener('abort', abort, { once: true })
+      sent.on('close', () => signal.removeEventListener('abort', abort))
       sent.on('response', resolve).on('error', error => reject(explainTls(error)))
       sent.end(request.body)
       if (signal.aborted) abort()
@@ -183,6 +197,11 @@ export class Connections {
       if (body.length > REFUSAL_CHARS_MAX) break
     }
     return { status: response.statusCode ?? 0, body }
+  }
+
+  /** Makes the next exchange with the node open a new connection, unless one is in use. */
+  closeIdle(base: string): void {
+    this.pools.get(base)?.closeIdle()
   }
 
   /** Ends all connections; exchanges under way fail. */
@@ -209,7 +228,8 @@ export class Connections {
     base: string,
     connectionsMax: number,
   ): ConnectionPool {
-    const pool = pools.get(base) ?? new ConnectionPool(base, connectionsMax, this.options)
+    const pool =
+      pools.get(base) ?? new ConnectionPool(base, connectionsMax, this.options, this.sessions)
     pools.set(base, pool)
     return pool
   }
@@ -237,28 +257,44 @@ function closed(): Error {
  * dead node, so silence counts only while no request or response body is in transit.
  */
 export class ConnectionPool {
-  /** The node's host is a name, so each new connection begins with a DNS lookup. */
-  readonly needsLookup: boolean
+  readonly url: URL
+  /** Null for plain HTTP, whose connections are cheap. */
+  readonly tls: TlsPool | null
   /** When a response last made progress without ending, ms of `performance.now()`. */
   progressAt = Number.NEGATIVE_INFINITY
   /** When a response last began, ms of `performance.now()`. */
   respondedAt = Number.NEGATIVE_INFINITY
   /** Bytes of request bodies that were sent and whose responses have not begun. */
   sendingBytes = 0
-  private readonly agent: Agent
+  /** For callers that make their own requests to this node. */
+  readonly agent: Agent
   private readonly send: (options: RequestOptions) => ClientRequest
   private readonly target: RequestOptions
   private readonly pathPrefix: string
   private readonly token: ConnectionsOptions['token']
 
   /** `base` is an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
-  constructor(base: string, connectionsMax: number, options: ConnectionsOptions) {
+  constructor(
+    base: string,
+    connectionsMax: number,
+    options: Omit<ConnectionsOptions, 'perNode'>,
+    sessions = new TlsSessions(),
+  ) {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
-    this.needsLookup = needsLookup(url)
-    const { keepAliveMs: timeout = KEEP_ALIVE_MS } = options
-    const agentOptions = { keepAlive: true, maxSockets: connectionsMax, timeout }
-    this.agent = createAgent(url, agentOptions, options.tls ?? null, options.mayBePlain)
+    const { keepAliveMs: timeout = KEEP_ALIVE_MS, tls = null, mayBePlain } = options
+    const hasTlsPool = IS_NODE && usesTls(url, tls, mayBePlain)
+    const maxSockets = hasTlsPool ? Number.POSITIVE_INFINITY : connectionsMax
+    const agent = createAgent(
+      url,
+      { keepAlive: true, maxSockets, timeout, sessions },
+      tls,
+      mayBePlain,
+    )
+    const probe = () => this.request(PROBE)
+    this.url = url
+    this.agent = agent
+    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe }) : null
     this.token = options.token
     this.send = requestFor(url)
     this.pathPrefix = pathname.replace(/\/+$/, '')
@@ -279,7 +315,12 @@ export class ConnectionPool {
     return Math.max(sinceMs, this.progressAt) + silenceMs + this.sendingBytes / BYTES_PER_MS_MIN
   }
 
+  closeIdle(): void {
+    for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy()
+  }
+
   close(): void {
+    this.tls?.close()
     this.agent.destroy()
   }
 }

@@ -1,16 +1,13 @@
 // One HTTP exchange in flight. It ends exactly once, with a response or a failure.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import type { Socket } from 'node:net'
 import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
-import { HANDSHAKE_TIMEOUT_MS } from './connect.ts'
+import { whenConnected } from './connect.ts'
 import type { Answer, ConnectionPool, Exchange, ExchangeLimits } from './connections.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { readProblem } from './problem.ts'
 import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
 
-/** The timeout of a TCP connect. A dead host may send no reset, so only a timeout detects it. */
-const CONNECT_TIMEOUT_MS = 1_000
 /**
  * From this size on, a body waits for `100 Continue`. Otherwise a dead node would be granted all
  * the time that the upload could take on a slow link.
@@ -29,6 +26,7 @@ export class RunningExchange {
   private timer: NodeJS.Timeout | null = null
   /** The node may have received the whole request, and may execute it. */
   private isSent = false
+  private hasResponse = false
   private isDone = false
   private progressAt = performance.now()
   /** This exchange's share of the pool's `sendingBytes`. */
@@ -60,9 +58,13 @@ export class RunningExchange {
     request.on('response', response => this.onResponse(response, pool))
     request.on('error', error => this.fail('unreachable', explainTls(error)))
     request.on('socket', socket => {
-      this.onSocket(socket, pool, () =>
-        awaitsContinue ? this.markProgress() : this.markSent(pool, length),
-      )
+      const onConnected = (late: Error | null): void => {
+        if (late !== null) this.fail('unreachable', late)
+        else if (awaitsContinue) this.markProgress()
+        else this.markSent(pool, length)
+      }
+      if (socket.connecting) whenConnected(socket, pool.url, onConnected)
+      else onConnected(null)
     })
     this.arm()
     if (!awaitsContinue) return void request.end(body)
@@ -74,8 +76,12 @@ export class RunningExchange {
 
   fail(reason: Failure['reason'], cause: Error): void {
     if (this.isDone) return
+    const { request, pool } = this
+    // The node may only be slow. A large body would keep the link from carrying the next attempt.
+    const mayLinger = reason === 'timeout' && this.isSent && this.sendingBytes < CONTINUE_BYTES_MIN
     this.finish({ type: 'failed', isDefinite: !this.isSent, reason, cause })
-    this.request?.destroy()
+    if (request === null) return
+    if (!mayLinger || this.hasResponse || !pool?.tls?.linger(request)) request.destroy()
   }
 
   /** Fails the exchange for good, with the error that was thrown while building the request. */
@@ -93,34 +99,11 @@ export class RunningExchange {
     this.resolve(answer)
   }
 
-  /** Calls `onReady` once the socket is connected, and times out a slow connect or handshake. */
-  private onSocket(socket: Socket, pool: ConnectionPool, onReady: () => void): void {
-    if (!socket.connecting) return onReady()
-    const late = (): void => this.fail('unreachable', new Error('the connection attempt timed out'))
-    let timer: NodeJS.Timeout | undefined
-    const start = (): void => {
-      if (!socket.destroyed) timer = setTimeout(late, CONNECT_TIMEOUT_MS)
-    }
-    // Start the timer only after the DNS lookup, which has its own timeout.
-    if (pool.needsLookup) socket.once('lookup', start)
-    else start()
-    const stop = (): void => clearTimeout(timer)
-    const isTls = 'encrypted' in socket
-    if (isTls) {
-      socket.once('connect', () => {
-        stop()
-        timer = setTimeout(late, HANDSHAKE_TIMEOUT_MS)
-      })
-    }
-    socket.once('close', stop).once(isTls ? 'secureConnect' : 'connect', () => {
-      stop()
-      onReady()
-    })
-  }
-
   private onResponse(response: IncomingMessage, pool: ConnectionPool): void {
     this.markDelivered()
     pool.respondedAt = this.progressAt
+    if (this.isDone) return
+    this.hasResponse = true
     const chunks: Buffer[] = []
     const { answerBytesMax = Number.POSITIVE_INFINITY } = this.limits
     let length = 0
@@ -189,7 +172,10 @@ export class RunningExchange {
   private endsAt(): number {
     const { silenceMs } = this.limits
     if (silenceMs === undefined || this.pool === null) return this.deadlineAt
-    return Math.min(this.deadlineAt, this.pool.silenceDeadline(this.progressAt, silenceMs))
+    // A node that finishes other handshakes is alive, and the next one would be just as busy.
+    const handshakeAt = this.isSent ? undefined : this.pool.tls?.handshakeAt
+    const sinceMs = Math.max(this.progressAt, handshakeAt ?? this.progressAt)
+    return Math.min(this.deadlineAt, this.pool.silenceDeadline(sinceMs, silenceMs))
   }
 }
 

@@ -23,13 +23,14 @@ export function watchLiveness(
   const check = (): void => {
     if (isStopped) return
     const now = performance.now()
-    if (pool.respondedAt < probedAt) {
+    const heardAt = Math.max(pool.respondedAt, pool.tls?.handshakeAt ?? pool.respondedAt)
+    if (heardAt < probedAt) {
       // On a slow link, a probe waits behind the bodies in transit.
       const leftMs = pool.silenceDeadline(probedAt, everyMs) - now
       if (leftMs <= 0) return onSilent()
       timer = checkAfter(Math.min(everyMs, leftMs))
-    } else if (now < pool.respondedAt + everyMs) {
-      timer = checkAfter(pool.respondedAt + everyMs - now)
+    } else if (now < heardAt + everyMs) {
+      timer = checkAfter(heardAt + everyMs - now)
     } else {
       probedAt = now
       probe()

@@ -5,6 +5,7 @@
 import type { Server, Socket } from 'node:net'
 import { createServer, type TLSSocket } from 'node:tls'
 import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/tls-error.ts'
+import { SESSION_MS } from '../client/tls-sessions.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import { requiresTls } from '../tls/tls-flags.ts'
 import { problemText } from './exchange.ts'
@@ -101,6 +102,7 @@ function handshaker(
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
   let { pem } = tls.loaded
+  let keyedAt = Date.now()
   const server = createServer({
     ...pem,
     requestCert: hasPeers,
@@ -116,8 +118,11 @@ function handshaker(
     serve(socket)
   })
   return socket => {
-    if (pem !== tls.loaded.pem) {
+    // A new context has new ticket keys, which ends all sessions. A client could otherwise resume
+    // one after another for ever, and its certificate would never be verified again.
+    if (pem !== tls.loaded.pem || Math.abs(Date.now() - keyedAt) >= SESSION_MS) {
       pem = tls.loaded.pem
+      keyedAt = Date.now()
       server.setSecureContext(pem)
     }
     server.emit('connection', socket)
@@ -128,7 +133,8 @@ function clientFault(socket: TLSSocket): string | null {
   if (socket.authorized && !socket.isSessionReused()) return null
   // Node also sets `authorized` for a resumed TLS 1.3 session without a certificate.
   if (socket.getPeerCertificate()?.raw === undefined) return 'is missing: start it with --tls-cert'
-  if (socket.authorized) return null
-  const code = String(socket.authorizationError)
+  const isExpired = Date.now() > Date.parse(socket.getPeerCertificate().valid_to)
+  if (socket.authorized && !isExpired) return null
+  const code = socket.authorized ? 'CERT_HAS_EXPIRED' : String(socket.authorizationError)
   return certificateFault(code) ?? `is not valid (${code})`
 }

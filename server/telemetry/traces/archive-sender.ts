@@ -1,9 +1,9 @@
 // Sends batches of spans to the archive, as OTLP/HTTP in protobuf with the peer token. A batch is
 // encoded directly from the node's records, in slices, so that requests are served in between.
 
-import type { Agent, IncomingHttpHeaders } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { createAgent } from '../../client/connect.ts'
+import { ConnectionPool } from '../../client/connections.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { AUDIT_STAMP_HEADER } from '../otlp/span-model.ts'
@@ -25,6 +25,8 @@ export type ArchiveReceiver = {
 export type OnStamp = (stamp: string) => void
 
 const SEND_MS_MAX = 3_000
+/** Shorter than the time after which the archive closes an idle connection. */
+const KEEP_ALIVE_MS = 55_000
 const NO_ARCHIVE: Sent = {
   type: 'away',
   reason: 'no machine runs the archive',
@@ -66,7 +68,7 @@ function postTo(
   { url, peerTokens }: ArchiveReceiver,
   onStamp?: OnStamp,
 ): (body: Uint8Array) => Promise<Sent> {
-  let last: { readonly base: string; readonly agent: Agent } | null = null
+  let last: { readonly base: string; readonly pool: ConnectionPool } | null = null
   const onHeaders = (headers: IncomingHttpHeaders): void => {
     const stamp = headers[AUDIT_STAMP_HEADER.toLowerCase()]
     if (typeof stamp === 'string') onStamp?.(stamp)
@@ -75,10 +77,10 @@ function postTo(
     const base = typeof url === 'string' ? url : url()
     if (base === null) return Promise.resolve(NO_ARCHIVE)
     if (last?.base !== base) {
-      last?.agent.destroy()
-      last = { base, agent: createAgent(new URL(base), { keepAlive: true, maxSockets: 1 }, null) }
+      last?.pool.close()
+      last = { base, pool: new ConnectionPool(base, 1, { keepAliveMs: KEEP_ALIVE_MS }) }
     }
-    const { agent } = last
+    const { agent } = last.pool
     const endpoint = `${base.replace(/\/+$/, '')}/v1/traces`
     const headers = {
       Authorization: `Bearer ${peerTokens()[0]}`,

@@ -1,0 +1,76 @@
+// Limits the TLS handshakes that all clients of this process have in progress with one node. A node
+// that is given hundreds at once finishes all of them late, after their callers have gone elsewhere.
+
+import { clearTimeout, setTimeout } from 'node:timers'
+
+export const HANDSHAKES_MAX = 16
+/**
+ * A handshake gives up its place once none has finished for this long. The delay is then not the
+ * node's work on them, but the network, and more handshakes at a time cost nothing.
+ */
+const STANDSTILL_MS = 500
+
+/** Begins a handshake, and calls `end` when that is over. Or calls it at once, if none is needed. */
+type Dial = (end: (isFinished: boolean) => void) => void
+
+/** The budgets in use, by `host:port`. */
+const budgets = new Map<string, DialBudget>()
+
+/** Calls `dial` as soon as the budget for the address allows, in the order of arrival. */
+export function dialInTurn(address: string, dial: Dial): void {
+  const budget = budgets.get(address) ?? new DialBudget(address)
+  budgets.set(address, budget)
+  budget.add(dial)
+}
+
+/** When one of the current handshakes with the address last finished, ms of `performance.now()`. */
+export function lastHandshakeAt(address: string): number {
+  return budgets.get(address)?.finishedAt ?? Number.NEGATIVE_INFINITY
+}
+
+class DialBudget {
+  finishedAt = Number.NEGATIVE_INFINITY
+  private readonly address: string
+  private readonly waiting: Dial[] = []
+  private places = HANDSHAKES_MAX
+  private running = 0
+  private isStarting = false
+
+  constructor(address: string) {
+    this.address = address
+  }
+
+  add(dial: Dial): void {
+    this.waiting.push(dial)
+    this.startNext()
+  }
+
+  private startNext(): void {
+    if (this.isStarting) return
+    this.isStarting = true
+    while (this.places > 0 && this.waiting.length > 0) this.waiting.shift()?.(this.takePlace())
+    this.isStarting = false
+    if (this.running === 0) budgets.delete(this.address)
+  }
+
+  private takePlace(): (isFinished: boolean) => void {
+    let hasPlace = true
+    const release = (): void => {
+      if (hasPlace) this.places += 1
+      hasPlace = false
+      this.startNext()
+    }
+    const timer = setTimeout(() => {
+      if (performance.now() - this.finishedAt < STANDSTILL_MS) timer.refresh()
+      else release()
+    }, STANDSTILL_MS).unref()
+    this.places -= 1
+    this.running += 1
+    return isFinished => {
+      clearTimeout(timer)
+      if (isFinished) this.finishedAt = performance.now()
+      this.running -= 1
+      release()
+    }
+  }
+}
