@@ -38,9 +38,9 @@ export type PeerEndpoint = { readonly handlers: PeerHandlers; readonly shared: E
 
 export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
-  return (
-    (request.url === CHANNEL_PATH || request.url === RELAY_PATH) && protocol === CHANNEL_PROTOCOL
-  )
+  // A POST is a probe, which asks for an upgrade only for the sake of earlier releases.
+  const isRelayed = request.url === RELAY_PATH && request.method !== 'POST'
+  return (request.url === CHANNEL_PATH || isRelayed) && protocol === CHANNEL_PROTOCOL
 }
 
 /** Checks the peer's certificate and token. Returns null if both are valid. */

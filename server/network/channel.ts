@@ -19,6 +19,7 @@ import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import type { Paths } from './paths.ts'
+import type { Relay } from './relay.ts'
 import { admits, ROLLED_BACK_STATUS } from './rollback-detection.ts'
 import type { LinkContext } from './transport.ts'
 
@@ -53,6 +54,7 @@ export class PeerChannel {
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
   private readonly paths: Paths
+  private readonly probes: Pick<Relay, 'onDialFailed'>
   /** The relayed connection that the open one has replaced. */
   private drained: PeerLink | null = null
   /** When silence was last reported to `paths`. */
@@ -80,8 +82,15 @@ export class PeerChannel {
   /** Cancels the dial in progress. */
   private cancelDial: (() => void) | null = null
 
-  constructor(to: DialTarget, context: LinkContext, handlers: LinkHandlers, paths: Paths) {
+  constructor(
+    to: DialTarget,
+    context: LinkContext,
+    handlers: LinkHandlers,
+    paths: Paths,
+    probes: Pick<Relay, 'onDialFailed'>,
+  ) {
     this.paths = paths
+    this.probes = probes
     this.to = to
     this.context = context
     this.handlers = handlers
@@ -215,18 +224,21 @@ export class PeerChannel {
    */
   private beginSuspicion(now: number): void {
     const { link } = this
+    const { patience } = this.context
     if (link === null || this.isSuspect) return
     // A ping would wait behind so much data, but a probe has a connection of its own.
     if (this.unansweredBytes > PEER_SUSPECT_BYTES) return this.reportSilence()
     this.suspectedAt = now
     link.ping(() => {
       if (link !== this.link) return
+      patience.onPong(now, performance.now())
       this.endSuspicion()
       this.flush()
     })
     // The last round trip may itself have spanned a partition, so wait for twice the shortest.
     const { roundTripMicrosMin: shortest } = link
-    this.replaceAfter(Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000))
+    const usualMs = Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000)
+    this.replaceAfter(Math.max(usualMs, patience.waitMs(now)))
   }
 
   private reportSilence(): void {
@@ -237,10 +249,14 @@ export class PeerChannel {
   }
 
   private replaceAfter(ms: number): void {
-    this.suspicion = setTimeout(() => {
+    const replace = (): void => {
+      if (this.suspicion !== timer) return
       this.suspicion = null
       this.dial()
-    }, ms)
+    }
+    // Read the sockets first: the pong may have arrived during a stall of this process.
+    const timer: NodeJS.Timeout = setTimeout(() => setImmediate(replace), ms)
+    this.suspicion = timer
   }
 
   private endSuspicion(): void {
@@ -285,6 +301,7 @@ export class PeerChannel {
     } else {
       this.isRejected = dialled.refused !== null
       context.counters.failures[dialled.failure] += 1
+      this.probes.onDialFailed(relay ?? this.to.url)
       if (dialled.failure === 'twin') context.onDuplicate(null)
       if (dialled.refused?.status === ROLLED_BACK_STATUS) context.onRolledBack()
       // A rejection on the direct link shows that the link works, unless a proxy sent it.

@@ -284,7 +284,8 @@ export class PeerChannels<Request, Reply> {
     if (known !== undefined && known.to.url === url) return known
     known?.close(END_GRACE_MS)
     if (known !== undefined) this.paths.forget(known.to.url)
-    const channel = new PeerChannel({ address, url }, this.context, this.handlers, this.paths)
+    const { context, handlers, paths, relay } = this
+    const channel = new PeerChannel({ address, url }, context, handlers, paths, relay)
     this.dialled.set(key, channel)
     return channel
   }

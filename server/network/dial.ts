@@ -16,6 +16,7 @@ import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
 import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect.ts'
 import { needsLookup } from '../client/host-lookup.ts'
 import { explainTls } from '../client/tls-error.ts'
+import type { TlsSessions } from '../client/tls-sessions.ts'
 import type { PeerFailure } from './counters.ts'
 import {
   checkResponder,
@@ -69,7 +70,11 @@ export type DialTarget = {
 }
 
 /** The identity and TLS settings of the dialling process. */
-type Dialler = { readonly identity: PeerIdentity; readonly tls: PeerTls | null }
+type Dialler = {
+  readonly identity: PeerIdentity
+  readonly tls: PeerTls | null
+  readonly sessions: TlsSessions
+}
 
 /**
  * Dials a peer and calls `done` once with the result. Returns a function that cancels the dial,
@@ -152,14 +157,14 @@ class Dialling {
   private attempt(): void {
     const { endpoint, attempts } = this
     const { address: target, url, relay } = this.target
-    const { identity, tls } = this.dialler
+    const { identity, tls, sessions } = this.dialler
     const headers = {
       ...peerHeaders(identity, target),
       ...UPGRADE_HEADERS,
       ...(relay && { [RELAY_TO]: encodeURI(url) }),
     }
     const request = requestFor(endpoint)(endpoint, {
-      agent: createAgent(endpoint, {}, tls),
+      agent: createAgent(endpoint, { sessions }, tls),
       headers,
     })
     attempts.add(request)

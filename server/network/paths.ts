@@ -25,7 +25,7 @@ export type PathsOptions = {
   nowMs(): number
 }
 
-/** The timeout of a probe, which opens a connection: several round trips with TLS. */
+/** The timeout of a probe, which may open a connection: several round trips with TLS. */
 export const PROBE_MS = 1_500
 /** The head start of the direct probe, and of each relay over the next. */
 const STAGGER_MS = 100

@@ -14,9 +14,10 @@ import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect
 import { type Answer, Connections, type Exchange } from '../client/connections.ts'
 import { TlsError } from '../client/tls-error.ts'
 import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
-import { checkPeer, peerHeaders } from './identity.ts'
+import { checkPeer, type PeerHeaders, peerHeaders } from './identity.ts'
 import { TCP_PROBE_MS } from './link.ts'
 import { PROBE_MS } from './paths.ts'
+import { type PostAnswer, refusal } from './post/receiver.ts'
 import type { LinkContext } from './transport.ts'
 
 /** Names the node that opened the connection of a probe or a relayed channel, as `gid/replica`. */
@@ -27,22 +28,30 @@ const PROBE = 'shardglass-probe'
 export const RELAYED_MAX = 256
 /** How long one side may take to read the last bytes after the other side has closed. */
 const LINGER_MS = 10_000
+/** Probes in flight to one node. */
+const PROBES_MAX = 16
+/** Shorter than the time after which a node closes an idle connection. */
+const PROBE_KEEP_ALIVE_MS = 55_000
 
-type Context = Pick<LinkContext, 'identity' | 'tls' | 'counters'>
+type Context = Pick<LinkContext, 'identity' | 'tls' | 'sessions' | 'counters'>
 
 export class Relay {
   private readonly context: Context
   private readonly isMember: (url: string) => boolean
   private readonly diallers = new Set<Duplex>()
   private readonly peers = new Set<Duplex>()
-  private readonly probes = new Set<Connections>()
+  /** Kept open, since peers are probed when they are slow, and a handshake would slow them more. */
+  private readonly probes: Connections
+  private servedProbes = 0
 
   constructor(context: Context, isMember: (url: string) => boolean) {
     this.context = context
     this.isMember = isMember
+    const { tls } = context
+    this.probes = new Connections({ perNode: PROBES_MAX, keepAliveMs: PROBE_KEEP_ALIVE_MS, tls })
   }
 
-  /** Whether the peer responds on a new connection: directly or, with `relay`, to that node. */
+  /** Whether the peer responds: directly or, with `relay`, to that node. */
   async probe(peer: string, relay: string | null): Promise<boolean> {
     if (relay === null) {
       const answer = await this.getHealth(peer)
@@ -51,7 +60,26 @@ export class Relay {
     }
     const own = peerHeaders(this.context.identity, null)
     const headers = { ...own, ...UPGRADE_HEADERS, [RELAY_TO]: encodeURI(peer), [PROBE]: '1' }
-    return isOk(await this.exchange(relay, { method: 'GET', path: RELAY_PATH, headers }))
+    return isOk(await this.exchange(relay, { method: 'POST', path: RELAY_PATH, headers }))
+  }
+
+  /**
+   * Reports that a dial to the node has failed. An open connection outlives a new firewall rule, so
+   * the next probe must show that the node can be dialled.
+   */
+  onDialFailed(url: string): void {
+    this.probes.closeIdle(url)
+  }
+
+  /** Responds to another node's probe with 200 if this one reaches the peer. Never rejects. */
+  async serveProbe(headers: PeerHeaders): Promise<PostAnswer> {
+    const url = this.targetOf(headers)
+    if (url === null) return refusal(404, 'no such node')
+    if (this.servedProbes + this.diallers.size >= RELAYED_MAX) return refusal(503, 'busy')
+    this.servedProbes += 1
+    const answer = await this.getHealth(url)
+    this.servedProbes -= 1
+    return isOk(answer) ? { status: 200, headers: {}, body: '{}' } : refusal(502, 'no response')
   }
 
   /**
@@ -64,6 +92,7 @@ export class Relay {
     if (url === null || this.diallers.size >= RELAYED_MAX) return void socket.destroy()
     track(this.diallers, socket)
     if (headers[PROBE] === undefined) return this.connect(url, headers, socket)
+    // Release 0.4.0 probes by an upgrade.
     void this.getHealth(url).then(answer => {
       if (!isOk(answer)) socket.destroy()
       else socket.end('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n', () => socket.destroy())
@@ -72,11 +101,11 @@ export class Relay {
 
   close(): void {
     for (const socket of [...this.diallers, ...this.peers]) socket.destroy()
-    for (const connections of this.probes) void connections.close()
+    void this.probes.close()
   }
 
   /** The URL to relay to; null unless both ends belong to this cluster. */
-  private targetOf(headers: IncomingHttpHeaders): string | null {
+  private targetOf(headers: PeerHeaders): string | null {
     const sender = checkPeer(this.context.identity, { ...headers, 'shardglass-to': undefined })
     const url = percentDecoded(String(headers[RELAY_TO]))
     return sender.type === 'sender' && URL.canParse(url) && this.isMember(url) ? url : null
@@ -86,12 +115,13 @@ export class Relay {
     const { host: _host, [RELAY_TO]: _url, ...headers } = handshake
     const endpoint = new URL(url + CHANNEL_PATH)
     const request = requestFor(endpoint)(endpoint, {
-      agent: createAgent(endpoint, {}, this.context.tls),
+      agent: createAgent(endpoint, { sessions: this.context.sessions }, this.context.tls),
       headers: { ...headers, ...this.via },
     })
     const deadline = setTimeout(() => abandon(), HANDSHAKE_TIMEOUT_MS)
     const abandon = (): void => {
       clearTimeout(deadline)
+      this.onDialFailed(url)
       request.destroy()
       dialler.destroy()
     }
@@ -137,14 +167,8 @@ export class Relay {
     return this.exchange(url, { method: 'GET', path: '/healthz', headers: this.via })
   }
 
-  /** Uses a new connection: an open one does not show that a channel could be dialled. */
-  private async exchange(url: string, request: Exchange): Promise<Answer> {
-    const connections = new Connections({ perNode: 1, tls: this.context.tls })
-    this.probes.add(connections)
-    const answer = await connections.exchange(url, request, { timeoutMs: PROBE_MS })
-    this.probes.delete(connections)
-    await connections.close()
-    return answer
+  private exchange(url: string, request: Exchange): Promise<Answer> {
+    return this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
   }
 }
 

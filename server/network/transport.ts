@@ -7,6 +7,7 @@ import type { Duplex } from 'node:stream'
 import type { PeerCaller, Requester, Unreachable } from '../base/backend.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { CallSchema } from '../base/schema.ts'
+import { TlsSessions } from '../client/tls-sessions.ts'
 import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
 import { type Destination, PeerChannels } from './channels.ts'
@@ -26,6 +27,7 @@ import {
   speaksFrames,
 } from './identity.ts'
 import type { LinkMonitor, Measuring } from './links/monitor.ts'
+import { Patience } from './patience.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
@@ -89,6 +91,8 @@ export type TransportContext<Request, Reply> = Required<TransportOptions<Request
   readonly counters: PeerCounters
   readonly reachability: Reachability
   readonly starts: PeerStarts
+  readonly sessions: TlsSessions
+  readonly patience: Patience
 }
 
 /** The part of the context that does not depend on the request type. */
@@ -99,6 +103,8 @@ export type LinkContext = Pick<
   | 'counters'
   | 'reachability'
   | 'starts'
+  | 'sessions'
+  | 'patience'
   | 'startCounts'
   | 'onNote'
   | 'onDuplicate'
@@ -157,6 +163,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
         isListed,
       },
       reachability: new Reachability(onNote, onRules),
+      sessions: new TlsSessions(),
+      patience: new Patience(),
     }
     this.channels = new PeerChannels(this.context, this.calls)
     this.posts = new PeerPosts(this.context)
@@ -293,6 +301,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
 
   /** Handles `POST /peer/{type}`. The promise never rejects. */
   handlePost(type: string, headers: PeerHeaders, body: Uint8Array): Promise<PostAnswer> {
+    if (`/peer/${type}` === RELAY_PATH) return this.channels.relay.serveProbe(headers)
     return this.receiver.handle(type, headers, body)
   }
 

@@ -1,10 +1,10 @@
 // Polls other nodes for the addresses of all replicas (see addresses.ts).
 //
-// A node polls several others every 30 s, and every 2 s while it is not ready or has no
-// configuration, because its peers may have moved. It also polls every 2 s during handoffs: a group
-// may then adopt no configuration for minutes, and so miss that the other side has moved. That poll
-// goes to one shardmaster only, since each poll costs both ends a new connection, and dozens of
-// them would delay clients. A configuration without the cluster's identity causes one such poll too.
+// A node polls several others every 30 s, and sooner while it is not ready or has no configuration,
+// because its peers may have moved. It may just as well be overloaded, so those polls back off from
+// 2 s to 8 s, and in between it polls one shardmaster every 2 s. It does the same during handoffs: a
+// group may then adopt no configuration for minutes, and so miss that the other side has moved. A
+// configuration without the cluster's identity causes one such poll too.
 //
 // A poll names the configuration that the node knows, and gets addresses only from a later one.
 // Otherwise an idle cluster's traffic would grow with the square of its size.
@@ -25,6 +25,8 @@ export type PollerOptions = {
 
 const POLL_MS = 2_000
 const REFRESH_MS = 30_000
+/** The longest that a node which may be lost goes without polling several others. */
+const SEARCH_MS_MAX = 8_000
 /** Intervals vary by this share in both directions, so that nodes do not poll in step. */
 const JITTER = 0.2
 
@@ -49,6 +51,9 @@ export class AddressPoller {
   private readonly options: PollerOptions
   private readonly fallbacks: FallbackAddresses
   private fetchManyAt: number
+  /** When a node that may be lost next polls several others, and its pause after that. */
+  private searchAt = 0
+  private searchPauseMs = 0
   private turn = 0
   /** Where in the list of all nodes the next poll of several begins. */
   private start = randomStart()
@@ -71,8 +76,15 @@ export class AddressPoller {
   private async fetchIfDue(nowMs: number): Promise<MemberAddresses | null> {
     const { status, hasMoves, addresses } = this.options
     const mayBeLost = !status().isReady || !addresses.hasConfig
-    if (mayBeLost) this.start = randomStart()
-    if (mayBeLost || nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
+    if (nowMs >= this.searchAt + REFRESH_MS) this.searchPauseMs = 0
+    if (mayBeLost && nowMs >= this.searchAt) {
+      this.searchAt = nowMs + this.searchPauseMs
+      this.searchPauseMs = Math.min(SEARCH_MS_MAX, 2 * this.searchPauseMs || POLL_MS)
+      this.start = randomStart()
+      return await this.fetchFromMany(nowMs)
+    }
+    if (nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
+    if (mayBeLost) return await this.fetchFromOne()
     if (hasMoves?.() !== true && !addresses.mayLackIdentity) return null
     return (await this.fetchFromOne()) ?? (await this.fetchFromMany(nowMs))
   }

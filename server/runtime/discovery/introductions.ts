@@ -2,6 +2,7 @@
 // that was away, or has lost its disk, may know only shardmasters that have since moved.
 
 import { callNode } from '../../client/call-node.ts'
+import { Connections } from '../../client/connections.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
@@ -29,13 +30,20 @@ export function startIntroductions(
   everyMs = INTRODUCE_EVERY_MS,
 ): BackgroundTask {
   const path = `${PATH}?url=${encodeURIComponent(caller.advertise)}`
+  // A machine may be silent because it is overloaded, and is then spared further handshakes.
+  const connections = new Connections({ perNode: 1 })
   const introduce = async (url: string): Promise<void> => {
     const [token] = readPeerTokens(caller.peerTokenFile)
-    await callNode(url, { method: 'POST', path, token, timeoutMs: TIMEOUT_MS })
+    await callNode(url, { method: 'POST', path, token, timeoutMs: TIMEOUT_MS, connections })
   }
   // A call that fails is repeated in the next round.
   const timer = setInterval(() => void Promise.allSettled(agents().map(introduce)), everyMs)
-  return { stop: () => clearInterval(timer) }
+  return {
+    stop: () => {
+      clearInterval(timer)
+      void connections.close()
+    },
+  }
 }
 
 /** The agent's side. */

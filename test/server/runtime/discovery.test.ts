@@ -64,6 +64,12 @@ test('a node that is not ready asks all at once, any other about twice a minute'
   assert.equal(questions(), [2, 2, 2, 2])
 })
 
+test('a node that stays not ready asks all ever less often, and one shardmaster in between', async () => {
+  const { poller } = nodeThat({ isReady: false })
+  for (let ms = 2_000; ms <= 26_000; ms += 2_000) await poller.poll(ms)
+  assert.equal(questions(), [9, 8, 8, 6])
+})
+
 test('routine polls reach every node in time, but only one new node each', async () => {
   const others = await Promise.all(Array.from({ length: 12 }, () => scriptedNode(knowing(1, {}))))
   nodes = [...nodes, ...others]
