@@ -10,6 +10,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   'wide-transactions': ['run-wide-transactions.ts', 'transactions over 64 shards, simulated'],
   contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
   heal: ['run-heal.ts', 'time from the death of a machine to full strength', '[--megabytes 200]'],
+  handshakes: [
+    'run-handshakes.ts',
+    'TLS handshakes while replicas stall, and many new Clerks at once',
+    '[--seconds 30] [--clerks 500] [--timeout-ms 10000]',
+  ],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

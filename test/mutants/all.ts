@@ -17,6 +17,7 @@ import { CONTENTION_MUTANTS } from './contention.ts'
 import { COPYING_MUTANTS } from './copying.ts'
 import { CUT_MUTANTS } from './cuts.ts'
 import { DASHBOARD_MUTANTS } from './dashboard.ts'
+import { DIAL_MUTANTS } from './dials.ts'
 import { DISK_MUTANTS } from './disks.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { EXTENDED_WRITE_MUTANTS } from './extended-writes.ts'
@@ -112,6 +113,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...PLAIN_MUTANTS,
   ...SNAPSHOT_READ_MUTANTS,
   ...TLS_MUTANTS,
+  ...DIAL_MUTANTS,
   ...ACCESS_MUTANTS,
   ...TRACE_MUTANTS,
   ...AUDIT_MUTANTS,
