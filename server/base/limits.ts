@@ -593,7 +593,7 @@ export const PEER_IDLE_MS = 60_000
  */
 export const PEER_CHANNELS_PER_PEER_MAX = 4
 /** POSTs in flight to one peer. */
-export const PEER_POSTS_MAX = 128
+export const PEER_POSTS_MAX = 64
 /** The receiver of a POST responds 204 after this time, before the sender gives up. */
 export const PEER_POST_ANSWER_MS = 900
 /** Pending calls to peers. Further ones fail at once. */

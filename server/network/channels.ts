@@ -181,10 +181,10 @@ export class PeerChannels<Request, Reply> {
   }
 
   private createMonitor(): LinkMonitor {
-    const { self, measuring, resolve } = this.context
+    const { self, mode, measuring, resolve } = this.context
     return new LinkMonitor({
       self,
-      measuring,
+      measuring: mode === 'post' ? null : measuring,
       isRelayed: url => this.paths.relayOf(url) !== null,
       channelTo: ({ gid, replica }) => {
         const peer = { gid, replica }

@@ -1,6 +1,6 @@
 // Carries messages and forwarded requests between replicas, over long-lived connections called
-// channels (channels.ts). Every node also accepts them as one POST each (post/). Delivery is best
-// effort: the core resends what is lost, and sending never throws.
+// channels (channels.ts) or as one POST each (post/). Every node accepts both; `mode` selects how
+// it sends. Delivery is best effort: the core resends what is lost, and sending never throws.
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -27,6 +27,7 @@ import {
   speaksFrames,
 } from './identity.ts'
 import type { LinkMonitor, Measuring } from './links/monitor.ts'
+import { wireOf } from './messages.ts'
 import { Patience } from './patience.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
@@ -39,6 +40,8 @@ export { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from './dial.ts'
 export { ID_IN_USE, type PeerTokens } from './identity.ts'
 export { type PeerNote, refusedNote } from './reachability.ts'
 export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'
+
+export type TransportMode = 'channel' | 'post'
 
 /** A peer that connects from the IP address `from`, and does not respond at its replica's `url`. */
 export type Stray = { readonly from: string; readonly url: string }
@@ -54,8 +57,7 @@ export type TransportOptions<Request, Reply> = {
   readonly leastRules?: () => number
   /** See PeerIdentity; default false. */
   readonly isListed?: boolean
-  /** How calls are sent. Messages always take a channel. */
-  readonly callsBy: 'channel' | 'post'
+  readonly mode: TransportMode
   /** The schema of forwarded requests: `shardkvCalls` or `shardmasterCalls`. */
   readonly calls: CallSchema<Request, Reply>
   readonly tls?: PeerTls | null
@@ -68,7 +70,7 @@ export type TransportOptions<Request, Reply> = {
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender, requester?: Requester): void
-  /** Reports the round-trip time of an answered ping, for histograms. */
+  /** Reports the round-trip time of an answered ping or POST, for histograms. */
   onRoundTrip?(peer: Address, micros: number): void
   /** Reports the cluster versions that a peer supports, at first contact and when they change. */
   onRules?(peer: Address, rules: Range): void
@@ -115,6 +117,8 @@ const OTHER_FRAMES = {
   status: 400,
   detail: `this node supports frames of version ${FRAMES_VERSION}`,
 }
+/** The wire version that every release accepts by POST. */
+const POSTED_WIRE = 3
 
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Live counters. Callers must only read them. */
@@ -177,14 +181,21 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    */
   send(to: readonly Address[], message: Message): void {
     if (this.isClosed) return
-    const { self, onMessage, resolve } = this.context
+    const { self, mode, onMessage, resolve } = this.context
+    const remote: Address[] = []
     const byChannel: Destination[] = []
     for (const address of to) {
       if (this.isSelf(address)) onMessage(self, message)
       else if (this.wasTooOld(address)) byChannel.push(this.recheck(address))
+      else if (!this.receiver.answer(address, message)) remote.push(address)
+    }
+    // Newer messages need a channel, whose handshake tells whether the peer supports them.
+    const isPosted = mode === 'post' && wireOf(message.type) <= POSTED_WIRE
+    for (const address of remote) {
+      const url = resolve(address)
       // A peer without a known URL may still have a channel open to this process.
-      else if (!this.receiver.answer(address, message))
-        byChannel.push({ address, url: resolve(address) })
+      if (isPosted && url !== null) this.posts.send(address, url, message)
+      else byChannel.push({ address, url })
     }
     const item = byChannel.length === 0 ? null : this.channels.encode(message, null)
     if (item !== null) for (const to of byChannel) this.channels.send(to, item)
@@ -211,7 +222,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     timeoutMs: number,
     requester?: Requester,
   ): Promise<Reply | Unreachable> {
-    const { leastRules, calls } = this.context
+    const { leastRules, calls, mode } = this.context
     // Reject a request that the cluster version does not allow yet. A stopping node forwards
     // requests that its own replica has not checked.
     const refusal = calls.refusalAt?.(leastRules(), request) ?? null
@@ -220,6 +231,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     // it understands.
     const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
     if (plain === null) return this.callOnce(target, request, timeoutMs, requester)
+    if (mode === 'post') return this.callOnce(target, plain, timeoutMs, requester)
     // Try the original first: a channel knows its peer's version, and fails a call that is too new
     // without sending it.
     const endsAt = performance.now() + timeoutMs
@@ -237,12 +249,12 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   ): Promise<Reply | Unreachable> {
     if (this.isClosed) return Promise.resolve(WITHOUT_EFFECT)
     const { calls, channels, counters, posts } = this
-    const { self, callsBy, onCall, resolve } = this.context
+    const { self, mode, onCall, resolve } = this.context
     const address = 'url' in target ? null : target
     if (address !== null && this.isSelf(address))
       return calls.run(timeoutMs, request, self, onCall, requester)
     const url = 'url' in target ? target.url : resolve(target)
-    if (callsBy === 'post' && url !== null)
+    if (mode === 'post' && url !== null)
       return posts.call({ address, url }, request, timeoutMs, requester)
     const start = (id: number) => {
       if (!channels.call({ address, url }, id, request, requester)) calls.fail(id)
@@ -316,12 +328,12 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
 
   /**
    * Describes a peer that expects to be reached at its replica's URL, but was not. Null for any
-   * other peer.
+   * other peer, and when sending by POST, which reaches a peer only at that URL.
    */
   strayOf(peer: Sender): Stray | null {
-    const { starts, resolve } = this.context
+    const { starts, resolve, mode } = this.context
     const presence = starts.presenceOf(peer)
-    if (presence?.isListed !== true) return null
+    if (mode === 'post' || presence?.isListed !== true) return null
     const url = resolve(peer)
     if (url === null || presence.reachedAt === url) return null
     return { from: presence.from ?? presence.reachedAt ?? '?', url }

@@ -199,7 +199,7 @@ export class HostedReplica<Request, Reply> {
       peerTokens,
       leastRules: () => this.core.marked,
       isListed: (this.parts.found?.formerUrl ?? null) === null,
-      callsBy: 'channel',
+      mode: options.peerTransport,
       calls,
       startCounts:
         this.disk === null ? startCounts : { ...startCounts, witness: this.disk.witness },

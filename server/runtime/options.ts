@@ -98,7 +98,7 @@ const NODE_FLAGS = {
   ),
   peerTransport: flag(
     '<kind>',
-    'channel or post; has no effect, since peers always use channels',
+    'channel, or post for one HTTP request per message (default: channel)',
     oneOf(['channel', 'post']).default('channel'),
   ),
   traces: flag(

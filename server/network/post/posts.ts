@@ -1,14 +1,24 @@
-// Sends a call as its own `POST {url}/peer/request` with JSON. A channel carries the calls of one
-// kind of node only, so a group's replica reaches the shardmasters this way.
+// Sends each message or forwarded request as its own `POST {url}/peer/{type}` with JSON, and takes
+// replies from the responses. This is slower than a channel, but each request and reply can be
+// observed, dropped, or sent by hand.
 
 import type { Requester, Unreachable } from '../../base/backend.ts'
 import { DecodeError } from '../../base/bytes.ts'
-import type { Address } from '../../base/contract.ts'
-import { MESSAGE_BYTES_MAX, PEER_POSTS_MAX } from '../../base/limits.ts'
+import type { Address, Message, Sender } from '../../base/contract.ts'
+import {
+  CONFIG_POLL_TIMEOUT_MS,
+  MESSAGE_BYTES_MAX,
+  PEER_CONNECT_MS,
+  PEER_POSTS_MAX,
+} from '../../base/limits.ts'
+import { object, type Schema } from '../../base/schema.ts'
 import { type Answer, Connections } from '../../client/connections.ts'
+import { monotonicMicros } from '../../process/clock.ts'
 import { countReceived, countSent, type PeerFailure, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'
-import { peerHeaders, versionsOf } from '../identity.ts'
+import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'
+import { PeerQueue } from '../link.ts'
+import { messageSchema } from '../messages.ts'
 import { detailOf, tlsRefusal } from '../reachability.ts'
 import { requesterHeader } from '../requester.ts'
 import { ROLLED_BACK_STATUS } from '../rollback-detection.ts'
@@ -17,6 +27,20 @@ import type { TransportContext } from '../transport.ts'
 /** The largest message in base64, plus a margin for its other fields. */
 export const POST_BODY_BYTES_MAX = Math.ceil((MESSAGE_BYTES_MAX * 4) / 3) + 64 * 1024
 
+/** The reply in a POST's response, with its sender. */
+export type PostedAnswer = { readonly from: Sender; readonly message: Message }
+
+export const postedAnswerSchema: Schema<PostedAnswer> = object<PostedAnswer>({
+  from: senderSchema,
+  message: messageSchema,
+})
+
+/** A message that waits for its POST. */
+type WaitingPost = { readonly type: string; readonly body: string; readonly size: number }
+
+/** The POSTs to one peer: a bounded number in flight, and the rest in a bounded queue. */
+type PeerBacklog = { readonly queue: PeerQueue<WaitingPost>; inFlight: number; url: string }
+
 /** The target of a POST. The address is null if only the URL is known. */
 type Receiver = { readonly address: Address | null; readonly url: string }
 type Answered = Extract<Answer, { readonly type: 'answer' }>
@@ -24,11 +48,34 @@ type Answered = Extract<Answer, { readonly type: 'answer' }>
 export class PeerPosts<Request, Reply> {
   private readonly context: TransportContext<Request, Reply>
   private readonly connections: Connections
+  /** Address key → the POSTs to that peer. */
+  private readonly byPeer = new Map<number, PeerBacklog>()
   private isClosed = false
 
   constructor(context: TransportContext<Request, Reply>) {
     this.context = context
-    this.connections = new Connections({ perNode: PEER_POSTS_MAX, tls: context.tls })
+    // Forwarded requests do not count against PEER_POSTS_MAX, so they need extra connections.
+    this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: context.tls })
+  }
+
+  send(address: Address, url: string, message: Message): void {
+    const { failures } = this.context.counters
+    const body = encodeJson(messageSchema, message)
+    const item = { type: message.type, body, size: body.length }
+    if (item.size > MESSAGE_BYTES_MAX) {
+      failures.tooLarge += 1
+      return
+    }
+    const key = addressKey(address)
+    const pending = this.byPeer.get(key) ?? {
+      queue: new PeerQueue<WaitingPost>(),
+      inFlight: 0,
+      url,
+    }
+    pending.url = url // queued messages follow a peer that has moved
+    this.byPeer.set(key, pending)
+    failures.queueFull += pending.queue.push(item).length
+    this.runNext(pending, address)
   }
 
   async call(
@@ -40,9 +87,9 @@ export class PeerPosts<Request, Reply> {
     const { counters, calls: schema } = this.context
     const body = encodeJson(schema.request, request)
     countSent(counters, 'call', body.length)
-    const answer = await this.post(to, body, timeoutMs, requester)
+    const answer = await this.post(to, 'request', body, timeoutMs, requester)
     if (answer.type === 'failed') return { type: 'unreachable', isDefinite: answer.isDefinite }
-    const reply = answer.status === 200 ? this.decode(answer) : null
+    const reply = answer.status === 200 ? this.decode(schema.reply, answer, 'callReply') : null
     if (reply === null) return { type: 'unreachable', isDefinite: isRefusal(answer.status) }
     countReceived(counters, 'callReply', answer.body.length)
     return reply
@@ -50,12 +97,37 @@ export class PeerPosts<Request, Reply> {
 
   close(): void {
     this.isClosed = true
+    for (const { queue } of this.byPeer.values()) queue.clear()
     void this.connections.close()
+  }
+
+  private runNext(pending: PeerBacklog, to: Address): void {
+    while (pending.inFlight < PEER_POSTS_MAX) {
+      const item = pending.queue.shift()
+      if (item === undefined) return
+      pending.inFlight += 1
+      void this.run(to, pending.url, item).finally(() => {
+        pending.inFlight -= 1
+        this.runNext(pending, to)
+      })
+    }
+  }
+
+  /** Posts one message and handles its response. Never rejects. */
+  private async run(to: Address, url: string, { type, body, size }: WaitingPost): Promise<void> {
+    const startedAt = monotonicMicros()
+    countSent(this.context.counters, type, size)
+    const timeoutMs = type === 'configPoll' ? CONFIG_POLL_TIMEOUT_MS : PEER_CONNECT_MS
+    const answer = await this.post({ address: to, url }, type, body, timeoutMs)
+    if (this.isClosed) return
+    if (answer.type === 'failed') this.context.reachability.onFailed(to, failureOf(answer))
+    else if (answer.status === 200) this.onAnswer(to, answer, monotonicMicros() - startedAt)
   }
 
   /** Makes the HTTP request, and counts and reports its failure. Never rejects. */
   private async post(
     { address, url }: Receiver,
+    type: string,
     body: string,
     timeoutMs: number,
     requester?: Requester,
@@ -67,7 +139,7 @@ export class PeerPosts<Request, Reply> {
       'shardglass-timeout': String(Math.ceil(timeoutMs)),
       ...(requester && requesterHeader(requester)),
     }
-    const exchange = { method: 'POST', path: '/peer/request', headers, body } as const
+    const exchange = { method: 'POST', path: `/peer/${type}`, headers, body } as const
     const limits = { timeoutMs, answerBytesMax: POST_BODY_BYTES_MAX }
     const answer = await this.connections.exchange(url, exchange, limits)
     if (this.isClosed) return answer
@@ -87,11 +159,26 @@ export class PeerPosts<Request, Reply> {
     return answer
   }
 
-  private decode({ headers, body }: Answered): Reply | null {
-    const { counters, calls } = this.context
-    const onSkipped = skippingOf(counters, versionsOf(headers), 'callReply')
+  private onAnswer(to: Address, answered: Answered, micros: number): void {
+    const { counters, onMessage, onRoundTrip } = this.context
+    const answer = this.decode(postedAnswerSchema, answered, 'answer')
+    if (answer === null) return
+    if (addressKey(answer.from) !== addressKey(to)) {
+      counters.failures.stranger += 1
+      return
+    }
+    countReceived(counters, answer.message.type, answered.body.length)
+    // A peer holds a configuration poll until it has a new configuration, so the time of that
+    // response is not a round trip.
+    if (answer.message.type !== 'configs') onRoundTrip(to, micros)
+    onMessage(answer.from, answer.message)
+  }
+
+  private decode<T>(schema: Schema<T>, { headers, body }: Answered, type: string): T | null {
+    const { counters } = this.context
+    const onSkipped = skippingOf(counters, versionsOf(headers), type)
     try {
-      return decodeJson(calls.reply, body.toString('utf8'), onSkipped)
+      return decodeJson(schema, body.toString('utf8'), onSkipped)
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error
       counters.failures.invalid += 1

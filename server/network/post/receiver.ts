@@ -1,13 +1,11 @@
 // Receives messages and forwarded requests that arrive as POSTs. If the core sends a matching reply
 // to the sender in time, that reply becomes the POST's response. Otherwise the response is empty.
-// Messages come this way from people, and from releases before 0.4.0 with `--peer-transport post`.
 
 import { STATUS_CODES } from 'node:http'
 import type { Unreachable } from '../../base/backend.ts'
 import { DecodeError } from '../../base/bytes.ts'
-import type { Address, Message, Sender } from '../../base/contract.ts'
+import type { Address, Message } from '../../base/contract.ts'
 import { CONFIG_POLL_MS, PEER_POST_ANSWER_MS, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
-import { object } from '../../base/schema.ts'
 import type { PeerCalls } from '../calls.ts'
 import { countReceived, countSent, failureOfStatus, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'
@@ -16,7 +14,6 @@ import {
   checkPeer,
   type PeerHeaders,
   type PeerHello,
-  senderSchema,
   VERSION_HEADERS,
 } from '../identity.ts'
 import { answersTo, messageSchema } from '../messages.ts'
@@ -24,7 +21,7 @@ import { refusedNote } from '../reachability.ts'
 import { parseRequester, REQUESTER_HEADER } from '../requester.ts'
 import { admits, ROLLED_BACK } from '../rollback-detection.ts'
 import type { TransportContext } from '../transport.ts'
-import { POST_BODY_BYTES_MAX } from './posts.ts'
+import { POST_BODY_BYTES_MAX, postedAnswerSchema } from './posts.ts'
 
 export type PostAnswer = {
   readonly status: number
@@ -32,12 +29,6 @@ export type PostAnswer = {
   /** The response's JSON text; empty if the status is 204. */
   readonly body: string
 }
-
-/** The reply in a POST's response, with its sender. */
-const postedAnswerSchema = object<{ readonly from: Sender; readonly message: Message }>({
-  from: senderSchema,
-  message: messageSchema,
-})
 
 const NO_CONTENT: PostAnswer = { status: 204, headers: VERSION_HEADERS, body: '' }
 

@@ -60,7 +60,7 @@ export function openShardmasters({
     self: { gid, replica, incarnation },
     cluster,
     peerTokens,
-    callsBy: 'post',
+    mode: 'post',
     calls: shardmasterCalls,
     resolve: address => urlOf(address.replica),
     onMessage: () => undefined, // this transport only sends requests

@@ -29,19 +29,15 @@ test.after(() => {
   dns.lookup = systemLookup
 })
 
-for (const callsBy of ['channel', 'post'] as const) {
-  test(`a peer is reached by ${callsBy} although a lookup takes longer than a connect may`, async () => {
+for (const mode of ['channel', 'post'] as const) {
+  test(`a peer is reached by ${mode} although a lookup takes longer than a connect may`, async () => {
     respond = slowly
-    const [one, other] = [await startPeer({ replica: 0, callsBy }), await startPeer({ replica: 1 })]
-    one.urls.set('1/1', `http://${callsBy}.test:${other.port}`)
+    const [one, other] = [await startPeer({ replica: 0, mode }), await startPeer({ replica: 1 })]
+    one.urls.set('1/1', `http://${mode}.test:${other.port}`)
     try {
-      await until('a call arrives', () => {
-        void one.transport.call(
-          other.self,
-          { type: 'get', key: 'k', consistency: 'stale' },
-          PEER_CONNECT_MS,
-        )
-        return other.requests.length > 0
+      await until('a message arrives', () => {
+        one.transport.send([other.self], { type: 'fetch', from: 3 })
+        return other.received.length > 0
       })
     } finally {
       await Promise.all([one.close(), other.close()])

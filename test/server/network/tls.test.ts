@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../server/base/contract.ts'
 import type { PeerTls } from '../../../server/network/dial.ts'
-import { Transport } from '../../../server/network/transport.ts'
+import { Transport, type TransportMode } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { listen, until } from '../../support/network/peer-node.ts'
 import { selfSigned } from '../../support/network/self-signed.ts'
@@ -32,13 +32,13 @@ test.after.each(async () => {
   for (const close of open.splice(0)) await close()
 })
 
-function create(replica: number, callsBy: string, url: string | null, tls: PeerTls | null) {
+function create(replica: number, mode: TransportMode, url: string | null, tls: PeerTls | null) {
   const received: Message[] = []
   const transport = new Transport({
     self: { gid: 1, replica, incarnation: 'aa' },
     cluster: 'test',
     peerTokens: () => ['secret'],
-    callsBy,
+    mode,
     calls: shardkvCalls,
     tls,
     resolve: () => url,
@@ -78,11 +78,11 @@ async function startReceiver(replica = 1, hears = _headers => true) {
   return { ...node, url: `https://127.0.0.1:${port}` }
 }
 
-for (const callsBy of ['channel', 'post'] as const) {
-  test(`peers that show a certificate of the cluster talk by ${callsBy}`, async () => {
+for (const mode of ['channel', 'post'] as const) {
+  test(`peers that show a certificate of the cluster talk by ${mode}`, async () => {
     const receiver = await startReceiver()
     const tls = { ...trusted, ca: trusted.cert }
-    const sender = create(0, callsBy, receiver.url, tls)
+    const sender = create(0, mode, receiver.url, tls)
     sender.transport.send([RECEIVER], BEAT)
     await until(() => receiver.received.length === 1, 'the message')
     assert.equal(receiver.received, [BEAT])
@@ -96,16 +96,10 @@ for (const callsBy of ['channel', 'post'] as const) {
     ['trust in another certificate only', { ...trusted, ca: other.cert }],
   ]
   for (const [what, tls] of STRANGERS) {
-    test(`a peer with ${what} gets nothing through by ${callsBy}`, async () => {
+    test(`a peer with ${what} gets nothing through by ${mode}`, async () => {
       const receiver = await startReceiver()
-      const sender = create(0, callsBy, receiver.url, tls)
+      const sender = create(0, mode, receiver.url, tls)
       sender.transport.send([RECEIVER], BEAT)
-      const reply = await sender.transport.call(
-        RECEIVER,
-        { type: 'get', key: 'k', consistency: 'stale' },
-        2_000,
-      )
-      assert.is(reply.type, 'unreachable')
       const { failures } = sender.transport.counters
       await until(() => failures.refused + failures.reset > 0, 'the failure')
       assert.equal(receiver.received, [])

@@ -271,8 +271,8 @@ const STRANGERS: readonly (readonly [string, PeerNodeOptions])[] = [
 for (const [what, options] of STRANGERS) {
   test(`a sender with ${what} is rejected in both transport modes`, async () => {
     const b = await start({ replica: 1 })
-    for (const callsBy of ['channel', 'post'] as const) {
-      const stranger = await start({ ...options, callsBy })
+    for (const mode of ['channel', 'post'] as const) {
+      const stranger = await start({ ...options, mode })
       stranger.urls.set('1/1', b.url)
       const isOwn = stranger.self.replica === 1
       if (isOwn) stranger.urls.set('1/7', b.url)
@@ -289,13 +289,13 @@ for (const [what, options] of STRANGERS) {
 
 test('a URL that leads to another replica is noticed in both transport modes', async () => {
   const b = await start({ replica: 1 })
-  for (const callsBy of ['channel', 'post'] as const) {
-    const a = await start({ replica: 0, callsBy })
+  for (const mode of ['channel', 'post'] as const) {
+    const a = await start({ replica: 0, mode })
     a.urls.set('1/2', b.url)
-    void a.transport.call({ gid: 1, replica: 2 }, GET, 5_000)
+    a.transport.send([{ gid: 1, replica: 2 }], beat(1))
     await until(() => a.transport.counters.failures.status === 1, 'the refusal')
   }
-  assert.is(b.requests.length, 0)
+  assert.is(b.received.length, 0)
 })
 
 test('a listener that is no replica of the cluster is not talked to', async () => {
@@ -370,8 +370,8 @@ test('a message for a peer without a route is counted', async () => {
 })
 
 test('a malformed URL does no harm', async () => {
-  for (const callsBy of ['channel', 'post'] as const) {
-    const a = await start({ replica: 0, callsBy })
+  for (const mode of ['channel', 'post'] as const) {
+    const a = await start({ replica: 0, mode })
     for (const [index, url] of [
       '',
       'x',
@@ -380,7 +380,7 @@ test('a malformed URL does no harm', async () => {
       'http://nowhere.invalid',
     ].entries()) {
       a.urls.set(`1/${index + 1}`, url)
-      void a.transport.call({ gid: 1, replica: index + 1 }, GET, 5_000)
+      a.transport.send([{ gid: 1, replica: index + 1 }], beat(1))
     }
     await until(() => a.transport.counters.failures.refused === 5, 'five refusals')
   }

@@ -106,7 +106,7 @@ test('a request that the first release does not know has no effect, and costs no
     self: { gid: 1, replica: 0, incarnation: 'aa' },
     cluster: 'test',
     peerTokens: () => ['secret'],
-    callsBy: 'channel',
+    mode: 'channel',
     calls: shardmasterCalls,
     resolve: () => first.url,
     onMessage: () => {},
@@ -150,14 +150,16 @@ test('options of cluster version 3 are not sent while a peer might skip them', a
 })
 
 test('a peer of this build is sent everything', async () => {
-  const one = await startPeer({ replica: 0 })
-  const other = await startPeer({ replica: 1, incarnation: 'bb' })
-  introduce(one, other)
-  one.transport.send(TO, NEW)
-  await until(() => other.received.length > 0, 'the message')
-  assert.equal(other.received[0]?.message, NEW)
-  await one.close()
-  await other.close()
+  for (const mode of ['channel', 'post'] as const) {
+    const one = await startPeer({ replica: 0, mode })
+    const other = await startPeer({ replica: 1, mode, incarnation: 'bb' })
+    introduce(one, other)
+    one.transport.send(TO, NEW)
+    await until(() => other.received.length > 0, 'the message')
+    assert.equal(other.received[0]?.message, NEW)
+    await one.close()
+    await other.close()
+  }
 })
 
 /** A frame in the compact form with something behind its last field, as a later release may send. */
@@ -304,16 +306,16 @@ test("the cluster version that each peer's build supports is known", async () =>
 test('a dial or a POST exchanges the supported cluster versions in both directions', async () => {
   const numbers = RULES.map(({ number }) => number)
   const own = { from: Math.min(...numbers), to: Math.max(...numbers) }
-  for (const callsBy of ['channel', 'post'] as const) {
-    const one = await startPeer({ replica: 0, callsBy })
-    const other = await startPeer({ replica: 1, callsBy, incarnation: 'bb' })
+  for (const mode of ['channel', 'post'] as const) {
+    const one = await startPeer({ replica: 0, mode })
+    const other = await startPeer({ replica: 1, mode, incarnation: 'bb' })
     one.urls.set('1/1', other.url)
-    other.onCall = (_, done) => done({ type: 'overloaded' })
-    await one.transport.call(other.self, { type: 'get', key: 'k', consistency: 'stale' }, 5_000)
+    one.transport.send(TO, OLD)
+    await until(() => one.transport.rulesOf(other.self) !== null, 'the answer')
     assert.equal([one.transport.rulesOf(other.self), other.transport.rulesOf(one.self)], [own, own])
     const [state] = one.transport.peers()
     const versions = { wire: 6, wires: { from: 3, to: 6 }, rules: own }
-    assert.equal(state?.versions, callsBy === 'channel' ? versions : undefined)
+    assert.equal(state?.versions, mode === 'channel' ? versions : undefined)
     await one.close()
     await other.close()
   }
@@ -374,22 +376,24 @@ test('a peer that lacks the current cluster version is rejected, even if it was 
 })
 
 test('a peer that was upgraded since it was last seen is reached, whatever became of its connection', async () => {
-  for (const isClosed of [true, false]) {
-    let least = 0
-    const node = await startPeer({ replica: 0, leastRules: () => least })
-    const old = await dialRaw(node, TO[0])
-    if (isClosed) old.destroy()
-    const upgraded = await startPeer({ replica: 1, incarnation: 'ee' })
-    node.urls.set('1/1', upgraded.url)
-    least = 1
-    try {
-      await until(() => {
-        node.transport.send(TO, OLD)
-        return upgraded.received.length > 0
-      }, 'a message')
-    } finally {
-      old.destroy()
-      await Promise.all([node.close(), upgraded.close()])
+  for (const mode of ['channel', 'post'] as const) {
+    for (const isClosed of [true, false]) {
+      let least = 0
+      const node = await startPeer({ replica: 0, mode, leastRules: () => least })
+      const old = await dialRaw(node, TO[0])
+      if (isClosed) old.destroy()
+      const upgraded = await startPeer({ replica: 1, incarnation: 'ee' })
+      node.urls.set('1/1', upgraded.url)
+      least = 1
+      try {
+        await until(() => {
+          node.transport.send(TO, OLD)
+          return upgraded.received.length > 0
+        }, `a message by ${mode}`)
+      } finally {
+        old.destroy()
+        await Promise.all([node.close(), upgraded.close()])
+      }
     }
   }
 })

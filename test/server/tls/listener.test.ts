@@ -337,7 +337,7 @@ test('a server that is slow to shake hands gets one connection from a dial, and 
       self,
       cluster: 'c',
       peerTokens: () => ['wrong'],
-      callsBy: 'channel',
+      mode: 'channel',
       calls: shardkvCalls,
     }
     const transport = new Transport({

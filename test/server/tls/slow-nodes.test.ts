@@ -60,11 +60,11 @@ function keep(closable) {
   return closable
 }
 
-function transportOf(replica, urls, callsBy = 'channel') {
+function transportOf(replica, urls, mode = 'channel') {
   return keep(
     new Transport({
       self: { gid: 1, replica, incarnation: 'aa' },
-      ...{ cluster: 'test', peerTokens: () => [TOKENS.peer], callsBy, calls: shardkvCalls },
+      ...{ cluster: 'test', peerTokens: () => [TOKENS.peer], mode, calls: shardkvCalls },
       resolve: address => urls[address.replica] ?? null,
       groups: () => [urls],
       onMessage: () => undefined,

@@ -4,7 +4,12 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
 import type { Range } from '../../../server/network/identity.ts'
-import { type PeerNote, type StartCounts, Transport } from '../../../server/network/transport.ts'
+import {
+  type PeerNote,
+  type StartCounts,
+  Transport,
+  type TransportMode,
+} from '../../../server/network/transport.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
@@ -29,7 +34,7 @@ export type PeerNode = {
 export type PeerNodeOptions = {
   readonly gid?: number
   readonly replica: number
-  readonly callsBy?: 'channel' | 'post'
+  readonly mode?: TransportMode
   readonly token?: string
   readonly cluster?: string
   readonly incarnation?: string
@@ -47,7 +52,7 @@ export type PeerNodeOptions = {
 }
 
 export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
-  const { gid = 1, replica, callsBy = 'channel', incarnation = 'aa', ...more } = options
+  const { gid = 1, replica, mode = 'channel', incarnation = 'aa', ...more } = options
   const { token, cluster, port: wantedPort, ...rest } = more
   const urls = new Map<string, string>()
   const received: PeerNode['received'] = []
@@ -57,7 +62,7 @@ export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
     self,
     cluster: cluster ?? 'test',
     peerTokens: () => [token ?? 'secret'],
-    callsBy,
+    mode,
     calls: shardkvCalls,
     resolve: address => urls.get(`${address.gid}/${address.replica}`) ?? null,
     onMessage(from, message) {

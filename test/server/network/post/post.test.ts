@@ -1,12 +1,19 @@
 import '../../../support/steady-clock.ts'
-import { request } from 'node:http'
+import { createServer, request, type Server } from 'node:http'
+import type { Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../../server/base/contract.ts'
-import { PEER_CONNECT_MS, PEER_POST_ANSWER_MS } from '../../../../server/base/limits.ts'
+import {
+  PEER_CONNECT_MS,
+  PEER_POST_ANSWER_MS,
+  PEER_POSTS_MAX,
+} from '../../../../server/base/limits.ts'
 import { POST_BODY_BYTES_MAX } from '../../../../server/network/post/posts.ts'
 import {
   introduce,
+  keepSockets,
+  listen,
   type PeerNode,
   type PeerNodeOptions,
   startPeer,
@@ -27,7 +34,7 @@ test.after.each(async () => {
 })
 
 async function start(options: PeerNodeOptions): Promise<PeerNode> {
-  const node = await startPeer({ callsBy: 'post', ...options })
+  const node = await startPeer({ mode: 'post', ...options })
   open.push(node)
   return node
 }
@@ -61,26 +68,42 @@ const accepted = (slot: number): Message => ({
   answeredMicros: 1,
 })
 
+test('the answer to a message comes in the response of its POST', async () => {
+  const trips: number[] = []
+  const a = await start({ replica: 0, onRoundTrip: (_, micros) => trips.push(micros) })
+  const b = await start({ replica: 1, incarnation: 'b1' })
+  introduce(a, b)
+  b.onMessage = from => b.transport.send([from], PROMISE)
+  a.transport.send([b.self], PREPARE)
+  await until(() => a.received.length === 1, 'the promise')
+  assert.equal(b.received, [{ from: a.self, message: PREPARE }])
+  assert.equal(a.received, [{ from: b.self, message: PROMISE }])
+  assert.equal(b.transport.counters.sent, { promise: 1 })
+  assert.is(trips.length, 1)
+  assert.is(a.transport.counters.dials + b.transport.counters.dials, 0, 'no channels')
+})
+
 test('a response may come later, as long as it matches the request', async () => {
-  const b = await start({ replica: 1 })
-  const response = curl(b, 'accept', { ...accept(1), value: 'v' })
+  const [a, b] = await startPair()
+  b.urls.clear()
+  a.transport.send([b.self], accept(1))
   await until(() => b.received.length === 1, 'the accept')
-  const [{ from }] = b.received
-  b.transport.send([from], PROMISE)
+  b.transport.send([a.self], PROMISE)
   assert.is(b.transport.counters.failures.noRoute, 1, 'a promise answers no accept')
-  b.transport.send([from], accepted(1))
-  b.transport.send([from], accepted(2))
-  assert.equal(JSON.parse((await response).text).message, accepted(1))
+  b.transport.send([a.self], accepted(1))
+  b.transport.send([a.self], accepted(2))
+  await until(() => a.received.length === 1, 'the answer')
+  assert.equal(a.received[0]?.message, accepted(1))
   assert.is(b.transport.counters.failures.noRoute, 2, 'the POST was answered already')
 })
 
-test('several POSTs each get a response', async () => {
-  const b = await start({ replica: 1 })
-  const responses = [1, 2, 3].map(slot => curl(b, 'accept', { ...accept(slot), value: 'v' }))
+test('several POSTs are answered in their order', async () => {
+  const [a, b] = await startPair()
+  for (let slot = 1; slot <= 3; slot++) a.transport.send([b.self], accept(slot))
   await until(() => b.received.length === 3, 'the accepts')
-  for (const { from, message } of b.received) b.transport.send([from], accepted(message.slot))
-  const slots = (await Promise.all(responses)).map(({ text }) => JSON.parse(text).message.slot)
-  assert.equal(slots.sort(), [1, 2, 3])
+  for (let slot = 1; slot <= 3; slot++) b.transport.send([a.self], accepted(slot))
+  await until(() => a.received.length === 3, 'the answers')
+  assert.is(b.transport.counters.failures.noRoute, 0)
 })
 
 test('a message that has no answer is acknowledged at once', async () => {
@@ -108,6 +131,72 @@ test('a person can send a message and read the answer', async () => {
   assert.equal(JSON.parse(text), { from: b.self, message: accepted(7) })
   const message = b.received[0]?.message
   assert.is(message?.type === 'accept' ? Buffer.from(message.value).toString() : '', 'text')
+})
+
+test('each request and each reply can be lost by itself', async () => {
+  const [a, b] = await startPair()
+  b.onMessage = (from, message) => {
+    if (message.type === 'accept') b.transport.send([from], accepted(message.slot))
+  }
+  const lost = new Set(['request 2', 'reply 3'])
+  a.urls.set('1/1', await startProxy(b.port, lost))
+  for (let slot = 1; slot <= 4; slot++) {
+    a.transport.send([b.self], accept(slot))
+    await until(() => passed(a) >= slot, `accept ${slot}`)
+  }
+  const slots = (node: PeerNode) =>
+    node.received.map(({ message }) => ('slot' in message ? message.slot : 0))
+  assert.equal(slots(b), [1, 3, 4])
+  assert.equal(slots(a), [1, 4])
+  assert.is(a.transport.counters.failures.reset, 2)
+})
+
+test('an answer in the name of another replica is not believed, nor is nonsense', async () => {
+  const a = await start({ replica: 0 })
+  const from = { gid: 1, replica: 2, incarnation: 'bb' }
+  const answers = [JSON.stringify({ from, message: PROMISE }), '{"from":', '']
+  const server = createServer((_, response) => response.end(answers.shift()))
+  const sockets = keepSockets(server)
+  const port = await listen(server)
+  closeLater(server, sockets)
+  a.urls.set('1/1', `http://127.0.0.1:${port}`)
+  const { failures } = a.transport.counters
+  for (let count = 1; count <= 3; count++) {
+    a.transport.send([{ gid: 1, replica: 1 }], PREPARE)
+    await until(() => failures.stranger + failures.invalid === count, `failure ${count}`)
+  }
+  assert.equal([failures.stranger, failures.invalid, a.received.length], [1, 2, 0])
+})
+
+test('the two transport modes work together', async () => {
+  const a = await start({ replica: 0 })
+  const b = await start({ replica: 1, mode: 'channel' })
+  introduce(a, b)
+  b.onMessage = from => b.transport.send([from], PROMISE)
+  a.transport.send([b.self], PREPARE)
+  await until(() => a.received.length === 1, 'the answer in the response')
+  b.onMessage = () => {}
+  b.transport.send([a.self], HAND_OVER)
+  await until(() => a.received.length === 2, 'a message by channel')
+  assert.is(b.transport.counters.dials, 1)
+})
+
+test('a peer that never answers delays nobody, and a bounded number of posts wait', async () => {
+  const [a, b] = await startPair()
+  const server = createServer(() => {})
+  const sockets = keepSockets(server)
+  const port = await listen(server)
+  closeLater(server, sockets)
+  a.urls.set('1/2', `http://127.0.0.1:${port}`)
+  const startedAt = performance.now()
+  for (let count = 0; count < 100; count++) {
+    a.transport.send([{ gid: 1, replica: 2 }, b.self], HAND_OVER)
+  }
+  await until(() => b.received.length === 100, 'the others')
+  assert.ok(performance.now() - startedAt < 900)
+  assert.is(a.transport.counters.sent.handOver, 100 + PEER_POSTS_MAX)
+  assert.ok(sockets.size <= PEER_POSTS_MAX)
+  await until(() => a.transport.counters.failures.timeout >= PEER_POSTS_MAX, 'timeouts')
 })
 
 test('a request is passed on and answered', async () => {
@@ -204,6 +293,44 @@ test('closing answers the POSTs that wait, and accepts no more', async () => {
   assert.is((await curl(b, 'prepare', PREPARE)).status, 503)
   assert.is(b.received.length, 1)
 })
+
+/** How many of a's accepts have come to an end, one way or the other. */
+function passed(a: PeerNode): number {
+  return a.received.length + a.transport.counters.failures.reset
+}
+
+/** Passes POSTs on; `request N` and `reply N` of the N-th are lost by breaking the connection. */
+async function startProxy(port: number, lost: ReadonlySet<string>): Promise<string> {
+  let count = 0
+  const server = createServer((incoming, response) => {
+    count += 1
+    const number = count
+    if (lost.has(`request ${number}`)) {
+      incoming.socket.destroy()
+      return
+    }
+    const { method, url: path, headers } = incoming
+    const onward = request({ host: '127.0.0.1', port, method, path, headers, agent: false })
+    incoming.pipe(onward)
+    onward.on('response', answer => {
+      if (lost.has(`reply ${number}`)) incoming.socket.destroy()
+      else answer.pipe(response.writeHead(answer.statusCode ?? 500, answer.headers))
+    })
+  })
+  const sockets = keepSockets(server)
+  const own = await listen(server)
+  closeLater(server, sockets)
+  return `http://127.0.0.1:${own}`
+}
+
+function closeLater(server: Server, sockets: ReadonlySet<Socket>): void {
+  open.push({
+    async close() {
+      for (const socket of sockets) socket.destroy()
+      await new Promise(resolve => server.close(resolve))
+    },
+  })
+}
 
 type Answer = { readonly status: number; readonly text: string; readonly contentType: string }
 
