@@ -2,7 +2,6 @@
 
 import {
   COUNT,
-  coarse,
   counter,
   gauge,
   histogram,
@@ -47,7 +46,7 @@ export const PAXOS_FAMILIES = {
   }),
   paxos_election_duration_seconds: histogram(
     NODES,
-    coarse(LONG),
+    LONG,
     'Time from requesting votes to a quorum of promises, on the winner',
   ),
   paxos_step_downs_total: counter(NODES, 'Times this replica stepped down as leader', {
@@ -73,7 +72,7 @@ export const PAXOS_FAMILIES = {
   ),
   paxos_phase_duration_seconds: histogram(
     NODES,
-    coarse(LATENCY),
+    LATENCY,
     "On the leader: time an instance's oldest command was queued, and time to apply it and respond",
     { phase: ['queue', 'apply'] },
   ),
@@ -85,20 +84,16 @@ export const PAXOS_FAMILIES = {
   ),
   paxos_peer_durable_seconds: histogram(
     NODES,
-    coarse(ROUND_TRIP),
+    ROUND_TRIP,
     'On the leader: how long each acceptor took to make its record durable, by its own clock',
     PEER,
   ),
   paxos_acceptor_answer_seconds: histogram(
     NODES,
-    coarse(ROUND_TRIP),
+    ROUND_TRIP,
     'On an acceptor: time from receiving an accept to sending the response',
   ),
-  paxos_batch_commands: histogram(
-    NODES,
-    coarse(COUNT),
-    'Commands per decided instance, excluding no-ops',
-  ),
+  paxos_batch_commands: histogram(NODES, COUNT, 'Commands per decided instance, excluding no-ops'),
   paxos_batch_bytes: histogram(NODES, SIZE, 'Bytes per decided value, excluding no-ops'),
   paxos_in_flight_instances: gauge(NODES, 'Instances proposed here and not decided yet'),
   paxos_queue_commands: gauge(NODES, 'Commands queued for an instance'),
@@ -136,7 +131,7 @@ export const PAXOS_FAMILIES = {
   }),
   paxos_catch_up_duration_seconds: histogram(
     NODES,
-    coarse(LONG),
+    LONG,
     'Time from falling behind to having caught up',
   ),
   paxos_ready_after_seconds: gauge(NODES, 'Time from process start to readiness; 0 until ready'),
@@ -146,7 +141,7 @@ export const PAXOS_FAMILIES = {
   snapshot_bytes_total: counter(NODES, 'Bytes of snapshots sent or installed', {
     op: SNAPSHOT_OPS,
   }),
-  snapshot_duration_seconds: histogram(NODES, coarse(LONG), 'Duration of snapshot transfers', {
+  snapshot_duration_seconds: histogram(NODES, LONG, 'Duration of snapshot transfers', {
     op: SNAPSHOT_OPS,
   }),
 } as const

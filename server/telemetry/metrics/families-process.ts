@@ -7,7 +7,6 @@ import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'
 import { AUDIT_CHECKS, SPAN } from '../otlp/span-model.ts'
 import {
   ARCHIVE,
-  coarse,
   counter,
   gauge,
   histogram,
@@ -53,7 +52,7 @@ export const PROCESS_FAMILIES = {
   }),
   transport_round_trip_seconds: histogram(
     NODES,
-    coarse(ROUND_TRIP),
+    ROUND_TRIP,
     'Round-trip time of pings and calls to a peer',
   ),
   transport_dials_total: counter(NODES, 'Connections opened to other nodes'),
@@ -107,7 +106,7 @@ export const PROCESS_FAMILIES = {
   trace_queue_spans: gauge(NODES, 'Spans queued for export'),
   trace_export_duration_seconds: histogram(
     NODES,
-    coarse(LATENCY),
+    LATENCY,
     'Duration of span exports, including failed ones',
   ),
   archive_spans_total: counter(ARCHIVE, 'Spans received or removed, by result', {

@@ -10,7 +10,6 @@ import {
   RESPONSE_CODES,
 } from '../../http/traffic.ts'
 import {
-  coarse,
   counter,
   GROUPS,
   gauge,
@@ -85,7 +84,7 @@ export const REQUEST_FAMILIES = {
   }),
   read_wait_seconds: histogram(
     NODES,
-    coarse(LATENCY),
+    LATENCY,
     'Per confirmation: how long the oldest read that it released had waited',
     { path: ['quorum', 'lease'] },
   ),

@@ -5,7 +5,6 @@ import { RULES } from '../../base/rules.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
 import { SHARD_OUTCOMES, TRANSACTION_OUTCOMES } from '../../shardkv/recovery/event.ts'
 import {
-  coarse,
   counter,
   GROUPS,
   gauge,
@@ -84,7 +83,7 @@ export const SHARD_FAMILIES = {
   ),
   handoff_phase_duration_seconds: histogram(
     GROUPS,
-    coarse(LONG),
+    LONG,
     'Handoff duration. Destination: awaited to serving. Source: frozen to released (send), ' +
       'released to deleted (sweep)',
     { phase: ['receive', 'send', 'sweep'] },
@@ -97,7 +96,7 @@ export const SHARD_FAMILIES = {
   handoff_keys_total: counter(GROUPS, 'Keys transferred in handoffs, including retries', DIRECTION),
   reconfiguration_duration_seconds: histogram(
     GROUPS,
-    coarse(LONG),
+    LONG,
     'Time from adopting a configuration until its handoffs are complete',
   ),
   sessions_retired_total: counter(GROUPS, 'Idle sessions whose cached responses were discarded'),

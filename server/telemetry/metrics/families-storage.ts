@@ -1,6 +1,6 @@
 // Metrics of the write-ahead log and the store. With `--storage memory`, those of the log stay 0.
 
-import { coarse, counter, gauge, histogram, LATENCY, NODES } from './metric-family.ts'
+import { counter, gauge, histogram, LATENCY, NODES } from './metric-family.ts'
 
 export const STORAGE_FAMILIES = {
   wal_sync_duration_seconds: histogram(
@@ -19,10 +19,10 @@ export const STORAGE_FAMILIES = {
   ),
   store_flush_duration_seconds: histogram(
     NODES,
-    coarse(LATENCY),
+    LATENCY,
     'Time to make the store durable up to a requested slot',
   ),
-  store_round_duration_seconds: histogram(NODES, coarse(LATENCY), 'Duration of store flushes'),
+  store_round_duration_seconds: histogram(NODES, LATENCY, 'Duration of store flushes'),
   store_round_bytes_total: counter(NODES, 'Bytes of changes flushed'),
   store_full_rounds_total: counter(NODES, 'Flushes retried because the disk was full'),
   store_layer_bytes: gauge(NODES, 'Bytes of changes in memory that are not on disk yet'),

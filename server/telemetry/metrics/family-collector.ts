@@ -67,9 +67,8 @@ export class FamilyCollector {
     const { labels, histogram } = series
     const metricName = `${this.name}_bucket`
     let count = 0
-    const buckets = [...histogram.bounds, '+Inf'].flatMap((le, index) => {
+    const buckets = [...histogram.bounds, '+Inf'].map((le, index) => {
       count += histogram.counts[index] ?? 0
-      if (typeof le === 'number' && !this.family.buckets.includes(le)) return []
       const exemplar = this.exemplar(series, index)
       return { metricName, labels: { le, ...labels }, value: count, exemplar }
     })

@@ -8,7 +8,7 @@ import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import { KeyActivity } from '../keys/key-activity.ts'
 import { type KeyReport, operationsOf } from '../keys/key-report.ts'
 import { type KEY_FAMILIES, LOCK_WAIT } from './families-keys.ts'
-import { by, cachedFor, histogramsBy, type SourcesOf, used } from './metric-sources.ts'
+import { by, cachedFor, histogramsBy, type SourcesOf } from './metric-sources.ts'
 
 /** How long a reading is cached, so that all metrics of one scrape share it. */
 const READING_MS = 50
@@ -67,11 +67,7 @@ export function keySources(
     contended_key_waiters: () => report().contended[0]?.waiters ?? 0,
     contended_key_shard: () => report().contended[0]?.shard ?? -1,
     key_conflicts_total: () => keys.conflicts,
-    lock_wait_seconds: () => {
-      // One histogram is always there, so that the panels show zero rather than no data.
-      const { transaction, ...others } = keys.waits
-      return histogramsBy('waiter', [['transaction', transaction], ...used(others)])
-    },
+    lock_wait_seconds: () => histogramsBy('waiter', Object.entries(keys.waits)),
     lock_wait_timeouts_total: () => by('waiter', Object.entries(keys.timeouts)),
     snapshot_read_pause_seconds: () => keys.pauses,
     snapshot_read_delayed_writes_total: () => keys.pausedWrites,

@@ -91,14 +91,6 @@ export function withExemplars<Kind extends Family>(family: Kind): Kind {
   return { ...family, hasExemplars: true }
 }
 
-/**
- * Every second bound, counted from the highest. Each bucket is a series, and a histogram that no
- * alert reads needs only the order of magnitude. Its source may count in the finer buckets.
- */
-export function coarse(bounds: readonly number[]): readonly number[] {
-  return bounds.filter((_, index) => (bounds.length - index) % 2 === 1)
-}
-
 /** Buckets in seconds for handoffs, elections and other slow operations. */
 export const LONG = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120]
 /** Buckets in bytes, from 64 B to 4 MiB. */

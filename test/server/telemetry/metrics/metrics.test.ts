@@ -20,7 +20,7 @@ import { prepare } from '../../../support/prepare.ts'
 
 const test = suite('metrics of real nodes')
 
-const SERIES_MAX = 1_200
+const SERIES_MAX = 1_400
 const KEYS = Array.from({ length: 300 }, (_, index) => `key-${index}`)
 const OPEN_METRICS = { accept: 'application/openmetrics-text; version=1.0.0' }
 
@@ -186,7 +186,7 @@ function assertLabels({ name, labels }: Series, values: Map<string, Set<string>>
   }
 }
 
-test('no series comes twice, and there are about a thousand, all shards in one group', async () => {
+test('no series comes twice, and their number is bounded with all shards in one group', async () => {
   for (const [name, exposition] of exported) {
     const all = exposition.series.map(one => `${one.name} ${JSON.stringify(one.labels)}`)
     assert.is(new Set(all).size, all.length, name)
