@@ -2,7 +2,7 @@
 // from its placeholder in the help, such as `<path>`, so new commands are covered automatically.
 
 import type { Command } from 'commander'
-import { ambiguityOf } from '../../server/base/duration.ts'
+import { ambiguityOf, retentionAmbiguityOf } from '../../server/base/duration.ts'
 import { splitList } from '../../server/process/arguments.ts'
 import {
   type GivenOption,
@@ -15,15 +15,25 @@ import type { GlobalOptions } from './session.ts'
 
 const PATHS = ['path', 'dir', 'file', 'backup']
 const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
+/** Durations after which data is deleted. */
+const RETENTIONS = ['--keep']
 
 /**
- * Flags that select keys, shards, a folder or rights. Repeating one is an error, because ignoring a
- * value would act on the wrong set.
+ * By command, the flags that must not be repeated: ignoring a value would change or save the wrong
+ * keys, drop a condition, or grant the wrong rights.
  */
-const SELECTORS =
-  '--prefix --key --from --to --if-version --role --shard --group --name --dir --follow --readmit'.split(
-    ' ',
-  )
+const SINGLE: Readonly<Record<string, readonly string[]>> = {
+  put: ['--if-version'],
+  touch: ['--if-version'],
+  add: ['--if-version'],
+  puthash: ['--if-version'],
+  del: ['--if-version', '--prefix'],
+  import: ['--prefix'],
+  export: ['--from', '--to', '--dir'],
+  backup: ['--follow'],
+  recover: ['--from', '--readmit'],
+  'token create': ['--role', '--prefix'],
+}
 
 /**
  * Installs the checks. Call it once all commands are declared. `argv` returns the arguments that
@@ -74,12 +84,16 @@ function* ignoredBackupFlags(command: Command): Iterable<string> {
   }
 }
 
-function repetitionOf({ option }: GivenOption): Repetition {
-  return SELECTORS.includes(option.long ?? '') ? 'refused' : 'last'
+function repetitionOf({ command, option }: GivenOption): Repetition {
+  const path = command.parent?.parent
+    ? `${command.parent.name()} ${command.name()}`
+    : command.name()
+  return SINGLE[path]?.includes(option.long ?? '') ? 'refused' : 'last'
 }
 
 function valueMistake(name: string, kind: string, text: string): string | null {
-  const ambiguity = DURATIONS.includes(kind) ? ambiguityOf(text) : null
+  const check = RETENTIONS.includes(name) ? retentionAmbiguityOf : ambiguityOf
+  const ambiguity = DURATIONS.includes(kind) ? check(text) : null
   if (ambiguity !== null) return `${name} ${ambiguity}`
   if (!PATHS.includes(kind)) return null
   // Allow remote paths here for backup and output files: the command rejects them with better

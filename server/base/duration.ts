@@ -22,23 +22,32 @@ const UNITS: Readonly<Record<string, number>> = {
 const TEXT_MAX = 64
 const PART = /(\d{1,16}(?:\.\d{1,20})?) *([a-zµμ]{1,7})/g
 const DURATION = /^(?:\d{1,16}(?:\.\d{1,20})? *[a-zµμ]{1,7} *)+$/
-/**
- * Matches a capital M, which means minutes to some programs and months to others. After hours, as
- * in 1H30M, it can only mean minutes and is not matched.
- */
-const CAPITAL_M = /(?<![\d.]|[Hh] *)(\d+(?:\.\d+)?) *M(?![A-Za-z])/
 const MONTHS = /(\d+(?:\.\d+)?) *(?:mo|mos|mon|months?)(?![a-z])/i
+/** A capital M means minutes here, but months to some programs. After years it hardly means minutes. */
+const M_AFTER_YEARS = /(?<=\d *[Yy][a-z]* *)(\d+(?:\.\d+)?) *M(?![A-Za-z])/
+/** A capital M that no hours or seconds beside it mark as minutes, as they do in 1H30M and 1M30S. */
+const BARE_M = /(?<![\d.]|[Hh] *)(\d+(?:\.\d+)?) *M$/
 
 /**
  * If the text has an ambiguous unit, returns a message that says what to write instead; otherwise
  * null.
  */
 export function ambiguityOf(text: string): string | null {
-  if (text.trim().length > TEXT_MAX) return null
-  const [found, count] = CAPITAL_M.exec(text.trim()) ?? MONTHS.exec(text.trim()) ?? []
+  return adviceOn(text, M_AFTER_YEARS)
+}
+
+/** Like `ambiguityOf`, for how long data is kept: `6M`, read as minutes, would delete it. */
+export function retentionAmbiguityOf(text: string): string | null {
+  return adviceOn(text, BARE_M)
+}
+
+function adviceOn(text: string, capitalM: RegExp): string | null {
+  const plain = text.trim()
+  if (plain.length > TEXT_MAX) return null
+  const [found, count] = capitalM.exec(plain) ?? MONTHS.exec(plain) ?? []
   if (found === undefined) return null
   const days = `${Math.round(Number(count) * 31)}d`
-  return CAPITAL_M.test(found)
+  return found.endsWith('M')
     ? `${found} is ambiguous: write ${count}min for minutes, or ${days} for months`
     : `${found} is ambiguous, as months differ in length: write days, such as ${days}`
 }

@@ -227,7 +227,7 @@ test('a refusal and a mistyped form name their cause', async () => {
   const cases = [
     ['op=decommission&name=m1', /No machine can take its replicas: add a machine/],
     ['op=drain&name=m2&for=15', /Give a time with its unit/],
-    ['op=drain&name=m2&for=15M', /15M is ambiguous/],
+    ['op=drain&name=m2&for=15mo', /15mo is ambiguous/],
     ['op=drain&for=1h', /Name a machine/],
     ['op=addGroup&size=many', /A group has 1 to 9 replicas/],
     ['op=readmit&name=m2', /Choose an action/],

@@ -35,14 +35,14 @@ const READERS = {
   '--at': text => NOW - momentOf(text, NOW),
 }
 
-test('weeks and years are read everywhere, and months are refused with what to write', () => {
+test('M is minutes everywhere, weeks and years are read, and months are refused with what to write', () => {
   for (const [name, read] of Object.entries(READERS)) {
     assert.deepEqual(
-      ['6m', '2w', '1y'].map(text => read(text)),
-      [360_000, 14 * DAY_MS, 365 * DAY_MS],
+      ['6m', '30M', '1M30S', '2w', '1y'].map(text => read(text)),
+      [360_000, 1_800_000, 90_000, 14 * DAY_MS, 365 * DAY_MS],
       name,
     )
-    assert.throws(() => read('6M'), /6M is ambiguous: write 6min for minutes, or 186d/, name)
+    assert.throws(() => read('1y 6M'), /6M is ambiguous: write 6min for minutes, or 186d/, name)
     assert.throws(() => read('6 months'), /write days, such as 186d/, name)
   }
 })

@@ -171,8 +171,24 @@ test('a repeated flag of shardctl adds up, is refused, or overrides with a warni
   }
   for (const [outcome, labels] of Object.entries({
     all: ['restore --prefix', 'restore --shard', 'upgrade finish --without'],
-    refused: ['del --prefix', 'watch --key', 'token create --prefix', 'backup --follow'],
-    last: ['--timeout', '--shardmasters', '--token-file', 'backup --keep', 'put --ttl'],
+    refused: [
+      ...['put', 'touch', 'add', 'puthash', 'del'].map(name => `${name} --if-version`),
+      ...['del --prefix', 'import --prefix', 'export --from', 'export --to', 'export --dir'],
+      ...['token create --prefix', 'token create --role', 'backup --follow'],
+      ...['recover --from', 'recover --readmit'],
+    ],
+    last: [
+      '--timeout',
+      '--shardmasters',
+      '--token-file',
+      'backup --keep',
+      'put --ttl',
+      'watch --key',
+      'list --from',
+      'list --to',
+      'top --shard',
+      'trace slow --group',
+    ],
   })) {
     for (const label of labels) assert.equal(outcomes.get(label), outcome, label)
   }
@@ -187,10 +203,10 @@ test('no flag of shardctl takes the next flag as its value', () => {
   assert.equal(call('del', '--prefix=--yes').isRun, true)
 })
 
-test('no path of shardctl is left unexpanded, and no duration is 6M', () => {
+test('no path of shardctl is left unexpanded, and no duration is in months', () => {
   const rows = [
     [/path|dir|file|backup/, NOT_PATHS, /must be a path/],
-    [/duration|time|seconds|ttl/, ['6M', '6 months'], /is ambiguous.*186d/],
+    [/duration|time|seconds|ttl/, ['1y6M', '6 months'], /is ambiguous.*186d/],
   ]
   for (const [kind, texts, message] of rows) {
     const cases = [...shardctlFlags()].filter(({ option }) => kind.test(option.flags.split(' ')[1]))
@@ -212,6 +228,17 @@ test('no path of shardctl is left unexpanded, and no duration is 6M', () => {
       }
     }
   }
+})
+
+test('M is minutes in every duration of shardctl, but alone it is refused for a retention', () => {
+  const durations = [...shardctlFlags()].filter(({ option }) =>
+    /<(duration|time|seconds)>/.test(option.flags),
+  )
+  const refusing = text => durations.filter(({ give }) => !give(text).isRun).map(one => one.label)
+  assert.ok(durations.some(({ label }) => label === 'trace slow --since'))
+  assert.deepEqual(refusing('30M'), ['backup --keep'])
+  assert.deepEqual([...refusing('1M30S'), ...refusing('1H30M')], [])
+  assert.match(call('backup', '--keep', '6M').said, /write 6min for minutes, or 186d for months/)
 })
 
 test('shardctl names a flag that another one outranks', () => {

@@ -59,6 +59,7 @@ test('a time ago has units as people write them', () => {
     ['90s', 90e6],
     ['2h', 2 * HOUR],
     ['7d', 7 * 24 * HOUR],
+    ['30M', HOUR / 2],
     ['1H30M', 1.5 * HOUR],
     ['2w', 14 * 24 * HOUR],
     ['1 year ago', 365 * 24 * HOUR],
@@ -83,7 +84,6 @@ test('text that is not a time is refused', () => {
   const texts = [
     '',
     ' ',
-    '30M',
     '1y6M',
     '1 month ago',
     '-5',
@@ -97,7 +97,7 @@ test('text that is not a time is refused', () => {
   for (const text of [...texts, ...more, '1h '.repeat(40)]) {
     assert.is(timeOf(text, NOON), null, text)
   }
-  for (const text of ['5', '', '6M', '1.5 M', '6mo']) assert.is(durationOf(text), null, text)
+  for (const text of ['5', '', '1y 6M', '6mo']) assert.is(durationOf(text), null, text)
 })
 
 test('every printed time can be parsed back', () => {

@@ -54,7 +54,7 @@ test('times are read as people type them and as the product prints them', () => 
 test('a time that would have to be guessed is refused', () => {
   assert.throws(() => momentOf('14:02', NOW, berlin), /"14:02 local" or "14:02 UTC"/)
   assert.throws(() => momentOf('Mon Oct 26 14:02:03 2026', NOW, berlin), /needs a time zone/)
-  assert.throws(() => momentOf('6M ago', NOW, utc), /6M is ambiguous/)
+  assert.throws(() => momentOf('6mo ago', NOW, utc), /6mo is ambiguous/)
   assert.throws(() => momentOf('2026-10-27 14:02', NOW, utc), /in the future/)
   for (const text of [
     '',

@@ -128,7 +128,7 @@ test('a mistaken wait is refused with its cause', async () => {
     ['7', '1', 'in quotes'],
     ['"7"', '2h', 'up to 1h'],
     ['"7"', '-1', 'up to 1h'],
-    ['"7"', '5M', 'ambiguous'],
+    ['"7"', '5mo', 'ambiguous'],
     ['"7"', '1&consistency=stale', 'linearizable'],
   ]) {
     const { status, json } = await read('k', etag, wait)
