@@ -20,6 +20,7 @@ import {
 import {
   checkFlags,
   flag,
+  lenientToggle,
   type OptionsOf,
   parseFlags,
   readFlags,
@@ -126,7 +127,7 @@ const NODE_FLAGS = {
     'always trace requests slower than this (default: 250)',
     numberWhere('a number of milliseconds', ms => ms >= 0).default(250),
   ),
-  deepTrace: toggle('record a span for every response of this acceptor'),
+  deepTrace: lenientToggle('record a span for every response of this acceptor'),
   metricsListen: flag(
     '<host:port>',
     'also serve /metrics here, without authentication; use a private address',
@@ -146,7 +147,7 @@ export const SHARDMASTER_FLAGS = {
     'hash or first-byte, fixed when the cluster is created (default: hash)',
     oneOf(['hash', 'first-byte']).optional(),
   ),
-  holdUpgrade: toggle(
+  holdUpgrade: lenientToggle(
     'raise the cluster version only on `shardctl upgrade finish`, not after an hour',
   ),
 }
@@ -159,7 +160,7 @@ export const SHARDKV_FLAGS = {
     'base URLs of the shardmasters in order of replica id, or with ids: 1=http://…,3=http://…',
     valueKind(`${URLS}, or ${URLS_BY_ID}`, text => parseUrls(text) ?? parseUrlsById(text)),
   ),
-  autoJoin: toggle('add the group to the cluster, unless it has been a member before'),
+  autoJoin: lenientToggle('add the group to the cluster, unless it has been a member before'),
   beginEmpty: toggle("accept that the group's data is lost, and serve its shards empty; acts once"),
 }
 
