@@ -14,7 +14,7 @@ export async function locateArchive(session: Session): Promise<boolean> {
   const { archiveUrl, archiveListers, isKnown, token } = session
   if (archiveListers.length === 0) return isKnown.archive
   const timeoutMs = Math.min(QUERY_MS, session.timeoutMs)
-  if (isKnown.archive) {
+  if (isKnown.archive && archiveUrl !== null) {
     const answer = await callNode(archiveUrl, { path: '/healthz', token, timeoutMs })
     if (answer.type !== 'failed') return true
   }

@@ -62,7 +62,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     .description('command-line client for a Shardglass cluster')
     .version(versionText)
     .addOption(flag('--shardmasters <urls>', 'comma-separated base URLs of the shardmasters'))
-    .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, for commands on keys'))
+    .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, which lead to the shardmasters'))
     .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))
     .addOption(flag('--token <token>', 'bearer token'))
     .addOption(flag('--token-file <path>', 'file with the bearer token'))

@@ -78,7 +78,8 @@ async function collect(bundle: Bundle, session: Session, selection: TraceSelecti
     bundle.attempt('machines', () => addMachines(bundle, session.shardmasters)),
     bundle.attempt('nodes', () => addNodes(bundle, seeds, access)),
     bundle.attempt('archive', async () => {
-      if (!(await locateArchive(session))) throw new Error('pass --archive to include traces')
+      if (!(await locateArchive(session)) || session.archiveUrl === null)
+        throw new Error('pass --archive to include traces')
       await addArchive(bundle, session.archiveUrl, access, selection)
     }),
   ])

@@ -57,16 +57,19 @@ export type Session = {
   readonly token: string
   readonly timeoutMs: number
   readonly isJson: boolean
-  /** Base URL of the trace archive, which may not be running. `locateArchive` updates it. */
-  archiveUrl: string
+  /**
+   * Base URL of the trace archive, which may not be running. Null if the flags name another cluster
+   * than the local one, and no archive. `locateArchive` updates it.
+   */
+  archiveUrl: string | null
   /** The nodes to ask where the archive is. None if only an archive was named, and no cluster. */
   readonly archiveListers: readonly string[]
-  /** The shardmasters' base URLs, from the flags or the local cluster's defaults. */
-  readonly givenMasters: readonly string[]
   /**
-   * Whether `givenMasters` and `archiveUrl` belong to this cluster. False where the address is only
-   * the local default, but the flags name another cluster.
+   * The shardmasters' base URLs, from the flags or the local cluster's defaults. With only
+   * --endpoints, those that the nodes have named so far.
    */
+  readonly givenMasters: readonly string[]
+  /** Whether the flags give these addresses, or name no cluster so that the defaults apply. */
   readonly isKnown: { readonly shardmasters: boolean; readonly archive: boolean }
   /** Other nodes, from --endpoints or the local cluster's defaults. */
   readonly knownNodes: readonly string[]
@@ -98,9 +101,13 @@ export function openSession(options: GlobalOptions): Session {
   const local = localCluster()
   const endpoints = listOf(options.endpoints, '--endpoints')
   const given = listOf(options.shardmasters, '--shardmasters')
-  const shardmasters = given ?? local.shardmasters
   const archives = listOf(options.archive, '--archive') ?? []
   const named = [...(given ?? []), ...(endpoints ?? [])]
+  // Whoever listens at a default address would be sent the token of the cluster that was named.
+  const isLocal = named.length === 0
+  const shardmasters = given ?? (isLocal ? local.shardmasters : [])
+  // The local cluster does not list its archive.
+  const localArchive = named.every(url => isLocalNode(url, local)) ? local.archive.url : null
   setPlainRule(options.allowHttp === true ? ANY_PLAIN : plainRuleFor(named, archives))
   // The token file is reloaded, because watch, lock and backup --follow may outlive a token.
   const currentToken = tokenOf(options, local)
@@ -122,7 +129,6 @@ export function openSession(options: GlobalOptions): Session {
     token,
     timeoutMs,
   })
-  const isLocal = given === null && endpoints === null
   const localNodes = isLocal ? local.nodes.map(({ url }) => url) : []
   const others = [...(endpoints ?? []), ...localNodes].filter(url => !shardmasters.includes(url))
   return {
@@ -131,9 +137,11 @@ export function openSession(options: GlobalOptions): Session {
     token,
     timeoutMs,
     isJson: options.json === true,
-    archiveUrl: archives[0] ?? local.archive.url,
+    archiveUrl: archives[0] ?? localArchive,
     archiveListers: isLocal && archives.length === 0 ? shardmasters : named,
-    givenMasters: shardmasters,
+    get givenMasters() {
+      return usesEndpoints ? masters.addresses : shardmasters
+    },
     isKnown: { shardmasters: !usesEndpoints, archive: isLocal || Boolean(options.archive?.trim()) },
     knownNodes: others,
     close: async () => {
@@ -142,6 +150,10 @@ export function openSession(options: GlobalOptions): Session {
       setPlainRule(null)
     },
   }
+}
+
+function isLocalNode(url: string, { nodes }: LocalCluster): boolean {
+  return nodes.some(node => node.url === url.replace('//localhost:', '//127.0.0.1:'))
 }
 
 /** Prints the result: `text`, or `value` as JSON under `--json`. */

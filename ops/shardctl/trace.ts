@@ -141,10 +141,14 @@ export function status(session: Session): Promise<number> {
   )
 }
 
+/** With only --archive, the default nodes may belong to another cluster, and get no token. */
+function hasNodes(session: Session): boolean {
+  return session.archiveListers.length > 0
+}
+
 /** Node names for the text of a trace. While the cluster is down, the text has replica ids. */
 async function namesFor(session: Session, found: Found<unknown>): Promise<ReplicaNames> {
-  // With only --archive, the default shardmasters may belong to another cluster.
-  const isSameCluster = session.isKnown.shardmasters && session.archiveListers.length > 0
+  const isSameCluster = session.isKnown.shardmasters && hasNodes(session)
   if (session.isJson || found.type !== 'found' || !isSameCluster) return NO_NAMES
   const recent = await session.shardmasters
     .history(RECENT_CONFIGS, { timeoutMs: CONFIG_TIMEOUT_MS })
@@ -164,6 +168,7 @@ async function namesFor(session: Session, found: Found<unknown>): Promise<Replic
 
 /** The moves in progress according to the nodes; empty if they do not respond. */
 async function movesNow(session: Session): Promise<readonly ActiveMove[]> {
+  if (!hasNodes(session)) return []
   const latest = await session.shardmasters
     .query(-1, { timeoutMs: CONFIG_TIMEOUT_MS })
     .catch(() => null)
@@ -268,6 +273,8 @@ export async function withArchive(
 ): Promise<number> {
   await locateArchive(session)
   const { archiveUrl, token, timeoutMs } = session
+  if (archiveUrl === null)
+    throw new Error('the cluster lists no trace archive, or does not respond: pass --archive')
   const archive = new ArchiveClient({ url: archiveUrl, token, timeoutMs })
   try {
     return await work(archive)

@@ -49,7 +49,7 @@ import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { type ConfigWatchOptions, watchConfigs } from './watch.ts'
 
 export type ShardmasterClientOptions = AccessOptions & {
-  /** Base URLs of some or all shardmasters. */
+  /** Base URLs of some or all shardmasters. May be empty if there are `endpoints`. */
   readonly shardmasters: readonly string[]
   /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
@@ -113,7 +113,8 @@ export class ShardmasterClient {
   constructor(options: ShardmasterClientOptions) {
     checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
     const { shardmasters = [], endpoints = [], traceParent } = options
-    if (shardmasters.length === 0) throw new ArgumentError('no shardmaster was given')
+    if (shardmasters.length + endpoints.length === 0)
+      throw new ArgumentError('no shardmaster was given')
     const { token, settings } = accessOf(options, [...shardmasters, ...endpoints])
     this.options = { ...options, shardmasters: [...shardmasters] }
     this.connections = new Connections({ perNode: 4, ...settings })
@@ -288,6 +289,7 @@ export class ShardmasterClient {
     checkArgument('after', after, isWhole)
     checkArgument('signal', signal, isSignal)
     const { connections, headers } = this
+    if (this.places.shardmasters.length === 0) await this.members({ signal })
     const shardmasters = () => this.places.shardmasters
     for await (const config of watchConfigs({
       connections,
@@ -326,6 +328,11 @@ export class ShardmasterClient {
     return this.places.shardmasters.some(url => !before.includes(url))
   }
 
+  /** The base URLs of the shardmasters that this client was given, or has learned. */
+  get addresses(): readonly string[] {
+    return this.places.shardmasters
+  }
+
   /** Adds addresses of shardmasters that the caller has learned of. */
   alsoTry(shardmasters: readonly string[]): void {
     this.places.setAddresses([...this.places.shardmasters, ...shardmasters])
@@ -342,6 +349,22 @@ export class ShardmasterClient {
     await this.connections.close()
   }
 
+  /** Asks the next of the `endpoints` for the shardmasters, while none is known. */
+  private async findFirst(
+    limits: Parameters<Connections['exchange']>[2],
+  ): Promise<Attempt<unknown>> {
+    const base = this.places.nextNode()
+    const request = { method: 'GET', path: MEMBERS_PATH, headers: this.headers } as const
+    const answer = await this.connections.exchange(base, request, limits)
+    const decode = (value: unknown): readonly string[] | null => {
+      const urls = decodeMembers(value)?.['0']?.filter(Boolean) ?? []
+      return urls.length > 0 ? urls : null
+    }
+    const step = interpret(answer, { isWrite: false, isNew: true, base, decode })
+    if (step.type === 'done') this.places.setAddresses(step.value)
+    return step
+  }
+
   private async call<T>(
     request: Exchange,
     options: CallOptions & { readonly attemptMs?: number },
@@ -356,6 +379,11 @@ export class ShardmasterClient {
     let probeMs = PROBE_AFTER_MS
     return untilDone(time, async () => {
       const { places } = this
+      if (places.shardmasters.length === 0) {
+        const limits = { timeoutMs: Math.min(time.leftMs(), attemptMs), signal: options.signal }
+        const step = await this.findFirst(limits)
+        if (step.type !== 'done') return step
+      }
       const base = places.current
       const limits = {
         timeoutMs: Math.min(time.leftMs(), attemptMs),

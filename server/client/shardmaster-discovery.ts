@@ -22,6 +22,7 @@ export class ShardmasterDiscovery {
   private preferred = 0
   /** When to ask the `nodes`, ms of `performance.now()`. Null after a successful attempt. */
   private askNodesAt: number | null = null
+  private nodeTurns = 0
 
   constructor(configured: readonly string[]) {
     this.configured = configured
@@ -31,6 +32,11 @@ export class ShardmasterDiscovery {
   /** The base URL for the next attempt. */
   get current(): string {
     return this.shardmasters[this.preferred % this.shardmasters.length] ?? ''
+  }
+
+  /** Each of the `nodes` in turn. */
+  nextNode(): string {
+    return this.nodes[this.nodeTurns++ % this.nodes.length] ?? ''
   }
 
   onAnswered(): void {

@@ -79,7 +79,17 @@ const MASTER_CALLS = {
 /** Private methods, and those that cannot fail. */
 const NO_CALLS = {
   clerk: ['close', 'run', 'sources'],
-  masters: ['close', 'call', 'followed', 'alsoTry', 'findBy', 'tokens.post', 'recovery.post'],
+  masters: [
+    'close',
+    'call',
+    'followed',
+    'addresses',
+    'alsoTry',
+    'findBy',
+    'findFirst',
+    'tokens.post',
+    'recovery.post',
+  ],
 }
 
 function methodsOf(object, prefix = '') {
