@@ -4,8 +4,8 @@
 
 import type { PeerTokens } from '../network/transport.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
-import { stampOf } from './reloaded-file.ts'
-import { readSecret } from './secrets.ts'
+import { reloadedFile, stampOf } from './reloaded-file.ts'
+import { isCode, readSecret } from './secrets.ts'
 
 /**
  * Matches one or two tokens of characters that fit in a header. More lines suggest that the wrong
@@ -22,7 +22,17 @@ const NOT_BEARER =
   'the peer token will not work for --join or the archive: use up to 512 letters, digits and -._~+/='
 
 const REPLACED = 'the peer token file has none of the tokens in use: send SIGHUP to apply it'
-const POLL_MS = 1_000
+export const PEER_TOKEN_POLL_MS = 1_000
+
+/** Appended to the path of the peer token file. That file lists former tokens, newest first. */
+export const RETIRED_SUFFIX = '.retired'
+/** Each adds two hashes to the URL of a lookup in the history of keys. */
+export const RETIRED_TOKENS_MAX = 16
+
+export type FollowedPeerTokens = PeerTokens & {
+  /** Calls the listener after each reload that has removed a token. */
+  onRemoval(listener: () => void): void
+}
 
 /**
  * Returns a function that gives the current tokens, and reloads them when the file changes. Throws
@@ -33,7 +43,8 @@ export function followPeerTokens(
   path: string,
   { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
   stopSignal?: AbortSignal,
-): PeerTokens {
+): FollowedPeerTokens {
+  const listeners: (() => void)[] = []
   const read = (): ReturnType<PeerTokens> => {
     const found = readPeerTokens(path)
     if (!found.every(token => BEARER_TOKEN.test(token))) log('warn', NOT_BEARER, { path })
@@ -50,7 +61,9 @@ export function followPeerTokens(
       if (!isRequested && !next.some(token => tokens.includes(token))) {
         return log('warn', REPLACED, { event: 'peerTokenReplaced', path })
       }
+      const isRemoval = tokens.some(token => !next.includes(token))
       tokens = next
+      if (isRemoval) for (const listener of listeners) listener()
       log('info', 'reloaded the peer token', { event: 'peerTokenRead', tokens: tokens.length })
     } catch (error) {
       log('error', 'failed to reload the peer token file: keeping the previous token', {
@@ -60,9 +73,46 @@ export function followPeerTokens(
     }
   }
   onReload(() => reload(true))
-  const timer = setInterval(() => stampOf(path) !== stamp && reload(false), POLL_MS).unref()
+  const timer = setInterval(
+    () => stampOf(path) !== stamp && reload(false),
+    PEER_TOKEN_POLL_MS,
+  ).unref()
   stopSignal?.addEventListener('abort', () => clearInterval(timer))
-  return () => tokens
+  const onRemoval = (listener: () => void): void => void listeners.push(listener)
+  return Object.assign(() => tokens, { onRemoval })
+}
+
+/**
+ * Returns a function that gives the former peer tokens. They authenticate nobody, but the history
+ * of keys was hashed under them. `path` is the peer token file.
+ */
+export function followRetiredTokens(path: string, log: Lifecycle['log']): () => readonly string[] {
+  // Never throws, even at startup: a replica must start although older history cannot be searched.
+  const read = (): readonly string[] => {
+    try {
+      return readRetiredTokens(path)
+    } catch (error) {
+      log('error', 'failed to read the retired peer tokens', { error: describe(error) })
+      return []
+    }
+  }
+  return reloadedFile(path + RETIRED_SUFFIX, read, () => undefined)
+}
+
+/** `path` is the peer token file. */
+export function readRetiredTokens(path: string): readonly string[] {
+  try {
+    return readSecret(path + RETIRED_SUFFIX).split(/\s+/, RETIRED_TOKENS_MAX)
+  } catch (error) {
+    if (isCode(error, 'ENOENT')) return []
+    throw error
+  }
+}
+
+/** The text of the file of retired tokens once these are added. `path` is the peer token file. */
+export function retiredText(path: string, added: readonly string[]): string {
+  const all = new Set([...added, ...readRetiredTokens(path)])
+  return `${[...all].slice(0, RETIRED_TOKENS_MAX).join('\n')}\n`
 }
 
 /** The token to send, then the other one that is accepted during a rotation. */

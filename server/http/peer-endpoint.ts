@@ -91,12 +91,22 @@ export function servePeerUpgrade(
     socket.end(problemText(rejection))
     return
   }
+  closeWithToken(endpoint.shared, request, socket)
   try {
     endpoint.handlers.onUpgrade(request, socket, head)
   } catch (error) {
     endpoint.shared.onFault(error)
     socket.destroy()
   }
+}
+
+/** A channel presents its token only once, and would otherwise outlive it. */
+function closeWithToken({ auth }: ExchangeShared, request: IncomingMessage, socket: Duplex): void {
+  const { authorization } = request.headers
+  const unsubscribe = auth.onChange(() => {
+    if (!auth.isPeer({ authorization, remoteAddress: '', connection: null })) socket.destroy()
+  })
+  socket.once('close', unsubscribe)
 }
 
 function peerResponse({ status, headers = {}, body }: PeerResponse) {

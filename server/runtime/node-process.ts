@@ -1,7 +1,7 @@
 // What belongs to a node's process rather than to its replica (hosted-replica.ts): credentials,
 // telemetry and the listening ports.
 
-import { followPeerTokens } from '../credentials/peer-tokens.ts'
+import { followPeerTokens, followRetiredTokens } from '../credentials/peer-tokens.ts'
 import { followArchive } from '../credentials/services-file.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
@@ -116,6 +116,7 @@ export class NodeProcess {
     this.tracing = await startTracing({
       resource: { cluster, kind, name, gid, replica, version },
       peerTokens: this.peerTokens,
+      retiredTokens: followRetiredTokens(options.peerTokenFile, log),
       archive,
       ratio: options.traceSample,
       slowMs: options.traceSlowMs,

@@ -41,6 +41,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/credentials/reloaded-file.test.ts', test: 'waits for SIGHUP' },
   },
   {
+    name: 'channel-outlives-its-peer-token',
+    file: 'server/http/peer-endpoint.ts',
+    find: 'closeWithToken(endpoint.shared, request, socket)',
+    replace: '',
+    by: { file: 'test/server/credentials/removed-peer-token.test.ts', test: 'channels, relays' },
+  },
+  {
+    name: 'removed-peer-token-unannounced',
+    file: 'server/credentials/peer-tokens.ts',
+    find: 'if (isRemoval)',
+    replace: 'if (!isRemoval)',
+    by: { file: 'test/server/credentials/removed-peer-token.test.ts', test: 'channels, relays' },
+  },
+  {
     name: 'tls-certificate-untried-as-client',
     file: 'server/tls/tls-context.ts',
     find: 'isPeer && asClient !== null',

@@ -13,6 +13,7 @@ import {
   tokenState,
   withFileTokens,
 } from '../../base/tokens.ts'
+import type { FollowedPeerTokens } from '../../credentials/peer-tokens.ts'
 import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
@@ -43,13 +44,15 @@ export class AcceptedTokens {
   /** Throws if the tokens file cannot be used. */
   constructor(
     tokensFile: string,
-    peerTokens: () => readonly string[],
+    peerTokens: (() => readonly string[]) & Partial<Pick<FollowedPeerTokens, 'onRemoval'>>,
     lifecycle: Pick<Lifecycle, 'log' | 'onReload'>,
   ) {
     this.log = lifecycle.log
     this.fromFile = readTokens(tokensFile)
     this.auth = createAuth({ tokens: this.fromFile, peerTokens })
     this.apply()
+    // Channels and streams check their token again whenever the accepted ones are replaced.
+    peerTokens.onRemoval?.(() => this.apply())
     const replaceTokens = (records: readonly TokenRecord[]): void => {
       this.fromFile = records
       this.apply()

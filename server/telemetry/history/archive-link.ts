@@ -16,6 +16,8 @@ export type ArchiveLinkOptions = {
   /** The archive's current base URL; null while there is none. */
   readonly url: () => string | null
   readonly peerTokens: PeerTokens
+  /** Former peer tokens, under which older writes were hashed. */
+  readonly retiredTokens?: (() => readonly string[]) | undefined
   readonly log: Log
 }
 
@@ -61,8 +63,8 @@ export class ArchiveLink {
     range: HistoryRange,
   ): Promise<ArchivedHistory | string> {
     // Earlier writes may predate the cluster's identity, or a rotation of the peer token.
-    const hashes = this.options
-      .peerTokens()
+    const { peerTokens, retiredTokens } = this.options
+    const hashes = [...peerTokens(), ...(retiredTokens?.() ?? [])]
       .flatMap(token => [KeyHasher.of(token, identity), KeyHasher.of(token, '')])
       .map(hasher => `${hasher.secretId}-${hasher.hex(key)}`)
     const numbers = Object.entries(range).filter(([, value]) => value !== null)

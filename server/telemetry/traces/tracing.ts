@@ -30,6 +30,8 @@ import { traceRoutes } from './trace-routes.ts'
 export type TracingOptions = {
   readonly resource: Resource
   readonly peerTokens: PeerTokens
+  /** Former peer tokens, for lookups in the history of keys. */
+  readonly retiredTokens?: () => readonly string[]
   /** Null without an archive. */
   readonly archive: ArchiveUrl | null
   /** The share of requests to sample, from 0 to 1. */
@@ -136,6 +138,7 @@ function startHistory(options: TracingOptions, { time, clock }: SpanContext): Tr
   const archive = new ArchiveLink({
     url: typeof url === 'string' ? () => url : url,
     peerTokens,
+    retiredTokens: options.retiredTokens,
     log,
   })
   const recorder = new WriteRecorder({
