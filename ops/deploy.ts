@@ -5,6 +5,7 @@ import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
 import { add, refresh, remove, replace } from './deploy/commands.ts'
 import { convert } from './deploy/convert.ts'
+import { evict } from './deploy/evict.ts'
 import { init } from './deploy/init.ts'
 import { exportLines } from './deploy/machine-env.ts'
 import { rebuildAdmin } from './deploy/rebuild-admin.ts'
@@ -21,6 +22,7 @@ const COMMANDS = new Map(
     refresh,
     convert,
     renew,
+    evict,
     refound,
     'rebuild-admin': rebuildAdmin,
   }),

@@ -13,7 +13,8 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass add|replace|remove   change the machines in DIR; --help lists the flags
        shardglass refresh --out DIR    update the addresses in DIR/admin from the cluster
        shardglass convert --out DIR    give agents to the machines of release 0.3.0
-       shardglass renew --out DIR      renew the certificates
+       shardglass renew --out DIR      renew the certificates, or replace the CA or the peer token
+       shardglass evict --out DIR      lock out a stolen machine; --help lists the flags
        shardglass refound --out DIR    start empty shardmasters after all have lost their data
        shardglass rebuild-admin        make a lost DIR/admin again; --help lists the flags
        shardglass shardmaster|shardkv|archive|dashboard FLAGS…
@@ -54,7 +55,7 @@ case $command in
     unset NODE_EXTRA_CA_CERTS
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
-  init | run | add | replace | remove | refresh | convert | renew | refound | rebuild-admin)
+  init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

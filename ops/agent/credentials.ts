@@ -1,9 +1,10 @@
 // The agent's routes for `shardglass renew` and `rebuild-admin`: an admin reads the machine's
-// settings and trusted CAs, and replaces its TLS files.
+// settings and trusted CAs, and replaces its TLS files. token-files.ts has those for its tokens.
 
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
+import { readRetiredTokens } from '../../server/credentials/peer-tokens.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { readJson } from '../../server/http/gate/json.ts'
 import { isProblem, problem } from '../../server/http/gate/problem.ts'
@@ -14,6 +15,7 @@ import { toPem } from '../../server/tls/certificates.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { FILES, MACHINE_FILE, type MachineFile } from './folder.ts'
 import type { StateFile } from './state-file.ts'
+import { tokenFileRoutes } from './token-files.ts'
 
 export const TLS_PATH = '/v1/agent/tls'
 export const SETTINGS_PATH = '/v1/agent/settings'
@@ -35,6 +37,8 @@ export const SETTINGS = z.object({
   shardmasters: z.array(z.string()),
   peerToken: z.string(),
   tokens: z.string(),
+  /** Absent before release 0.5.0, whose agents are the first that can replace tokens. */
+  retiredPeerTokens: z.array(z.string()).optional(),
 })
 
 export type TlsUpdate = z.infer<typeof TLS_UPDATE>
@@ -53,6 +57,7 @@ export function credentialRoutes(options: Options, reloadChildren: () => void): 
     return jsonResponse({ cert: toPem(own === null ? [] : [own]), trusted: fingerprints })
   }
   return [
+    ...tokenFileRoutes(folder, reloadChildren),
     {
       method: 'GET',
       path: SETTINGS_PATH,
@@ -66,6 +71,7 @@ export function credentialRoutes(options: Options, reloadChildren: () => void): 
           shardmasters,
           peerToken: read(FILES.peerToken),
           tokens: read(FILES.tokens),
+          retiredPeerTokens: readRetiredTokens(join(folder, FILES.peerToken)),
         })
       },
     },

@@ -1,12 +1,20 @@
-// Calls the agents of a deployment's machines, and checks which certificate their processes serve.
+// Calls the agents of a deployment's machines, and checks which certificate their processes serve
+// and which tokens they accept.
 
 import { once } from 'node:events'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import type * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections } from '../../server/client/connections.ts'
+import { readSecret } from '../../server/credentials/secrets.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
+import { readBundle } from './authority.ts'
+import type { DeploymentFolder } from './folder.ts'
 import type { Machine } from './plan.ts'
 
 /** An admin token, and the trusted CAs in PEM format. */
@@ -15,6 +23,70 @@ export type Access = { readonly token: string; readonly ca: string }
 type Place = Pick<Machine, 'host' | 'basePort'>
 
 const TIMEOUT_MS = 10_000
+/** Processes reload at once when their agent asks them to, and else within 10 s. */
+export const RELOAD_WAIT_MS = 20_000
+export const POLL_MS = 250
+/** The statuses for an unknown token, and for too many of them. */
+const UNKNOWN_TOKEN = [401, 429]
+
+/** As the admin folder has them at present. */
+export function adminAccess({ admin }: DeploymentFolder): Access {
+  return { token: readSecret(join(admin, 'admin.token')), ca: readBundle(admin) }
+}
+
+/** Takes a step on all machines at once. Refuses, with each cause, unless all have finished it. */
+export async function onEvery(
+  machines: readonly Machine[],
+  purpose: string,
+  step: (machine: Machine) => Promise<unknown>,
+): Promise<void> {
+  const failures: string[] = []
+  const attempt = (machine: Machine): Promise<unknown> =>
+    step(machine).catch(error => failures.push(`${machine.name}: ${describe(error)}`))
+  await Promise.all(machines.map(attempt))
+  if (failures.length === 0) return
+  const summary = `cannot ${purpose} on ${failures.length} of ${machines.length} machines`
+  const remedy = 'Start, upgrade or decommission them, and run the command again.'
+  throw new Refusal([summary, ...failures.sort(), remedy].join('\n'))
+}
+
+/**
+ * Waits until the machine's agent, replicas and archive know, or do not know, an admin or peer
+ * token. A process that is not running will read its files when it starts.
+ */
+export async function untilToken(
+  machine: Machine,
+  { token, ca }: Access,
+  wanted: 'known' | 'unknown',
+): Promise<void> {
+  const connections = new Connections({ perNode: 1, tls: { ca } })
+  const headers = { authorization: `Bearer ${token}` }
+  const isSettled = async (listener: Listener, path: string): Promise<boolean> => {
+    const request = { method: 'GET', path, headers } as const
+    const url = urlAt(machine, listener)
+    const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+    if (answer.type === 'failed') return (await servedAt(machine, listener)) === 'closed'
+    // A known peer token gets a 403, for want of a certificate. A 5xx says nothing of the token.
+    return answer.status >= 500 || UNKNOWN_TOKEN.includes(answer.status) === (wanted === 'unknown')
+  }
+  const routesForPeers: readonly (readonly [Listener, string])[] = [
+    ['agent', '/v1/agent'],
+    ...machine.gids.map(gid => [gid, '/v1/members'] as const),
+    ...(machine.services.includes('archive') ? [['archive', WRITES_PATH] as const] : []),
+  ]
+  const deadline = performance.now() + RELOAD_WAIT_MS
+  try {
+    for (const [listener, path] of routesForPeers) {
+      while (!(await isSettled(listener, path))) {
+        if (performance.now() >= deadline)
+          throw new Error(`${urlAt(machine, listener)} has not reloaded its tokens`)
+        await sleep(POLL_MS)
+      }
+    }
+  } finally {
+    await connections.close()
+  }
+}
 
 /** A GET, or with `body` a PUT. Rejects with the cause. */
 export async function callAgent<T>(

@@ -31,16 +31,20 @@ export function readBundle(admin: string): string {
   return toPem(readCertificates(join(admin, 'ca.crt')))
 }
 
+export function hasNextCa(admin: string): boolean {
+  return existsSync(join(admin, NEXT_KEY))
+}
+
 /** A repeated call keeps the first new CA, which machines may have been given already. */
 export function addNextCa(admin: string): void {
-  if (existsSync(join(admin, NEXT_KEY))) return
+  if (hasNextCa(admin)) return
   const { cert, key } = createCa()
   writeFileAtomically(admin, 'ca.crt', readBundle(admin) + cert)
   writeFileAtomically(admin, NEXT_KEY, key)
 }
 
 export function readNextCa(admin: string): X509Certificate {
-  if (!existsSync(join(admin, NEXT_KEY))) {
+  if (!hasNextCa(admin)) {
     throw new Refusal('there is no new CA to switch to: run renew --ca add first')
   }
   return new X509Certificate(readPair(admin, NEXT_KEY).cert)
@@ -53,7 +57,7 @@ export function switchToNextCa(admin: string): void {
 
 /** The CA that remains when the old ones are dropped. */
 export function readLastCa(admin: string): X509Certificate {
-  if (existsSync(join(admin, NEXT_KEY))) {
+  if (hasNextCa(admin)) {
     throw new Refusal('the machines still use the old CA: run renew --ca switch first')
   }
   return new X509Certificate(readSigner(admin).cert)

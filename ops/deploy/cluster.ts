@@ -2,14 +2,20 @@
 
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { join } from 'node:path'
 import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
-import { readSecret } from '../../server/credentials/secrets.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
-import { readBundle } from './authority.ts'
+import { adminAccess } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
-import { endpointUrls, groupUrls, type ManagedPlan, type Plan, withFleet } from './plan.ts'
+import { firstStartIn } from './machine-files.ts'
+import {
+  endpointUrls,
+  groupUrls,
+  type Machine,
+  type ManagedPlan,
+  type Plan,
+  withFleet,
+} from './plan.ts'
 
 /** Base URLs by gid and replica id. Gid 0 is the shardmasters, and '' an unused id. */
 export type Members = Readonly<Record<string, readonly string[]>>
@@ -32,7 +38,7 @@ const CONNECT_TIMEOUT_MS = 3_000
 
 /** Runs `work` with a client of the shardmasters. A failure becomes "cannot `purpose`: cause". */
 export async function withCluster<Result>(
-  { admin }: DeploymentFolder,
+  folder: DeploymentFolder,
   plan: Plan,
   purpose: string,
   work: (client: ShardmasterClient) => Promise<Result>,
@@ -41,8 +47,7 @@ export async function withCluster<Result>(
   const client = new ShardmasterClient({
     shardmasters,
     endpoints: endpointUrls(plan),
-    token: readSecret(join(admin, 'admin.token')),
-    ca: readBundle(admin),
+    ...adminAccess(folder),
   })
   try {
     return await work(client)
@@ -67,6 +72,15 @@ export async function stateOf(client: ShardmasterClient, plan: ManagedPlan): Pro
   const fleet = await client.machines(0)
   const lastGid = Math.max(plan.lastGid, fleet.lastGid, ...Object.keys(members).map(Number))
   return { plan: { ...withFleet(plan, fleet), lastGid }, members, fleet }
+}
+
+/** The machines that have started, and so cannot simply be given their folder again. */
+export function startedIn({ plan, fleet, members }: ClusterState): readonly Machine[] {
+  // During a conversion some machines have replicas but no agent. No step may run ahead of them.
+  const hasStarted = (machine: Machine): boolean =>
+    fleet.machines.some(({ name, state }) => name === machine.name && state !== 'retired') ||
+    firstStartIn(members, machine).replicas.length > 0
+  return plan.machines.filter(hasStarted)
 }
 
 /** Refuses if the cluster does not respond. */

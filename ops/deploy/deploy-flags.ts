@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { TOKEN_NAME } from '../../server/base/tokens.ts'
 import {
   identifier,
   integer,
@@ -154,11 +155,37 @@ export const RENEW_FLAGS = {
   ca: repeated('refused', {
     ...flag(
       '<step>',
-      'replace the CA and its key: add, then switch, then drop',
+      "replace the CA and the machines' keys: add, then switch, then drop",
       oneOf(['add', 'switch', 'drop']).optional(),
     ),
     hasVariable: false,
   }),
+  peerToken: { ...toggle('replace the peer token instead'), hasVariable: false },
+}
+
+export const EVICT_FLAGS = {
+  out,
+  machines: repeated('all', {
+    ...flag(
+      '<list>',
+      'the machines to lock out',
+      listKind(
+        'a list of different names of machines',
+        item => parseHost(item) ?? item,
+        areDistinct,
+      ),
+    ),
+    hasVariable: false,
+  }),
+  keepTokens: repeated('all', {
+    ...flag(
+      '<list>',
+      'tokens that stay valid; no admin token can (default: none)',
+      listKind('a list of token names', item => (TOKEN_NAME.test(item) ? item : null)).default([]),
+    ),
+    hasVariable: false,
+  }),
+  yes: REFOUND_FLAGS.yes,
 }
 
 function parseHostInZone(text: string): HostInZone | null {

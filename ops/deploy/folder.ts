@@ -12,11 +12,12 @@ import {
   rmSync,
 } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { RETIRED_SUFFIX } from '../../server/credentials/peer-tokens.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
-import { expiryMs } from '../../server/tls/certificates.ts'
+import { expiryMs, issuersOf } from '../../server/tls/certificates.ts'
 import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
@@ -43,15 +44,16 @@ export type Files = Readonly<Record<string, string>>
 
 const CA_FILES = ['admin/ca.crt', 'admin/ca.key', 'admin/next-ca.key']
 const TOKENS_FILE = 'admin/tokens.json'
+const RETIRED_FILE = FILES.peerToken + RETIRED_SUFFIX
 const PLAN_FILE = 'admin/cluster.json'
 export const BACKUP_TOKEN_FILE = 'admin/backup/backup.token'
 /** Prometheus's file keeps the name that it had before there was a monitor role. */
-const TOKENS = [
+export const TOKENS = [
   { name: 'admin', role: 'admin', file: 'admin/admin.token' },
   { name: 'prometheus', role: 'monitor', file: 'admin/prometheus/reader.token' },
   { name: 'backup', role: 'backup', file: BACKUP_TOKEN_FILE },
 ] as const
-const SECRET = /\.key$|\.token$|tokens\.json$|\.env$/
+const SECRET = /\.key$|\.token(\.retired)?$|tokens\.json$|\.env$/
 const ENV =
   '# Settings for all processes of this machine, one per line.\nSHARDGLASS_LOG_LEVEL=info\n'
 
@@ -144,6 +146,12 @@ export class DeploymentFolder {
     this.knownPlan = planText
   }
 
+  /** Replaces a file of the admin folder, and its copy in each machine's folder. */
+  replaceShared(plan: Plan, name: string, text: string): void {
+    for (const machine of machinesOf(plan)) this.write(join(machine.name, name), text)
+    this.write(join('admin', name), text)
+  }
+
   /** Writing the plan now would undo what another command has put into it. */
   private refuseIfOvertaken(planText: string, remedy: string): void {
     if ([this.knownPlan, planText].includes(this.read(PLAN_FILE))) return
@@ -172,7 +180,8 @@ export class DeploymentFolder {
     const stored = (name: string): string | undefined => this.read(join(machine.name, name))
     const files: Record<string, string> = { 'tls/ca.crt': readBundle(this.admin) }
     if (stored('.env') === undefined) files['.env'] = ENV
-    for (const name of ['peer.token', 'tokens.json']) {
+    const retired = existsSync(join(this.admin, RETIRED_FILE)) ? [RETIRED_FILE] : []
+    for (const name of ['peer.token', 'tokens.json', ...retired]) {
       if (stored(name) === undefined) files[name] = `${readSecret(join(this.admin, name))}\n`
     }
     const key = renewal === 'keys' ? undefined : stored('tls/node.key')
@@ -185,7 +194,9 @@ export class DeploymentFolder {
       const date = new Date(caEnd).toISOString()
       this.warnings.add(`the CA is valid only until ${date}: replace it with renew --ca add`)
     }
-    const issued = issueCertificate(ca, machine.host, { days, key })
+    // A CA is replaced to shut out the keys that it has certified, so the next one certifies none.
+    const keptKey = isIssuedBy(stored('tls/node.crt'), ca.cert) ? key : undefined
+    const issued = issueCertificate(ca, machine.host, { days, key: keptKey })
     return { ...files, 'tls/node.key': issued.key, 'tls/node.crt': issued.cert }
   }
 
@@ -225,12 +236,13 @@ export class DeploymentFolder {
     this.warnings.add(`${file} was edited, and is no longer used: it is now ${basename(file)}.bak`)
   }
 
-  private read(path: string): string | undefined {
+  read(path: string): string | undefined {
     const file = join(this.path, path)
     return existsSync(file) ? readFileSync(file, 'utf8') : undefined
   }
 
-  private write(path: string, text: string): void {
+  /** `path` is relative to the deployment's folder. */
+  write(path: string, text: string): void {
     const stored = this.read(path)
     if (stored === text) return
     if (stored !== undefined) this.changed.push(path)
@@ -250,6 +262,15 @@ export function newClientSecrets(): Files {
     'admin/ca.key': key,
     'admin/ca.crt': cert,
     [TOKENS_FILE]: jsonText(grants),
+  }
+}
+
+/** Both are in PEM format. False for a missing or damaged certificate. */
+function isIssuedBy(certificate: string | undefined, ca: string): boolean {
+  try {
+    return issuersOf([new X509Certificate(certificate ?? '')], [new X509Certificate(ca)]) !== null
+  } catch {
+    return false
   }
 }
 

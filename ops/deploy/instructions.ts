@@ -7,7 +7,7 @@ import { isManaged } from '../agent/folder.ts'
 import type { Members } from './cluster.ts'
 import { BACKUP_TOKEN_FILE, type DeploymentFolder } from './folder.ts'
 import { quoted } from './machine-env.ts'
-import { type Machine, machineOf, type Plan } from './plan.ts'
+import { type Machine, machineOf, machinesOf, type Plan } from './plan.ts'
 
 export type Lines = readonly string[]
 
@@ -20,6 +20,12 @@ export function startLines({ path }: DeploymentFolder, plan: Plan, names: Lines)
     'Copy each folder to its machine, and start it there with: shardglass run FOLDER',
     ...names.map(name => `  ${join(path, name)}  ${processNames(machineOf(plan, name))}`),
   ]
+}
+
+/** For the machines of the plan that are not among those that were `reached`. */
+export function unstartedLines(plan: Plan, reached: readonly Pick<Machine, 'name'>[]): Lines {
+  const others = machinesOf(plan).filter(one => !reached.some(({ name }) => name === one.name))
+  return others.map(({ name }) => `${name} has not started yet: copy its folder again`)
 }
 
 export function processNames({ gids, services }: Machine): string {

@@ -29,10 +29,12 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
     )
   })
   const folder = new DeploymentFolder(out)
+  const retired = settings.retiredPeerTokens?.join('\n')
   folder.createAdmin({
     'admin/admin.token': `${access.token}\n`,
     'admin/ca.crt': access.ca,
     'admin/peer.token': `${settings.peerToken}\n`,
+    ...(retired && { 'admin/peer.token.retired': `${retired}\n` }),
     'admin/tokens.json': `${settings.tokens}\n`,
     ...(caKey !== undefined && { 'admin/ca.key': `${readSecret(caKey)}\n` }),
   })

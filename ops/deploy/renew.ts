@@ -2,17 +2,14 @@
 // to the agents and checks what each machine then serves. Machines without agents get them by hand.
 
 import { X509Certificate } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { readSecret } from '../../server/credentials/secrets.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
-import { expiryMs, issuersOf } from '../../server/tls/certificates.ts'
-import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
+import { issuersOf } from '../../server/tls/certificates.ts'
+import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { plural } from '../views/format.ts'
-import { type Access, callAgent, servedAt } from './agents.ts'
+import { type Access, adminAccess, callAgent, servedAt } from './agents.ts'
 import {
   addNextCa,
   dropOldCas,
@@ -21,12 +18,20 @@ import {
   readNextCa,
   switchToNextCa,
 } from './authority.ts'
-import { askClusterIfUp, type ClusterState, type LastKnownState } from './cluster.ts'
+import {
+  askCluster,
+  askClusterIfUp,
+  type ClusterState,
+  type LastKnownState,
+  startedIn,
+} from './cluster.ts'
 import { RENEW_FLAGS } from './deploy-flags.ts'
+import { refuseDuringEviction } from './eviction-file.ts'
 import { DeploymentFolder } from './folder.ts'
-import { changeLines, type Lines } from './instructions.ts'
-import { firstStartIn } from './machine-files.ts'
-import { type Machine, machinesOf } from './plan.ts'
+import { changeLines, type Lines, unstartedLines } from './instructions.ts'
+import { replacePeerToken } from './peer-token.ts'
+import { type Machine, machinesOf, type Plan } from './plan.ts'
+import { sendTlsFiles } from './tls-delivery.ts'
 
 const AFTER_RENEWAL = {
   none: [],
@@ -34,26 +39,27 @@ const AFTER_RENEWAL = {
   switch: ['When every machine has its new certificate, run renew --ca drop.'],
   drop: ['Give admin/ca.crt to all clients, so that they stop trusting the old CA.'],
 }
-/** Processes reload at once when their agent asks them to, and else within 5 s. */
-const RELOAD_WAIT_MS = 20_000
 /** A monthly renewal is too rare for certificates that last less than this. */
 const SHORT_DAYS = 45
-const POLL_MS = 250
 const REMEDY = 'Start or decommission those machines, and run'
 
 export async function renew(argv: Lines): Promise<Lines> {
-  const { out, days, newKeys, ca, filesOnly } = parseFlags('shardglass renew', RENEW_FLAGS, argv)
+  const flags = parseFlags('shardglass renew', RENEW_FLAGS, argv)
+  const { out, days, newKeys, ca, filesOnly } = flags
   const folder = new DeploymentFolder(out)
   const previous = folder.readPlan()
+  refuseDuringEviction(folder)
+  if (flags.peerToken) {
+    if (days === undefined && ca === undefined && !newKeys && !filesOnly)
+      return renewPeerToken(folder, previous)
+    throw new Refusal('--peer-token renews no certificate: give it no other flag than --out')
+  }
   const isGuarded = ca === 'switch' || ca === 'drop'
   const state = previous.format === 2 && !filesOnly ? await askClusterIfUp(folder, previous) : null
   const plan = state?.plan ?? previous
   const started = state === null ? null : await startedMachines(folder, state, isGuarded)
   const trusted = readBundle(folder.admin)
-  const access = (): Access => ({
-    token: readSecret(join(folder.admin, 'admin.token')),
-    ca: trusted,
-  })
+  const access = (): Access => ({ ...adminAccess(folder), ca: trusted })
   if (isGuarded) await refuseIfAhead(folder, started ?? [], access, ca)
   if (ca === 'add') addNextCa(folder.admin)
   if (ca === 'switch') switchToNextCa(folder.admin)
@@ -68,14 +74,11 @@ export async function renew(argv: Lines): Promise<Lines> {
     )
   }
   const results = await Promise.all(
-    (started ?? []).map(one => send(folder, one, access(), isIssued)),
+    (started ?? []).map(one => sendTlsFiles(folder, one, access(), isIssued)),
   )
-  const others = machinesOf(plan).filter(one => !started?.includes(one))
   const lines = [
     ...results.map(({ line }) => line),
-    ...(started === null
-      ? [copyLine(out)]
-      : others.map(({ name }) => `${name} has not started yet: copy its folder again`)),
+    ...(started === null ? [copyLine(out)] : unstartedLines(plan, started)),
     ...changeLines(folder),
   ]
   const failed = results.filter(({ isDone }) => !isDone).length
@@ -90,22 +93,34 @@ export async function renew(argv: Lines): Promise<Lines> {
   throw new Refusal([summary, ...lines, ...remedies].join('\n'))
 }
 
+async function renewPeerToken(folder: DeploymentFolder, previous: Plan): Promise<Lines> {
+  if (previous.format === 1) {
+    throw new Refusal(
+      'these machines have no agent: run shardglass convert first, or rotate the peer token by hand',
+    )
+  }
+  const state = await askCluster(folder, previous)
+  const started = startedIn(state)
+  folder.update(previous, state.plan)
+  await replacePeerToken(folder, state.plan, started)
+  return [
+    `The peer token is replaced on ${started.map(({ name }) => name).join(', ')}.`,
+    ...unstartedLines(state.plan, started),
+    ...changeLines(folder),
+  ]
+}
+
 /**
  * The machines to which files are sent. Null if no agent can be reached, as before the first start.
  * A guarded step needs proof that none runs, since it could cut off a machine behind a firewall.
  */
 async function startedMachines(
   folder: DeploymentFolder,
-  { plan: { machines }, fleet, members }: ClusterState | LastKnownState,
+  state: ClusterState | LastKnownState,
   isGuarded: boolean,
 ): Promise<readonly Machine[] | null> {
-  if (fleet !== null) {
-    // During a conversion some machines have replicas but no agent. No step may run ahead of them.
-    const hasStarted = (machine: Machine): boolean =>
-      fleet.machines.some(({ name, state }) => name === machine.name && state !== 'retired') ||
-      firstStartIn(members, machine).replicas.length > 0
-    return machines.filter(hasStarted)
-  }
+  if (state.fleet !== null) return startedIn(state)
+  const { machines } = state.plan
   const ports = await Promise.all(machines.map(machine => servedAt(machine, 'agent')))
   if (ports.some(port => port !== 'closed' && (isGuarded || port !== 'unreachable')))
     return machines
@@ -149,43 +164,4 @@ async function refuseIfAhead(
       `${REMEDY} ${earlier} again. If you copy the files by hand, pass --files-only.`,
     ].join('\n'),
   )
-}
-
-async function send(
-  folder: DeploymentFolder,
-  machine: Machine,
-  access: Access,
-  isIssued: boolean,
-): Promise<{ readonly line: string; readonly isDone: boolean }> {
-  const read = (path: string): string => readFileSync(join(folder.path, machine.name, path), 'utf8')
-  try {
-    const own = isIssued ? { cert: read(FILES.tlsCert), key: read(FILES.tlsKey) } : null
-    const body: TlsUpdate = { ca: read(FILES.tlsCa), own }
-    const { cert, trusted } = await callAgent(machine, access, {
-      path: TLS_PATH,
-      body,
-      schema: TLS_STATE,
-    })
-    const certificate = new X509Certificate(cert)
-    await untilServed(machine, certificate.fingerprint256)
-    const until = new Date(expiryMs(certificate)).toISOString().slice(0, 10)
-    const cas = trusted.length === 1 ? 'one CA' : `${trusted.length} CAs`
-    const line = `${machine.name} serves a certificate that is valid until ${until}, and trusts ${cas}`
-    return { line, isDone: true }
-  } catch (error) {
-    return { line: `${machine.name} failed: ${describe(error)}`, isDone: false }
-  }
-}
-
-/** Waits until every running process of the machine presents the certificate. */
-async function untilServed(machine: Machine, fingerprint: string): Promise<void> {
-  const deadline = performance.now() + RELOAD_WAIT_MS
-  for (const listener of ['agent' as const, ...machine.gids, ...machine.services]) {
-    while (![fingerprint, 'closed'].includes(await servedAt(machine, listener))) {
-      const name = typeof listener === 'string' ? listener : `replica of group ${listener}`
-      if (performance.now() >= deadline)
-        throw new Error(`its ${name} does not serve the new certificate`)
-      await sleep(POLL_MS)
-    }
-  }
 }

@@ -31,6 +31,7 @@ export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   refresh: deploy.REFRESH_FLAGS,
   convert: deploy.CONVERT_FLAGS,
   renew: deploy.RENEW_FLAGS,
+  evict: deploy.EVICT_FLAGS,
   refound: deploy.REFOUND_FLAGS,
   'rebuild-admin': deploy.REBUILD_ADMIN_FLAGS,
   shardmaster: SHARDMASTER_FLAGS,

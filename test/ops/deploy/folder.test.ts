@@ -259,6 +259,25 @@ test('in each step to a new CA, updated machines and the others trust each other
   assert.is(issuersOf(first, read()[1]), null)
 })
 
+test('a new CA certifies no key that the old one has certified', () => {
+  const keys = () => HOSTS.map(host => contents()[`${host}/tls/node.key`])
+  const switches = [
+    () => shardglass('renew --out prod --ca switch'),
+    // As if the switch had been interrupted before it issued the certificates.
+    () => {
+      renameSync(at('admin/next-ca.key'), at('admin/ca.key'))
+      shardglass('renew --out prod')
+    },
+  ]
+  for (const switchCa of switches) {
+    const before = keys()
+    shardglass('renew --out prod --ca add')
+    switchCa()
+    shardglass('renew --out prod --ca drop')
+    for (const key of keys()) assert.not.ok(before.includes(key))
+  }
+})
+
 test('add and replace work while the cluster is down, and change no other machine', async () => {
   appendFileSync(at('::1/Procfile'), '# mine\n')
   const before = contents(/^(?!admin)/)

@@ -1,0 +1,227 @@
+// `shardglass evict`: locks out machines whose folders are in the wrong hands, by replacing every
+// secret that they hold or may have seen.
+//
+// The order matters. Until the old CA is dropped, such a machine is still sent tokens and can add
+// its own. Until every old admin token is revoked, one of them could read the new peer token.
+
+import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import { parseFlags } from '../../server/process/flags.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { readCertificates } from '../../server/tls/certificates.ts'
+import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
+import { FILES } from '../agent/folder.ts'
+import { adminAccess, callAgent, onEvery } from './agents.ts'
+import {
+  addNextCa,
+  dropOldCas,
+  hasNextCa,
+  readLastCa,
+  readNextCa,
+  switchToNextCa,
+} from './authority.ts'
+import { checkKept, doomedNames, PATIENT, replaceOwnTokens, revokeOthers } from './client-tokens.ts'
+import { type ClusterState, startedIn, stateOf, withCluster } from './cluster.ts'
+import { EVICT_FLAGS } from './deploy-flags.ts'
+import { endEviction, readEviction, refuseDuringEviction, writeEviction } from './eviction-file.ts'
+import { DeploymentFolder } from './folder.ts'
+import { changeLines, type Lines, shardctl, unstartedLines } from './instructions.ts'
+import { quoted } from './machine-env.ts'
+import { checkAgents, isPeerTokenPending, replacePeerToken } from './peer-token.ts'
+import type { Machine, ManagedPlan } from './plan.ts'
+import { sendTlsFiles } from './tls-delivery.ts'
+
+type Scope = {
+  readonly folder: DeploymentFolder
+  readonly plan: ManagedPlan
+  /** The names of the machines to lock out. */
+  readonly evicted: readonly string[]
+  /** The running machines that get the new secrets. */
+  readonly staying: readonly Machine[]
+  /** The names of the tokens that stay valid. */
+  readonly kept: readonly string[]
+}
+
+/** One round is enough unless tokens appear meanwhile, as from the copy of a process that was late. */
+const ROUNDS_MAX = 3
+
+export async function evict(argv: Lines): Promise<Lines> {
+  const flags = parseFlags('shardglass evict', EVICT_FLAGS, argv)
+  const { machines: evicted, keepTokens: kept } = flags
+  const folder = new DeploymentFolder(flags.out)
+  const previous = folder.readPlan()
+  if (previous.format === 1)
+    throw new Refusal('these machines have no agent: replace the CA and all tokens by hand')
+  refuseDuringEviction(folder, evicted)
+  const { state, tokens } = await withOthers({ folder, plan: previous, evicted }, async client => ({
+    state: await stateOf(client, previous),
+    tokens: await client.tokens.list(PATIENT),
+  }))
+  const staying = startedIn(state).filter(({ name }) => !evicted.includes(name))
+  const scope: Scope = { folder, plan: state.plan, evicted, staying, kept }
+  checkMachines(scope, previous, state)
+  checkKept(tokens, kept)
+  await checkAgents(folder, staying)
+  if (!flags.yes) return [...planLines(scope, doomedNames(tokens, kept)), ...changeLines(folder)]
+  folder.update(previous, state.plan)
+  try {
+    await replaceCa(scope)
+    const revoked = await replaceTokens(scope)
+    endEviction(folder)
+    return [
+      ...doneLines(scope, revoked),
+      ...(await decommission(scope, state)),
+      ...changeLines(folder),
+    ]
+  } catch (error) {
+    throw new Refusal(`${describe(error)}\nThe eviction is unfinished: repeat the command.`)
+  }
+}
+
+/** Runs `work` with a client that begins with the machines that stay. */
+function withOthers<Result>(
+  { folder, plan, evicted }: Pick<Scope, 'folder' | 'plan' | 'evicted'>,
+  work: (client: ShardmasterClient) => Promise<Result>,
+): Promise<Result> {
+  const machines = plan.machines.filter(({ name }) => !evicted.includes(name))
+  if (machines.length === 0) throw new Refusal('no machine would be left: restore a backup instead')
+  return withCluster(folder, { ...plan, machines }, 'use the shardmasters', work)
+}
+
+function checkMachines(
+  { folder, evicted, staying }: Scope,
+  previous: ManagedPlan,
+  { plan, fleet, members }: ClusterState,
+): void {
+  const known = [...previous.machines, ...fleet.machines].map(({ name }) => name)
+  const mistaken = evicted.find(name => !known.includes(name))
+  if (mistaken !== undefined)
+    throw new Refusal(`there is no machine ${mistaken}, only ${[...new Set(known)].join(', ')}`)
+  // The peer token is enough to register a machine, which must not be sent the new secrets.
+  const listed = previous.machines.map(machine => urlAt(machine, 'agent'))
+  const foreign = staying.filter(machine => !listed.includes(urlAt(machine, 'agent')))
+  if (foreign.length > 0) {
+    throw new Refusal(
+      `the cluster has machines that ${folder.admin} does not list: ${namesOf(foreign)}. Add them to --machines, or run shardglass refresh if they are yours`,
+    )
+  }
+  const leaving = plan.machines.filter(({ name }) => evicted.includes(name))
+  for (const [gid, all] of Object.entries(members)) {
+    const urls = all.filter(Boolean)
+    const lost = urls.filter(url => leaving.some(one => urlAt(one, Number(gid)) === url))
+    if (2 * lost.length < urls.length) continue
+    if (gid === '0') {
+      throw new Refusal(
+        'the shardmasters have no majority without these machines: move or recover them first',
+      )
+    }
+    folder.warnings.add(`group ${gid} has no majority without these machines, and needs a recovery`)
+  }
+}
+
+/** The three steps of `renew --ca`, on the machines that stay. */
+async function replaceCa({ folder, plan, evicted, staying }: Scope): Promise<void> {
+  const { admin } = folder
+  const send = (purpose: string, isIssued: boolean): Promise<void> =>
+    onEvery(staying, purpose, async machine => {
+      const { line, isDone } = await sendTlsFiles(folder, machine, adminAccess(folder), isIssued)
+      if (!isDone) throw new Error(line)
+    })
+  // Clients may have been given the CA of an earlier attempt, so it stays if it still serves.
+  const earlier = readEviction(folder)
+  const isSwitched =
+    !hasNextCa(admin) &&
+    evicted.every(name => earlier?.machines.includes(name)) &&
+    earlier?.ca === readLastCa(admin).fingerprint256
+  if (!isSwitched) {
+    addNextCa(admin)
+    writeEviction(folder, { machines: [...evicted], ca: readNextCa(admin).fingerprint256 })
+    folder.update(plan, plan)
+    await send('add the new CA', false)
+    switchToNextCa(admin)
+  }
+  folder.update(plan, plan, { renewal: 'keys' })
+  await send('install the new key', true)
+  dropOldCas(admin, [])
+  folder.update(plan, plan)
+  await send('drop the old CA', false)
+}
+
+/** Replaces the client tokens, and then the peer token. Returns the names of the revoked ones. */
+async function replaceTokens(scope: Scope): Promise<readonly string[]> {
+  const { folder, plan, staying, kept } = scope
+  const own = await replaceOwnTokens(folder, plan, staying, kept)
+  const sweep = () => withOthers(scope, client => revokeOthers(client, staying, { own, kept }))
+  const revoked = [...(await sweep())]
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    await checkTlsFiles(scope)
+    // The token of an interrupted rotation may be known already.
+    if (isPeerTokenPending(folder)) await replacePeerToken(folder, plan, staying)
+    await replacePeerToken(folder, plan, staying)
+    const late = await sweep()
+    if (late.length === 0) return revoked
+    revoked.push(...late)
+  }
+  throw new Refusal('somebody keeps adding tokens: is another machine in the wrong hands?')
+}
+
+/** Until its revocation, an old admin token could install a CA or a key of its own. */
+function checkTlsFiles({ folder, staying }: Scope): Promise<void> {
+  const ca = readLastCa(folder.admin).fingerprint256
+  return onEvery(staying, 'confirm the TLS files', async machine => {
+    const call = { path: TLS_PATH, schema: TLS_STATE }
+    const { cert, trusted } = await callAgent(machine, adminAccess(folder), call)
+    const [issued] = readCertificates(join(folder.path, machine.name, FILES.tlsCert))
+    const isOwn = new X509Certificate(cert).fingerprint256 === issued.fingerprint256
+    if (!isOwn || trusted.join() !== ca) throw new Error('somebody else has changed them')
+  })
+}
+
+/** Orders the replicas to be rebuilt elsewhere. The machines are locked out even if that fails. */
+function decommission(scope: Scope, { fleet }: ClusterState): Promise<Lines> {
+  const live = fleet.machines.filter(({ state }) => state !== 'retired').map(({ name }) => name)
+  return withOthers(scope, async client => {
+    const lines: string[] = []
+    for (const name of scope.evicted.filter(one => live.includes(one))) {
+      try {
+        await client.changeMachines({ op: 'decommission', name }, PATIENT)
+        lines.push(`${name} is being decommissioned: ${shardctl(scope.folder)} machines`)
+      } catch (error) {
+        if (!(error instanceof ShardglassError)) throw error
+        lines.push(
+          `${name} cannot be decommissioned yet (${error.detail}). Give it a successor:`,
+          `  shardglass replace --machine ${name} --with HOST --out ${quoted(scope.folder.path)}`,
+        )
+      }
+    }
+    return lines
+  })
+}
+
+function planLines({ folder, evicted, staying, kept }: Scope, doomed: readonly string[]): Lines {
+  return [
+    `Locked out: ${evicted.join(', ')}`,
+    `Given a new CA, key and peer token (is each one yours?): ${namesOf(staying)}`,
+    `Tokens revoked: ${doomed.join(', ')}`,
+    `Tokens kept: ${kept.join(', ') || 'none'}`,
+    `Clients fail until they have the new ${join(folder.admin, 'ca.crt')} and a valid token.`,
+    'Nothing was changed: repeat the command with --yes.',
+  ]
+}
+
+function doneLines({ folder, plan, evicted, staying }: Scope, revoked: readonly string[]): Lines {
+  return [
+    `Locked out: ${evicted.join(', ')}`,
+    `Given a new CA, key and peer token: ${namesOf(staying)}`,
+    `Tokens revoked: ${revoked.join(', ')}`,
+    ...unstartedLines(plan, [...staying, ...evicted.map(name => ({ name }))]),
+    `${join(folder.admin, 'admin.token')} is new. Give ${join(folder.admin, 'ca.crt')} to all clients, and new tokens: ${shardctl(folder)} token create NAME`,
+    'Replace any secret that you put into the .env of those machines, and make a new backup.',
+  ]
+}
+
+function namesOf(machines: readonly Machine[]): string {
+  return machines.map(({ name }) => name).join(', ')
+}
