@@ -3,7 +3,8 @@
 // holds a lock.
 
 import { hostname } from 'node:os'
-import type { Lock, LockClient } from '../../server/client/clerk.ts'
+import type { Clerk, Lock, LockClient } from '../../server/client/clerk.ts'
+import { NOT_A_LOCK } from '../../server/client/lock.ts'
 import { escaped } from '../../server/process/log.ts'
 import { exitCodeOfSignal, Job } from './job.ts'
 import { ttlMsOf } from './keys.ts'
@@ -17,6 +18,8 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 const LOST_GRACE_MS = 1_000
 /** How long the children of an interrupted command get to exit. The lock is held meanwhile. */
 const STOP_GRACE_MS = 5_000
+/** After a wait of this length, shardctl checks that the key is a lock at all. */
+const NOTICE_MS = 1_000
 
 export async function lock(
   { clerk }: Session,
@@ -36,7 +39,11 @@ export async function lock(
   for (const name of SIGNALS) process.once(name, () => interrupt.abort(name))
   let held: Lock | null = null
   try {
-    held = await clerk.lock(name, { ttlMs, value: `${hostname()} ${process.pid}`, signal, ...wait })
+    const value = `${hostname()} ${process.pid}`
+    const notice = setTimeout(() => warnUnlessLock(clerk, name, signal), NOTICE_MS)
+    held = await clerk
+      .lock(name, { ttlMs, value, signal, ...wait })
+      .finally(() => clearTimeout(notice))
     const env = { ...process.env, SHARDGLASS_LOCK_VERSION: String(held.version) }
     return await supervise(new Job(command, args, env), held, signal)
   } catch (error) {
@@ -48,6 +55,13 @@ export async function lock(
       ?.release()
       .catch(() => say('shardctl: the lock could not be released and will expire'))
   }
+}
+
+/** The wait goes on, since somebody may delete the key. */
+async function warnUnlessLock(clerk: Clerk, name: string, signal: AbortSignal): Promise<void> {
+  const holder = await clerk.get(name, { signal }).catch(() => null)
+  if (holder === null || typeof holder.ttlMs === 'number') return
+  say(`shardctl: waiting for the lock, but ${NOT_A_LOCK}`)
 }
 
 async function supervise(job: Job, held: Lock, interrupt: AbortSignal): Promise<number> {
@@ -76,5 +90,6 @@ export async function lockInfo(session: Session, name: string): Promise<number> 
   ]
   const json = { holder: holder && jsonOf(holder), waiters: waiters.map(jsonOf), waiting }
   show(session, json, lines.join('\n'))
+  if (holder?.ttlMs === null) say(`shardctl: the lock cannot be taken: ${NOT_A_LOCK}`)
   return CODE.ok
 }

@@ -120,7 +120,7 @@ export type Rules = {
   readonly fleetHistoryKept: number
   /** The names of retired machines that stay barred (shardmaster/fleet/bars.ts); 0 if none does. */
   readonly barredMachinesKept: number
-  /** A touch can ask never to shorten its key's TTL. Locks are renewed that way. */
+  /** A touch can ask never to shorten its key's TTL. Locks over HTTP are renewed that way. */
   readonly extendsLeases: boolean
 }
 

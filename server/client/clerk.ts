@@ -142,6 +142,7 @@ export class Clerk {
   private readonly lockReads: Connections
   /** The writes of locks, which pass all other calls. */
   private readonly lockWrites: LockStore['clerk'] = {
+    get: (key, options) => this.get(key, options),
     put: (key, value, options) =>
       this.run(() => operationOf({ op: 'put', key, value }, options), options, writtenOf, 'lock'),
     touch: (key, ttlMs, options) =>

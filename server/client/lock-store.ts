@@ -9,18 +9,20 @@ import { keyBytes } from './operation.ts'
 import { errorOf, readProblem, ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import type { Router, Target } from './router.ts'
+import type { Entry } from './unwrap-result.ts'
 import { type KeyEvent, watchKeys } from './watch-keys.ts'
 
-type Creation = CallOptions & {
+type PutOptions = CallOptions & {
   readonly ttlMs: number
-  readonly condition?: { readonly ifAbsent: true }
+  readonly condition: { readonly ifAbsent: true } | { readonly ifVersion: number }
 }
 type IfVersion = CallOptions & { readonly condition: { readonly ifVersion: number } }
 
 /** Implemented on a Clerk below, and on a node's gateway in http/locks/. */
 export type LockStore = {
   readonly clerk: {
-    put(key: string, value: string, options: Creation): Promise<{ readonly version: number }>
+    get(key: string, options: CallOptions): Promise<Entry | null>
+    put(key: string, value: string, options: PutOptions): Promise<{ readonly version: number }>
     touch(key: string, ttlMs: number, options: IfVersion): Promise<boolean>
     delete(key: string, options: IfVersion): Promise<boolean>
   }

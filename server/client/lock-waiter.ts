@@ -208,9 +208,12 @@ export class LockWaiter {
     const entry = this.handOverEntry()
     if (entry === null) return
     const { key, ttlMs } = entry
+    // Without the condition, this would put an entry that has expired back into the queue.
+    const options = { condition: { ifVersion: entry.version }, ttlMs, timeoutMs: ttlMs }
     try {
-      const { version } = await this.store.clerk.put(key, CANCELLED, { ttlMs, timeoutMs: ttlMs })
-      await this.remove({ key, version, ttlMs }, ttlMs)
+      const put = await this.store.clerk.put(key, CANCELLED, options).catch(falseIfConditionFailed)
+      if (put === false) this.written.delete(key)
+      else await this.remove({ key, version: put.version, ttlMs }, ttlMs)
     } catch {
       // The entry expires. It stays in `written`, so the call's outcome is `unknown`.
     }

@@ -50,6 +50,9 @@ export class LockHeldError extends ShardglassError {}
 
 const OPTIONS = new Map([...CALL_OPTIONS, ['ttlMs', isTtl], ['value', isText]])
 export const LOCK_TTL_MS = 10_000
+export const NOT_A_LOCK =
+  'its key has no TTL, so it is not a lock and never expires. A put of that key does this: ' +
+  'delete the key, and keep data under another name'
 /**
  * After its deadline or an abort, a call has this long to finish its request and delete what it
  * wrote.
@@ -79,8 +82,11 @@ export async function takeLock(
   const arrival = mayQueue ? inCallOrder(store.clerk, name, () => waiter.arrive()) : waiter.arrive()
   try {
     const lock = await Promise.race([arrival.then(held => held ?? waiter.wait()), deadline.over])
-    if (lock === null) throw notAcquired(waiter, signal?.aborted === true)
-    return lock
+    if (lock !== null) return lock
+    const failure = notAcquired(waiter, signal?.aborted === true)
+    if (!(failure instanceof LockHeldError)) throw failure
+    const explained = explainHeld(failure, store, name, deadline.signals.wanted)
+    throw (await Promise.race([explained, deadline.over])) ?? failure
   } catch (error) {
     throw error instanceof ShardglassError && waiter.written.size > 0 ? error.asUnknown() : error
   } finally {
@@ -113,6 +119,19 @@ function notAcquired(waiter: LockWaiter, isAborted: boolean): ShardglassError {
   const detail = `the lock was not acquired: ${lastError?.detail ?? reason}`
   const Failure = isContended && lastError === null ? LockHeldError : ShardglassError
   return new Failure({ code: 'timeout', detail, outcome, cause: lastError ?? undefined })
+}
+
+/** Names the cause if waiting longer would not have helped. Never rejects. */
+async function explainHeld(
+  failure: LockHeldError,
+  { clerk }: LockStore,
+  name: string,
+  signal: AbortSignal,
+): Promise<LockHeldError> {
+  const holder = await clerk.get(name, { signal }).catch(() => null)
+  if (holder === null || typeof holder.ttlMs === 'number') return failure
+  const detail = `the lock was not acquired: ${NOT_A_LOCK}`
+  return new LockHeldError({ code: failure.code, detail, outcome: failure.outcome })
 }
 
 /**

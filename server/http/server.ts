@@ -55,6 +55,13 @@ export type HttpServerOptions = PeerHandlers & {
   readonly isPlainServed?: boolean
 }
 
+/**
+ * After this much silence the kernel probes a client, and drops it if ten probes in 10 s fail. A
+ * waiting request writes nothing, so a client that vanished would otherwise keep its place in a
+ * lock's queue, and then hold the lock for a TTL.
+ */
+const TCP_IDLE_MS = 5_000
+
 export const BOUNDS = {
   headersTimeoutMs: HEADERS_TIMEOUT_MS,
   bodyTimeoutMs: BODY_TIMEOUT_MS,
@@ -181,6 +188,8 @@ function nodeOptions(bounds: ServerBounds) {
     connectionsCheckingInterval: bounds.checkMs,
     keepAliveTimeout: bounds.keepAliveMs,
     noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: TCP_IDLE_MS,
     /** Newer Node versions call this before they emit `upgrade`. */
     shouldUpgradeCallback: isChannelRequest,
     insecureHTTPParser: false,

@@ -37,6 +37,7 @@ import {
   type ShardkvRequest,
   splitByKey,
   ttlOf,
+  withoutExtension,
 } from './kv/operation.ts'
 import { isBlocked, Reads } from './kv/reads.ts'
 import { storedReply } from './kv/write.ts'
@@ -235,11 +236,7 @@ export class Requests {
       return context.read(id, new UnadmittedWrite(request), 0)
     }
     const time = this.dependencies.state.time.at(context.now.micros)
-    const command: Command =
-      request.type === 'write'
-        ? { type: 'write', request, time }
-        : { type: 'writes', request, time }
-    return context.propose(encodeCommand(command), id)
+    return context.propose(encodeCommand(commandOf(request, time, context)), id)
   }
 
   /**
@@ -376,6 +373,12 @@ export class Requests {
     this.reads.readWhenReleased(id, request, context)
     return true
   }
+}
+
+function commandOf(request: WritingRequest, time: number, { rules }: Context): Command {
+  if (request.type === 'writes') return { type: 'writes', request, time }
+  const logged = rules.current.extendsLeases ? request : withoutExtension(request)
+  return { type: 'write', request: logged, time }
 }
 
 function isEachSupported(many: MultiKeyRequest, { rules }: Context): boolean {

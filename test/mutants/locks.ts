@@ -4,6 +4,8 @@ import type { Mutant } from './mutant.ts'
 
 const file = 'test/server/client/lock.test.ts'
 const routes = 'test/server/http/locks/lock-routes.test.ts'
+const leases = 'test/server/http/locks/leases.test.ts'
+const extension = 'test/server/shardkv/kv/extension.test.ts'
 const waits = 'test/server/http/watch/waiting.test.ts'
 
 export const LOCK_MUTANTS: readonly Mutant[] = [
@@ -76,6 +78,41 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     find: 'key === request.name && request.isRetryable',
     replace: 'false',
     by: { file: routes, test: 'an attempt that ends during' },
+  },
+  {
+    name: 'lease-shortened-by-late-renewal',
+    file: 'server/shardkv/kv/write.ts',
+    find: 'Math.max(current.dueAt, dueAt)',
+    replace: 'dueAt',
+    by: { file: leases, test: 'no lease ends early or never' },
+  },
+  {
+    name: 'lease-renewed-by-plain-touch',
+    file: 'server/http/locks/gateway-keys.ts',
+    find: 'ttlMs: Math.max(extendMs, held.ttlMs ?? 0), extendMs }',
+    replace: 'ttlMs: extendMs }',
+    by: { file: leases, test: 'no lease ends early or never' },
+  },
+  {
+    name: 'lease-shortened-below-version-5',
+    file: 'server/http/locks/gateway-keys.ts',
+    find: 'Math.max(extendMs, held.ttlMs ?? 0)',
+    replace: 'extendMs',
+    by: { file: leases, test: 'shortens no lease at version' },
+  },
+  {
+    name: 'lease-shortened-by-slow-acquire',
+    file: 'server/http/locks/acquisition.ts',
+    find: 'if (key !== this.request.name) return this.keys.touch',
+    replace: 'if (true) return this.keys.touch',
+    by: { file: leases, test: 'shortens no lease at version' },
+  },
+  {
+    name: 'lease-extension-logged-below-version-5',
+    file: 'server/shardkv/requests.ts',
+    find: 'rules.current.extendsLeases ? request : withoutExtension(request)',
+    replace: 'request',
+    by: { file: extension, test: 'turns a TTL of' },
   },
   {
     name: 'wait-trusts-starting-feed',

@@ -11,6 +11,7 @@ import { stopwatch } from '../../client/lock-lease.ts'
 import type { LockStore } from '../../client/lock-store.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import { conditionError } from '../../client/unwrap-result.ts'
+import type { Condition } from '../../shardkv/kv/operation.ts'
 import type { GatewayKeys } from './gateway-keys.ts'
 import type { LockWatches } from './lock-watches.ts'
 
@@ -62,8 +63,7 @@ export class Acquisition {
     if (holder === null || holder.value.toString() !== value) return null
     const { version } = holder
     const sinceSent = stopwatch()
-    // A delayed attempt must not shorten a TTL that the client has extended since.
-    const isRenewed = await this.keys.renew(name, version, Math.max(ttlMs, holder.ttlMs ?? 0))
+    const isRenewed = await this.keys.extend(name, holder, ttlMs)
     const remainingMs = ttlMs - sinceSent()
     return isRenewed && remainingMs > 0 ? { version, remainingMs } : null
   }
@@ -76,17 +76,29 @@ export class Acquisition {
       list: prefix => keys.list({ name, prefix }, false),
       watch: (key, signal) => watches.events(keys, key, signal),
       clerk: {
+        get: key => keys.get(key),
         put: async (key, value, { ttlMs, condition }) => {
           const write = { op: 'put', value: Buffer.from(value), ttlMs } as const
-          let version = await keys.write(key, write, { type: condition ? 'ifAbsent' : 'none' })
+          const expected: Condition =
+            'ifVersion' in condition
+              ? { type: 'ifVersion', version: condition.ifVersion }
+              : { type: 'ifAbsent' }
+          let version = await keys.write(key, write, expected)
           if (key === name) version ??= (await this.resume())?.version ?? null
           if (version === null) throw conditionError(null)
           return { version }
         },
-        touch: (key, ttlMs, { condition }) => keys.renew(key, condition.ifVersion, ttlMs),
+        touch: (key, ttlMs, { condition }) => this.renew(key, condition.ifVersion, ttlMs),
         delete: (key, { condition }) => this.delete(key, condition.ifVersion),
       },
     }
+  }
+
+  /** Another attempt may have granted the lock meanwhile, and the client may have extended it. */
+  private async renew(key: string, version: number, ttlMs: number): Promise<boolean> {
+    if (key !== this.request.name) return this.keys.touch(key, version, ttlMs)
+    const holder = await this.keys.get(key)
+    return holder?.version === version && this.keys.extend(key, holder, ttlMs)
   }
 
   private async delete(key: string, version: number): Promise<boolean> {

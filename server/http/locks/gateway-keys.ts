@@ -36,9 +36,19 @@ export class GatewayKeys {
     return (await this.run({ ...request, session }).finally(release))?.version ?? null
   }
 
-  /** Restarts the TTL. Resolves to whether the key still has the version. */
-  async renew(key: string, version: number, ttlMs: number): Promise<boolean> {
+  /** Restarts the TTL of a key that only this request renews. False: the key is gone. */
+  async touch(key: string, version: number, ttlMs: number): Promise<boolean> {
     return (await this.write(key, { op: 'touch', ttlMs }, { type: 'ifVersion', version })) !== null
+  }
+
+  /**
+   * Makes a lock last at least `extendMs` more, and resolves to whether it is still held. Other
+   * requests may have been granted a longer lease, which must not end early. `held` is a fresh read
+   * of the lock: below cluster version 5, only its TTL protects that lease.
+   */
+  async extend(key: string, held: Entry, extendMs: number): Promise<boolean> {
+    const write = { op: 'touch', ttlMs: Math.max(extendMs, held.ttlMs ?? 0), extendMs } as const
+    return (await this.write(key, write, { type: 'ifVersion', version: held.version })) !== null
   }
 
   /** Resolves to whether the key still had the version. */

@@ -20,7 +20,7 @@ const LEASE = {
   headers: { ETag: { description: 'the fencing token, in quotes', schema: STRING } },
   ...jsonWith({
     version: { type: 'integer', description: 'the fencing token: higher for each later holder' },
-    ttl: { type: 'number', description: 'the seconds that remained when the response was sent' },
+    ttl: { type: 'number', description: 'at least these seconds remained at the response' },
   }),
 }
 const CLIENT = {
@@ -56,6 +56,7 @@ export const LOCK_DOCS: Readonly<Record<Method, OperationDoc>> = {
   PUT: {
     operationId: 'renew-lock',
     summary: 'Renew a lock; due every third of its TTL, and safe to retry',
+    description: 'A lease that already lasts longer than `ttl` stays as it is.',
     parameters: [{ ...TTL, required: true, example: '10' }, IF_MATCH],
     responses: { 200: LEASE, 412: { description: 'condition-failed: the lock is lost' } },
   },

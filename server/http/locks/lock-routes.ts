@@ -127,7 +127,7 @@ async function renew({ exchange, name, keys }: LockCall): Promise<Result> {
   const expiry = expiryOf(exchange, 'touch')
   if (isProblem(expiry)) return expiry
   const { ttlMs } = expiry
-  // A default could silently shorten the TTL with which the lock was acquired.
+  // A default could be shorter than the TTL that the client counts on.
   if (ttlMs === undefined) return problem('bad-request', 'a renewal needs ?ttl=')
   const holder = await keys.get(name)
   if (holder?.version === version && typeof holder.ttlMs !== 'number') {
@@ -137,7 +137,7 @@ async function renew({ exchange, name, keys }: LockCall): Promise<Result> {
     )
   }
   const sinceSent = stopwatch()
-  if (!(await keys.renew(name, version, ttlMs))) {
+  if (holder?.version !== version || !(await keys.extend(name, holder, ttlMs))) {
     return problem('condition-failed', 'the lock is lost: it has expired or was released')
   }
   const remainingMs = ttlMs - sinceSent()

@@ -45,7 +45,15 @@ type WriteOf<Name extends WriteName> = { readonly op: Name } & FieldIf<
 > &
   FieldIf<Name, { ttl: 'required' }, { ttlMs: number }> &
   FieldIf<Name, { ttl: 'optional' }, { ttlMs?: number }> &
-  FieldIf<Name, { takesKeepTtl: true }, { keepTtl?: boolean }>
+  FieldIf<Name, { takesKeepTtl: true }, { keepTtl?: boolean }> &
+  (Name extends 'touch' ? Extension : unknown)
+
+/**
+ * Makes a touch the renewal of a lease. From cluster version 5 on, the key then lasts `extendMs`
+ * from now or until its present expiry, whichever is later. Below that, and at a peer that skips
+ * the field, the touch sets its `ttlMs`. So a sender need not know the group's version.
+ */
+type Extension = { readonly extendMs?: number }
 
 type FieldIf<Name, Columns, Field> = Name extends NameWith<Columns> ? Readonly<Field> : unknown
 
@@ -58,6 +66,16 @@ export function ttlOf(write: Write): number {
  */
 export function keepsTtl(write: Write): boolean {
   return write.op === 'add' ? ttlOf(write) > 0 : 'keepTtl' in write && write.keepTtl === true
+}
+
+function extendMsOf(write: Write): number | undefined {
+  return write.op === 'touch' ? write.extendMs : undefined
+}
+
+/** The write as a group below cluster version 5 logs it. */
+export function withoutExtension<Request extends Content>(request: Request): Request {
+  if (extendMsOf(request.write) === undefined) return request
+  return { ...request, write: { op: 'touch', ttlMs: ttlOf(request.write) } }
 }
 
 export function bytesOf(write: Write): Uint8Array {
@@ -223,13 +241,18 @@ const HAS_TTL = 16
  * a write, and so cannot apply it differently.
  */
 const KEEPS_TTL = 8
+/** A flag on the code of a touch: the logged TTL is its `extendMs`. */
+const ONLY_EXTENDS = 32
 export const CONDITIONS = ['none', 'ifVersion', 'ifAbsent', 'ifPresent'] as const
 const ALWAYS: Condition = { type: 'none' }
 
 /** Log code → the fingerprint's initial hash for an unconditional write, the usual case. */
 const PLAIN_HEADS = OPS.map(op => fnv1a(`${op} none 0 `))
 
-/** A hash of a write's content, which detects a request number that is reused for another write. */
+/**
+ * A hash of a write's content, which detects a request number that is reused for another write. It
+ * omits `extendMs`, so that a retry matches across an upgrade.
+ */
 export function fingerprintOf({ key, write, condition }: Content): number {
   const ttlMs = ttlOf(write)
   const plain = headOf(write, condition)
@@ -262,6 +285,8 @@ export type LoggedWrite = RequestId & {
   /** 0: the key does not expire. */
   readonly ttlMs: number
   readonly keepsTtl: boolean
+  /** A touch that keeps the key's expiry if that is the later one. */
+  readonly onlyExtends: boolean
   /**
    * With a TTL: the group's time when the leader proposed the write (group-time.ts). Otherwise 0.
    */
@@ -329,7 +354,10 @@ function writeContent(
 ): ByteWriter {
   const { key, write, condition } = content
   writer.u32(fingerprintOf(content))
-  const flags = (ttlOf(write) === 0 ? 0 : HAS_TTL) + (keepsTtl(write) ? KEEPS_TTL : 0)
+  const flags =
+    (ttlOf(write) === 0 ? 0 : HAS_TTL) +
+    (keepsTtl(write) ? KEEPS_TTL : 0) +
+    (extendMsOf(write) === undefined ? 0 : ONLY_EXTENDS)
   writer.u8(OPERATIONS[write.op].logCode + flags)
   writer.u8(CONDITIONS.indexOf(condition.type))
   writer.uint(condition.type === 'ifVersion' ? condition.version : 0)
@@ -341,7 +369,7 @@ function writeContent(
 
 function writeTtl(writer: ByteWriter, write: Write, time: number): ByteWriter {
   const ttlMs = ttlOf(write)
-  return ttlMs === 0 ? writer : writer.uint(ttlMs).uint(time)
+  return ttlMs === 0 ? writer : writer.uint(extendMsOf(write) ?? ttlMs).uint(time)
 }
 
 /** Decodes the oldest form of a write, which has no fingerprint. */
@@ -395,6 +423,7 @@ function readWrite(
     end,
     ttlMs: hasTtl ? reader.uint() : 0,
     keepsTtl: kind % HAS_TTL >= KEEPS_TTL,
+    onlyExtends: kind >= ONLY_EXTENDS,
     time: hasTtl ? reader.uint() : 0,
   }
 }

@@ -2,6 +2,7 @@
 // shard's next version. The reply is kept in the client's session, which is persisted atomically
 // with the value. value.ts stores the key itself.
 
+import { assert } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import { OPERATIONS } from '../../base/operations.ts'
 import type { Rules } from '../../base/rules.ts'
@@ -108,7 +109,7 @@ function runOnce(
   if (current === null && (op === 'delete' || op === 'touch')) return { type: 'noSuchKey', slot }
   const dueAt = write.ttlMs === 0 ? 0 : (target.time ?? 0) + write.ttlMs
   if (op === 'touch' && current !== null) {
-    setExpiry(target, key, current, dueAt)
+    setExpiry(target, key, current, touchedDueAt(write, current, dueAt, target.applied.rules))
     return { type: 'ok', version: current.version, value: EMPTY, slot }
   }
   if (target.applied.rules.addsExactly && roundsValue(op, current))
@@ -117,6 +118,17 @@ function runOnce(
   if (next === 'notNumber') return { type: next, slot }
   replace(target, state, key, { current, next, version })
   return { type: 'ok', version, value: returnedValue(op, current, next), slot }
+}
+
+/**
+ * The key's expiry after a touch. Renewals of one lease may be applied in any order, and each has
+ * promised its TTL, so a renewal keeps a later expiry. 0, no expiry, is the latest.
+ */
+function touchedDueAt(write: LoggedWrite, current: Versioned, dueAt: number, rules: Rules): number {
+  if (!write.onlyExtends) return dueAt
+  assert(rules.extendsLeases, 'an extension is logged only from cluster version 5 on')
+  assert(write.ttlMs > 0, 'an extension has a TTL')
+  return current.dueAt === 0 ? 0 : Math.max(current.dueAt, dueAt)
 }
 
 /** Whether the put can skip reading the old value, which is costly among millions of keys. */

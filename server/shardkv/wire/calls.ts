@@ -9,6 +9,7 @@ import {
   LIST_KEYS_MAX,
   LIST_SHARDS,
   SHARDS_MAX,
+  TTL_MS_MAX,
   WATCH_SHARDS_MAX,
 } from '../../base/limits.ts'
 import {
@@ -63,12 +64,12 @@ const put = variant({ value: bytes, ttlMs: optional(uint), keepTtl: optional(fla
 const touch = variant({ ttlMs: uint })
 const add = variant({ value: bytes, ttlMs: optional(uint) })
 
-const write = union<Write, 'op'>('op', {
-  put,
-  delete: variant({}),
-  puthash: variant({ value: bytes }),
-  touch,
-  add,
+const writes = { put, delete: variant({}), puthash: variant({ value: bytes }), touch, add }
+const write = union<Write, 'op'>('op', writes)
+/** Only a write that is sent alone can extend a lease. */
+const singleWrite = union<Write, 'op'>('op', {
+  ...writes,
+  touch: variant({ ttlMs: uint, extendMs: optional(integer(1, TTL_MS_MAX)) }),
 })
 
 const condition = union<Condition, 'type'>('type', {
@@ -178,7 +179,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
-    write: variant({ key, write, condition, session }),
+    write: variant({ key, write: singleWrite, condition, session }),
     gets: variant({ keys: many(key) }),
     writes: variant({
       client,

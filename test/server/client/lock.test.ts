@@ -45,12 +45,17 @@ class Shard {
     assert.ok(key === 'job' || ttlMs <= 10_000, 'a dead waiter would block the queue for long')
     this.requests += 1
     await turn()
-    if (condition && this.keys.has(key)) throw failure('condition-failed', 412)
+    if (condition && this.keys.get(key) !== condition.ifVersion)
+      throw failure('condition-failed', 412)
     const version = ++this.version
     this.keys.set(key, version)
     this.changes.emit(key, 'put', { value })
     await this.afterPut()
     return { version }
+  }
+
+  async get(key) {
+    return this.keys.has(key) ? { version: this.keys.get(key), ttlMs: 60_000 } : null
   }
 
   async touch(key, _, { condition }) {
@@ -179,6 +184,18 @@ test('a live waiter whose entry has expired joins the queue again', async () => 
   await until('it is back', () => shard.entries.length === 1)
   shard.expire('job')
   await (await waiter).release()
+})
+
+test('a waiter that gives up does not put its expired entry back', async () => {
+  const shard = new Shard()
+  await shard.put('job')
+  const abort = new AbortController()
+  const waiter = shard.lock({ signal: abort.signal })
+  await shard.watched(1)
+  shard.expire(shard.entries[0])
+  const { version } = shard
+  abort.abort()
+  assert.equal([await outcomeOf(waiter), shard.version], ['aborted not_applied', version])
 })
 
 test('a release that a watch missed is noticed after its reset', async () => {

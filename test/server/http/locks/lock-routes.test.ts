@@ -197,6 +197,18 @@ test('a renewal does not make a permanent key expire', async () => {
   assert.is((await api.clerk.lockInfo('permanent')).holder.ttlMs, null)
 })
 
+test('a lock that its holder has overwritten is named as no lock', async () => {
+  const lock = await api.clerk.lock('leader', LONG)
+  await api.clerk.put('leader', 'address')
+  await lock.release()
+  for (const timeoutMs of [0, 30]) {
+    const error = await api.clerk.lock('leader', { timeoutMs }).catch(error => error)
+    const { json } = await acquire('leader', {}, `${timeoutMs}ms`)
+    assert.equal([error.code, json.type], ['timeout', 'urn:shardglass:lock-held'])
+    for (const { detail } of [error, json]) assert.match(detail, 'no TTL, so it is not a lock')
+  }
+})
+
 test('a TTL that is shorter than a write is named as the cause', async () => {
   const node = new KvNode()
   const submit = node.backend.submit.bind(node.backend)
