@@ -101,29 +101,34 @@ function handshaker(
   { hasPeers, timeoutMs }: TlsListenerOptions,
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
-  let { pem } = tls.loaded
+  const serverFor = (loaded: TlsContext['loaded']): Server => {
+    const server = createServer({
+      ...loaded.pem,
+      requestCert: hasPeers,
+      rejectUnauthorized: false,
+      handshakeTimeout: timeoutMs,
+    })
+    server.on('tlsClientError', (_, socket) => socket.destroy())
+    return server.on('secureConnection', socket => {
+      socket.disableRenegotiation()
+      const fault = clientFault(socket)
+      // The certificate was verified against the CAs of the handshake's beginning.
+      if (fault === null && tls.hasLostCaOf(loaded)) return void socket.destroy()
+      if (fault === null) tls.track(socket)
+      else uncertified.set(socket, fault)
+      serve(socket)
+    })
+  }
+  let { loaded } = tls
   let keyedAt = Date.now()
-  const server = createServer({
-    ...pem,
-    requestCert: hasPeers,
-    rejectUnauthorized: false,
-    handshakeTimeout: timeoutMs,
-  })
-  server.on('tlsClientError', (_, socket) => socket.destroy())
-  server.on('secureConnection', socket => {
-    socket.disableRenegotiation()
-    const fault = clientFault(socket)
-    if (fault === null) tls.track(socket)
-    else uncertified.set(socket, fault)
-    serve(socket)
-  })
+  let server = serverFor(loaded)
   return socket => {
-    // A new context has new ticket keys, which ends all sessions. A client could otherwise resume
+    // A new server has new ticket keys, which ends all sessions. A client could otherwise resume
     // one after another for ever, and its certificate would never be verified again.
-    if (pem !== tls.loaded.pem || Math.abs(Date.now() - keyedAt) >= SESSION_MS) {
-      pem = tls.loaded.pem
+    if (loaded !== tls.loaded || Math.abs(Date.now() - keyedAt) >= SESSION_MS) {
+      loaded = tls.loaded
       keyedAt = Date.now()
-      server.setSecureContext(pem)
+      server = serverFor(loaded)
     }
     server.emit('connection', socket)
   }

@@ -96,9 +96,14 @@ export class TlsContext implements TlsConnector {
     await verify(next, this.options, this.role)
     this.secureContext = createSecureContext(next.pem)
     this.loaded = next
-    const hasLostCa = previous.fingerprints.some(one => !next.fingerprints.includes(one))
+    const hasLostCa = this.hasLostCaOf(previous)
     if (hasLostCa) for (const socket of this.verified) socket.destroy()
     return true
+  }
+
+  /** Whether a CA that the `earlier` files trusted has been removed since. */
+  hasLostCaOf(earlier: Loaded): boolean {
+    return earlier.fingerprints.some(one => !this.loaded.fingerprints.includes(one))
   }
 
   connect(options: ConnectionOptions): TLSSocket {

@@ -16,6 +16,13 @@ export const TLS_MUTANTS: readonly Mutant[] = [
     ...by('abandoned in the accept queue'),
   },
   {
+    name: 'tls-handshake-outlives-its-ca',
+    file: LISTENER,
+    find: 'fault === null && tls.hasLostCaOf(loaded)',
+    replace: 'false',
+    ...by('began before its CA was removed'),
+  },
+  {
     name: 'tls-peer-without-certificate',
     file: 'server/http/peer-endpoint.ts',
     find: 'peerCertificateProblem(request.socket) ??',

@@ -294,6 +294,29 @@ test('removing a CA ends the connections and sessions of its peers', async () =>
   })
 })
 
+test('a handshake that began before its CA was removed is not served', async () => {
+  const { tls, files } = await context()
+  files.write({ ca: ca.cert + otherCa.cert })
+  await tls.reload()
+  await serving(tls, async port => {
+    const line = connectTcp(port, '127.0.0.1').on('error', () => {})
+    const write = (chunk, _, done) => line.write(chunk, () => done())
+    const delayed = new Duplex({ read() {}, write })
+    const socket = connect({ socket: delayed, host: '127.0.0.1', ca: ca.cert, ...foreign })
+    await once(line, 'readable')
+    files.write({ ca: ca.cert })
+    await tls.reload()
+    line.on('data', chunk => delayed.push(chunk))
+    socket.on('error', () => {}).write(head('POST /peer/hello', TOKENS.peer, 'Accept: */*'))
+    const isServed = await new Promise(done => {
+      socket.on('data', () => done(true))
+      line.on('close', () => done(false))
+    })
+    line.destroy()
+    assert.not(isServed)
+  })
+})
+
 test('a silent connection, half a handshake and TLS 1.1 are closed', async () => {
   const work = async port => {
     assert.is(await rawExchange(port, ''), '')
