@@ -15,7 +15,7 @@ import { flag, type OptionsOf, repeated, toggle } from '../../server/process/fla
 import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { MANAGED_GID_MAX } from '../../server/shardmaster/fleet/ports.ts'
 import { CA_DAYS } from './openssl.ts'
-import { parseHost, REPLICAS_MAX } from './plan.ts'
+import { isFolderName, parseHost, REPLICAS_MAX } from './plan.ts'
 
 /** `zone` is '' if none was given. */
 export type HostInZone = { readonly host: string; readonly zone: string }
@@ -171,7 +171,7 @@ export const EVICT_FLAGS = {
       'the machines to lock out',
       listKind(
         'a list of different names of machines',
-        item => parseHost(item) ?? item,
+        item => parseHost(item) ?? (isFolderName(item) ? item : null),
         areDistinct,
       ),
     ),

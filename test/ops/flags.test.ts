@@ -25,6 +25,7 @@ const TABLES = {
   SHARDKV_FLAGS,
   SHARDMASTER_FLAGS,
 }
+const ADDING_UP = ['--machines <list>', '--extend <gids>', '--keep-tokens <list>']
 const NOT_PATHS = ['', '~/x', '$HOME/x']
 
 /** Of the programs that have a table. */
@@ -49,7 +50,7 @@ test('a repeated flag of a process adds up, is refused, or overrides with a warn
     const twice = () => read(flag, 'a', `${flag}=b`)
     if (['--machine', '--with', '--ca', '--local'].includes(flag)) {
       assert.throws(twice, /can be given only once/, label)
-    } else if (['--machines <list>', '--extend <gids>'].includes(`${flag} ${placeholder}`)) {
+    } else if (ADDING_UP.includes(`${flag} ${placeholder}`)) {
       assert.equal(twice().text, 'a b', label)
     } else {
       assert.equal(twice().text, 'b', label)
