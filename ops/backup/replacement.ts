@@ -16,13 +16,27 @@ export type Kept = { readonly path: string; readonly reason: string }
 
 type Successor = { readonly origin: Origin; readonly puts: number }
 
+/** Whether `path` holds something other than a backup, such as a token. It must stay in place. */
+export async function isOtherFile(path: string): Promise<boolean> {
+  return hasContent(path) && (await headerOf(path).then(() => false, isNotABackup))
+}
+
+function hasContent(path: string): boolean {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  return stats?.isFile() === true && stats.size > 0
+}
+
+function isNotABackup(error: unknown): boolean {
+  return error instanceof BackupError && error.code === 'not-a-backup'
+}
+
 /** Keeps the file at `path` under a second name, unless the new backup may replace it. */
 export async function keepIfIrreplaceable(
   path: string,
   successor: Successor,
 ): Promise<Kept | null> {
-  const stats = statSync(path, { throwIfNoEntry: false })
-  if (stats === undefined || !stats.isFile() || stats.size === 0) return null
+  if (!hasContent(path)) return null
+  const stats = statSync(path)
   const reason = await whyIrreplaceable(path, successor)
   if (reason === null) return null
   const file = realpathSync(path)
@@ -57,7 +71,7 @@ async function whyIrreplaceable(path: string, { origin, puts }: Successor): Prom
     }
     return puts === 0 && cut?.puts !== 0 ? 'has keys, and the cluster has none now' : null
   } catch (error) {
-    if (error instanceof BackupError && error.code === 'not-a-backup') return 'is not a backup'
+    if (isNotABackup(error)) return 'is not a backup'
     return `cannot be checked (${error instanceof Error ? error.message : error})`
   }
 }

@@ -3,6 +3,7 @@
 // shardmaster that is down, and log an error at each attempt.
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { isRecord } from '../../server/base/json.ts'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
 import { isPlainAllowed } from '../../server/client/connect.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
@@ -72,7 +73,9 @@ function withSafeScheme(group: TargetGroup): TargetGroup {
 function nodesIn(path: string): readonly string[] {
   const text = existsSync(path) ? readFileSync(path) : Buffer.from('')
   const list = text.length === 0 ? [] : jsonOf(text)
-  if (!Array.isArray(list)) throw new RangeError(`${path} exists and is not a list of targets`)
+  const isGroup = (item: unknown): boolean => isRecord(item) && Array.isArray(item.targets)
+  if (!Array.isArray(list) || !list.every(isGroup))
+    throw new RangeError(`${path} exists and is not a list of targets`)
   return list.slice(0, NODES_QUERIED_MAX).flatMap(({ targets, labels }: Partial<TargetGroup>) => {
     const base = labels?.__metrics_path__?.replace(/\/metrics$/, '')
     return base === undefined ? [] : [`${labels?.__scheme__}://${targets?.[0]}${base}`]

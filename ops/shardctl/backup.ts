@@ -8,8 +8,9 @@ import { isOutOfRoom } from '../../server/storage/log/files.ts'
 import { httpPort } from '../backup/capture/http-port.ts'
 import { CaptureError } from '../backup/capture/port.ts'
 import { ClusterClock } from '../backup/cluster-clock.ts'
-import { recipientsOf } from '../backup/encryption/keys.ts'
+import { mixedKeysWarning, recipientsOf } from '../backup/encryption/keys.ts'
 import { rateOf } from '../backup/rate-limit.ts'
+import { isOtherFile } from '../backup/replacement.ts'
 import { plural } from '../views/format.ts'
 import { HttpSourceCluster } from './backup-cluster.ts'
 import { toFile } from './backup-file.ts'
@@ -50,10 +51,15 @@ export async function backup(
   flags: BackupFlags,
 ): Promise<number> {
   const target = flags.follow === undefined ? fileOf(file, flags) : folderOf(file, flags)
+  if (typeof target === 'string' && target !== '-' && (await isOtherFile(target))) {
+    throw new UsageError(`${target} exists and is not a backup: give another name, or remove it`)
+  }
   const scanBytesPerSecond =
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
   const reporter = new BackupReporter(session, flags)
   const recipients = await recipientsOf(flags.encryptTo ?? [])
+  const keysWarning = mixedKeysWarning(recipients)
+  if (keysWarning !== null) sayWarning(session, keysWarning)
   const { shardmasters, token, timeoutMs } = session
   const connections = new Connections({ perNode: 4 })
   const progress = new Progress(session)

@@ -11,6 +11,7 @@ export const RECIPIENTS_MAX = 100
 
 const PRIVATE_KEY = /AGE-SECRET-KEY-|AGE-PLUGIN-|PRIVATE KEY-----/i
 const KEY_OR_KEYS = /^(?:age1[a-z\d]*(?:[\s,]|$)|ssh-\w+ )/i
+const POST_QUANTUM_KEY = /^age1(?:tag)?pq1/
 
 /** A key as given. `where` names its origin in error messages. */
 type Key = { readonly text: string; readonly where: string }
@@ -24,6 +25,13 @@ export async function recipientsOf(values: readonly string[]): Promise<readonly 
   for (const key of values.flatMap(publicKeysIn)) recipients.add(await checkedRecipient(key))
   if (recipients.size <= RECIPIENTS_MAX) return [...recipients]
   throw new RangeError(`--encrypt-to takes at most ${RECIPIENTS_MAX} keys`)
+}
+
+/** Each key opens a backup alone, so one classic key undoes the protection of post-quantum ones. */
+export function mixedKeysWarning(recipients: readonly string[]): string | null {
+  const classic = recipients.filter(key => !POST_QUANTUM_KEY.test(key))
+  if (classic.length === 0 || classic.length === recipients.length) return null
+  return `--encrypt-to mixes post-quantum and classic keys: the backup is not safe from a quantum computer while it is encrypted to ${classic[0]}`
 }
 
 /** Reads the private keys from files as `age-keygen` writes them. Throws a RangeError. */

@@ -108,7 +108,8 @@ test("a cut's trace has the fence and the release of each group", async () => {
 
 test('an interrupted or killed backup keeps the earlier file, and leaves none that passes for whole', async () => {
   const file = join(folder, 'file')
-  writeFileSync(file, 'earlier')
+  await backup(file)
+  const earlier = readFileSync(file)
   const others = () => readdirSync(folder).filter(name => name !== 'file')
   for (const [signal, code, left] of [
     ['SIGINT', 130, 0],
@@ -117,7 +118,7 @@ test('an interrupted or killed backup keeps the earlier file, and leaves none th
     const slow = start(file, '--rate', '1kB')
     await until('it writes', () => others().length > 0)
     assert.equal([await slow.kill(signal), others().length], [code, left])
-    assert.is(readFileSync(file, 'utf8'), 'earlier')
+    assert.ok(readFileSync(file).equals(earlier))
   }
   assert.match(await openSnapshot(join(folder, others()[0])).catch(String), /truncated|empty/)
 })
