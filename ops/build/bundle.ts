@@ -3,7 +3,7 @@
 // Dependencies are bundled too, unless they are native or need files of their own.
 // Run by ops/build.sh: node DIST/ops/build/bundle.js DIST
 
-import { copyFile, readFile } from 'node:fs/promises'
+import { copyFile, readFile, realpath } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
@@ -66,6 +66,19 @@ function modules(dist: string): Plugin {
   }
 }
 
+/** An esbuild plugin that gives the client library the timers of `folder` in place of Node's. */
+function realTimers(folder: string): Plugin {
+  return {
+    name: 'real-timers',
+    setup: ({ onResolve }) => {
+      onResolve({ filter: /^node:timers(\/promises)?$/ }, ({ path, resolveDir }) => {
+        const file = path === 'node:timers' ? 'globals.js' : 'sleep.js'
+        return resolveDir === folder ? null : { path: resolve(folder, file) }
+      })
+    },
+  }
+}
+
 const dist = resolve(process.argv[2] ?? 'dist')
 const common = {
   outbase: dist,
@@ -91,7 +104,13 @@ await build({
   },
 })
 // The library also runs on other runtimes, so it shares no chunk with the programs.
-await build({ ...common, entryPoints: [resolve(dist, 'server/client/clerk.js')] })
+const library = await realpath(resolve(dist, 'ops/build/library'))
+await build({
+  ...common,
+  entryPoints: [resolve(dist, 'server/client/clerk.js')],
+  inject: [resolve(library, 'globals.js')],
+  plugins: [realTimers(library), ...common.plugins],
+})
 // `shardglass/testing` is also CommonJS, which Jest needs by default.
 const testing = resolve(dist, 'ops/dev/testing')
 await build({

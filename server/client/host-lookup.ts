@@ -39,7 +39,8 @@ export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) =
   // to the socket.
   void lookup.then(result =>
     setImmediate(() => {
-      if (result instanceof Error) callback(result, [])
+      // Not `instanceof`: under Jest, Node's errors belong to another realm.
+      if ('message' in result) callback(result, [])
       else if (all === true) callback(null, [...result])
       else callback(null, result[0].address, result[0].family)
     }),

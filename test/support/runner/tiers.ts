@@ -37,6 +37,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/incidents/long-',
     '/node-versions/',
     '/client/runtimes.test',
+    '/client/runners.test',
     '/package-from-git.test',
     '/compare/',
     '/load/generator.test',
