@@ -31,9 +31,7 @@ export async function lock(
   const ttlMs = ttlMsOf(flags.ttl, '--ttl')
   const wait = flags.wait === undefined ? {} : { timeoutMs: ttlMsOf(flags.wait, '--wait') }
   // Fail early at a mistyped address, where an unlimited wait would never end.
-  if (flags.wait === undefined && (await clerk.config()) === null) {
-    await clerk.get(name, { consistency: 'stale' })
-  }
+  if (flags.wait === undefined) await reachCluster(clerk, name)
   const interrupt = new AbortController()
   const { signal } = interrupt
   for (const name of SIGNALS) process.once(name, () => interrupt.abort(name))
@@ -92,4 +90,15 @@ export async function lockInfo(session: Session, name: string): Promise<number> 
   show(session, json, lines.join('\n'))
   if (holder?.ttlMs === null) say(`shardctl: the lock cannot be taken: ${NOT_A_LOCK}`)
   return CODE.ok
+}
+
+/** Resolves once a shardmaster or a node of the lock has responded. */
+async function reachCluster(clerk: Session['clerk'], name: string): Promise<void> {
+  const reached = new AbortController()
+  const { signal } = reached
+  const read = clerk.get(name, { consistency: 'stale', signal })
+  const config = clerk.config({ signal }).then<unknown>(found => found ?? read)
+  await Promise.any([config, read])
+    .catch(() => config)
+    .finally(() => reached.abort())
 }

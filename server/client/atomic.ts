@@ -124,7 +124,7 @@ class Change {
   async attempt(time: CallTime): Promise<Attempt<AtomicResult>> {
     const { sources, body, numbers, signal } = this
     const { connections, router } = sources
-    await router.latest(remaining(time))
+    await router.ready(remaining(time))
     const target = router.coordinator(this.keys)
     if (target === null) {
       await time.during(router.refresh())

@@ -27,6 +27,7 @@ import { type AccessOptions, accessOf } from './client-access.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
+import { servesKeys } from './fallback.ts'
 import { type WaitOptions, waitForChange } from './key-wait.ts'
 import { type Lane, laneOf } from './lanes.ts'
 import {
@@ -88,7 +89,7 @@ export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 export type ClerkOptions = AccessOptions & {
   /** Base URLs of some or all shardmasters. Requests then go directly to each key's group. */
   readonly shardmasters?: readonly string[]
-  /** Base URLs of any nodes. Without `shardmasters`, these nodes forward all requests. */
+  /** Base URLs of any nodes. They forward requests without `shardmasters`, or while those are down. */
   readonly endpoints?: readonly string[]
   /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
@@ -177,8 +178,11 @@ export class Clerk {
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }
-    this.router = new Router(this.shardmasters, [...endpoints], base =>
-      this.connections.probe(base),
+    this.router = new Router(
+      this.shardmasters,
+      [...endpoints],
+      base => this.connections.probe(base),
+      servesKeys(this.connections, token),
     )
     const { router, connections, numbering } = this
     this.attempts = new Attempts(this.options, { router, connections, numbering })
@@ -213,7 +217,12 @@ export class Clerk {
    * deletes the rest. `timeoutMs` applies to each page and batch.
    */
   deletePrefix(prefix: string, options: DeletePrefixOptions = NO_OPTIONS): Promise<number> {
-    return deletePrefix(this, prefix, options)
+    const keys: Parameters<typeof deletePrefix>[0] = {
+      list: selection => this.list(selection),
+      batch: (operations, call) => this.batch(operations, call),
+      config: (call = NO_OPTIONS) => this.router.ready(call),
+    }
+    return deletePrefix(keys, prefix, options)
   }
 
   /**

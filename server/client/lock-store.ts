@@ -60,7 +60,7 @@ export function lockStore(
     silenceMs: router.silenceMsFirst,
     isPartial: true,
     async nodes(options) {
-      await router.latest(options)
+      await router.ready(options)
       target = router.target(keyBytes(name))
       return target === null ? [] : [target.base]
     },
@@ -70,7 +70,7 @@ export function lockStore(
     },
   }
   async function findShard(signal: AbortSignal): Promise<number> {
-    const config = await router.latest({ signal })
+    const config = await router.ready({ signal })
     if (config !== null) return shardOf(keyBytes(name), config.partitioner, config.shards.length)
     const silenceMs = router.silenceMsFirst * 2 ** lookups++
     return lookUpShard(name, { ...routed, silenceMs }, signal).catch(error => {

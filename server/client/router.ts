@@ -1,22 +1,24 @@
 // Chooses the node for a key, from the newest known configuration and each group's presumed leader.
 // Redirects and failures update both. The shardmasters are queried at most once per REFRESH_MS,
-// however many calls were misrouted.
+// however many calls were misrouted. While none of them responds, nodes forward (fallback.ts).
 
 import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../base/bytes.ts'
+import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import { nodesOf, shardOf } from '../shardmaster/config.ts'
 import type { ConfigView } from './config-decode.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import { Detours, type Probe } from './detours.ts'
+import { Fallback } from './fallback.ts'
 import { FormerOwners, type Owner, ownerIn } from './former-owners.ts'
 import { MoveSources } from './move-sources.ts'
 import { noGroup, type Problem, ShardglassError } from './problem.ts'
-import type { CallOptions } from './retry.ts'
+import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import { RetryBudget } from './retry-budget.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
 
-/** Where to send a request. Without shardmasters, `gid` is 0 and `servers` are the endpoints. */
+/** Where to send a request. For endpoints, which forward it, `gid` is 0. */
 export type Target = Owner & { readonly shard: number; readonly base: string }
 
 export type NodesOptions = CallOptions & { readonly shard?: number | undefined }
@@ -37,11 +39,13 @@ export type RetryHint =
 const REFRESH_MS = 100
 /** The same interval while requests succeed, and so need no newer configuration yet. */
 const CATCH_UP_MS = 1_000
+/** And after a fetch has failed. */
+const OUTAGE_CATCH_UP_MS = 5_000
 /** The timeout of a fetch. Calls that wait for it then continue with the known configuration. */
 const REFRESH_TIMEOUT_MS = 2_000
 /**
  * If a fetch takes this long, other nodes are asked for the shardmasters' addresses, because all
- * known shardmasters may have been replaced.
+ * known shardmasters may have been replaced. A client without a configuration falls back then.
  */
 const FIND_AFTER_MS = 200
 
@@ -93,14 +97,22 @@ export class Router {
   private readonly formerOwners = new FormerOwners()
   private readonly sources: MoveSources
   private readonly detours: Detours
+  private readonly fallback: Fallback
+  /** The last fetch got no configuration before its timeout. */
+  private isOutage = false
   private refreshing: Promise<ShardglassError | null> | null = null
+  /** The running fetch, which a client without a configuration awaits only until it falls back. */
+  private awaited: Promise<ShardglassError | null> = Promise.resolve(null)
+  private onFallback = (): void => undefined
   private refreshedAt = Number.NEGATIVE_INFINITY
 
   constructor(
     shardmasters: ShardmasterClient | null,
     endpoints: readonly string[] = [],
     probe: Probe = async () => true,
+    servesKeys: Probe = probe,
   ) {
+    this.fallback = new Fallback(shardmasters === null ? [] : endpoints, servesKeys)
     this.detours = new Detours(probe)
     this.shardmasters = shardmasters
     this.sources = new MoveSources(shardmasters, this.formerOwners)
@@ -114,7 +126,7 @@ export class Router {
    * for nodes whose configuration is outdated, and for those whose leader this client cannot reach.
    */
   headersFor(base: string): Readonly<Record<string, string>> {
-    if (this.detours.isForwarding(base)) return {}
+    if (this.detours.isForwarding(base) || this.fallback.servers.includes(base)) return {}
     const lagsUntil = this.lagging.get(base)
     if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
     return this.shardmasters === null || this.lagging.has(base) ? {} : DIRECT
@@ -127,13 +139,31 @@ export class Router {
     return this.config
   }
 
+  /**
+   * Waits until requests can be routed. Resolves to the configuration, or to null if they go to
+   * endpoints for lack of one. Throws ShardglassError.
+   */
+  async ready(options: CallOptions): Promise<ConfigView | null> {
+    if (this.config !== null || !this.fallback.isPossible) return this.latest(options)
+    const time = new CallTime(options.timeoutMs ?? REQUEST_TIMEOUT_MS, options.signal)
+    const isReady = (): boolean => this.config !== null || this.fallback.servers.length > 0
+    return untilDone(time, async (): Promise<Attempt<ConfigView | null>> => {
+      if (isReady()) this.catchUp(performance.now())
+      const error = isReady() ? null : await time.during(this.refresh())
+      if (isReady()) return { type: 'done', value: this.config }
+      if (error !== null && error.code !== 'timeout') return { type: 'failed', error }
+      return { type: 'again', error: this.whyNoTarget() }
+    })
+  }
+
   /** The known nodes of all groups; with a shard, only the nodes that may serve it. */
   async nodes({ shard, ...options }: NodesOptions): Promise<readonly string[]> {
-    await this.latest(options)
-    const { config } = this
-    if (config === null) return []
+    await this.ready(options)
+    const { config, fallback } = this
+    if (config === null) return fallback.servers
     const own = shard === undefined ? [] : ownerIn(config, shard).servers.filter(url => url !== '')
-    return [...new Set([...(own.length > 0 ? own : nodesOf(config)), ...this.sources.nodes(shard)])]
+    const known = own.length > 0 ? own : nodesOf(config)
+    return [...new Set([...known, ...this.sources.nodes(shard), ...fallback.servers])]
   }
 
   /**
@@ -148,9 +178,10 @@ export class Router {
   /** Where to send a request for the key; null if no group is known to own its shard. */
   target(key: ByteString): Target | null {
     const { config } = this
-    if (config === null) return null
-    const shard = shardOf(key, config.partitioner, config.shards.length)
-    const owner = this.ownerOf(config, shard)
+    const shard = config === null ? 0 : shardOf(key, config.partitioner, config.shards.length)
+    const known = config === null ? null : this.ownerOf(config, shard)
+    const owner = this.fallback.inPlaceOf(known) ?? known
+    if (owner === null) return null
     const { gid, servers } = owner
     const base = servers[this.turnOf(owner)]
     return base === undefined ? null : { gid, servers, shard, base }
@@ -173,6 +204,7 @@ export class Router {
     this.detours.onResponse(base)
     this.formerOwners.onServed(gid, atMs)
     this.sources.onServed(gid)
+    this.fallback.onServed(gid)
   }
 
   /**
@@ -180,14 +212,19 @@ export class Router {
    * the last machines to be replaced would otherwise be left without any working address.
    */
   onConfigSeen(num: number, atMs: number): void {
-    if (this.shardmasters === null || !(num > (this.config?.num ?? num))) return
-    if (atMs >= this.refreshedAt + CATCH_UP_MS) void this.refresh()
+    if (this.shardmasters === null) return
+    if (this.config === null || num > this.config.num) this.catchUp(atMs)
+  }
+
+  private catchUp(nowMs: number): void {
+    const everyMs = this.isOutage ? OUTAGE_CATCH_UP_MS : CATCH_UP_MS
+    if (nowMs >= this.refreshedAt + everyMs) void this.refresh()
   }
 
   /** The target for a transaction: the owner of the lowest shard among the keys. */
   coordinator(keys: readonly ByteString[]): Target | null {
     const { config } = this
-    if (config === null) return null
+    if (config === null) return this.target('')
     const shardIn = (key: ByteString) => shardOf(key, config.partitioner, config.shards.length)
     const [first] = [...keys].sort((one, other) => shardIn(one) - shardIn(other))
     return first === undefined ? null : this.target(first)
@@ -204,10 +241,16 @@ export class Router {
    * Fetches the configuration, or joins a running fetch. Resolves to the error, if there is one.
    */
   refresh(): Promise<ShardglassError | null> {
-    this.refreshing ??= this.fetch().finally(() => {
+    if (this.refreshing !== null) return this.awaited
+    const fellBack = new Promise<null>(resolve => {
+      this.onFallback = () => resolve(null)
+    })
+    this.refreshing = this.fetch().finally(() => {
       this.refreshing = null
     })
-    return this.refreshing
+    const mayFallBack = this.config === null && this.fallback.isPossible
+    this.awaited = mayFallBack ? Promise.race([this.refreshing, fellBack]) : this.refreshing
+    return this.awaited
   }
 
   /** Records that the target did not respond. Redirects to it are not followed until it does. */
@@ -220,6 +263,7 @@ export class Router {
   private moveOn(target: Target): void {
     this.formerOwners.onFailed(target.gid)
     this.sources.onFailed(target)
+    this.fallback.onFailed(target)
     const { servers } = target
     const position = this.turnOf(target)
     if (servers[position] !== target.base) return
@@ -236,14 +280,15 @@ export class Router {
   /** Updates the routing state from a node's rejection. */
   learn(target: Target, problem: Problem): RetryHint {
     this.detours.onResponse(target.base)
-    if (this.shardmasters === null) {
+    if (target.gid === 0) {
       this.moveOn(target)
       return 'wait'
     }
     const known = this.config?.num ?? -1
     const isOtherGroup = problem.gid !== null && problem.gid !== target.gid
     if (isOtherGroup && this.nextOwner(target) === problem.gid) return 'elsewhere'
-    if (isOtherGroup && (problem.config ?? known) < known) {
+    // In an outage the node forwards too: the client cannot learn the other group's addresses.
+    if (isOtherGroup && (this.isOutage || (problem.config ?? known) < known)) {
       this.lagging.set(target.base, performance.now() + LAG_MS)
       return 'wait'
     }
@@ -251,7 +296,7 @@ export class Router {
     // Record the leader even if the configuration is newer: the redirecting node may be stopping,
     // and cannot be asked again.
     if (problem.leader !== null) this.follow(target, problem.leader)
-    if ((problem.config ?? -1) > known) return 'config'
+    if ((problem.config ?? -1) > known && !this.isOutage) return 'config'
     if (problem.leader !== null) return 'elsewhere'
     // `no-group`: the node runs, but has not formed its group or cannot reach the shardmasters. The
     // shard may then still be served by its former owner.
@@ -297,8 +342,9 @@ export class Router {
     this.refreshedAt = performance.now()
     const { shardmasters } = this
     const find = () => shardmasters.findBy(this.config === null ? [] : nodesOf(this.config))
-    const timer = setTimeout(find, FIND_AFTER_MS).unref()
-    const failure = await this.queryConfig(shardmasters).finally(() => clearTimeout(timer))
+    const timers = [setTimeout(find, FIND_AFTER_MS).unref()]
+    if (this.config === null) timers.push(setTimeout(() => this.fallBack(), FIND_AFTER_MS).unref())
+    const failure = await this.queryConfig(shardmasters).finally(() => timers.forEach(clearTimeout))
     const isAnswered = failure === null || failure.status !== null
     if (isAnswered || !(await find())) return failure
     return await this.queryConfig(shardmasters)
@@ -309,12 +355,20 @@ export class Router {
       this.adopt(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS }))
       return null
     } catch (error) {
-      if (error instanceof ShardglassError) return error
-      throw error
+      if (!(error instanceof ShardglassError)) throw error
+      this.isOutage = error.code === 'timeout'
+      if (this.isOutage) this.fallBack()
+      return error
     }
   }
 
+  private fallBack(): void {
+    this.fallback.open(() => this.onFallback())
+  }
+
   private adopt(config: ConfigView): void {
+    this.isOutage = false
+    this.fallback.close()
     if (this.config !== null && config.num <= this.config.num) return
     if (this.config !== null) this.formerOwners.onConfig(this.config, config)
     this.sources.onConfig()

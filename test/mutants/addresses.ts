@@ -11,6 +11,13 @@ const ruled = (test: string) => ({ file: 'test/server/replica/group-rules.test.t
 
 export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
+    name: 'client-falls-back-on-a-shardmaster',
+    file: 'server/client/fallback.ts',
+    find: ' && answer.status === 400',
+    replace: '',
+    by: { file: 'test/server/client/fallback.test.ts', test: 'an endpoint that serves no keys' },
+  },
+  {
     name: 'address-known-to-its-group-alone',
     file: CHANGE,
     find: 'const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }',

@@ -22,7 +22,7 @@ test('many keys are deleted shard by shard, a few of each in turn', async () => 
     deleted.push(...operations.map(({ key }) => key))
     return []
   }
-  const clerk = { deletePrefix, list, batch, config: async () => ({ shards: [1, 1] }) }
+  const clerk = { deletePrefix, list, batch, router: { ready: async () => ({ shards: [1, 1] }) } }
   await deleteKeys({ clerk } as unknown as Session, '1', { yes: true, fast: true })
   assert.equal(deleted.sort(), keys)
   assert.equal(turns, [undefined, 0, 1, 0, 1, 0, 1])
@@ -33,7 +33,7 @@ test('an interrupted delete says how many keys are gone', async () => {
     for (let index = 0; index < 250; index++) yield { key: `many/${index}` }
     throw new ShardglassError({ code: 'timeout', detail: 'no next page', outcome: 'not_applied' })
   }
-  const clerk = { deletePrefix, list, batch: async () => [], config: async () => null }
+  const clerk = { deletePrefix, list, batch: async () => [], router: { ready: async () => null } }
   const session = { clerk, isJson: true } as unknown as Session
   const { write } = process.stderr
   let said = ''
@@ -58,7 +58,7 @@ test('a delete that is refused from its first key reports only the reason', asyn
     deletePrefix,
     list,
     batch: async () => [{ type: 'failed', error }],
-    config: async () => null,
+    router: { ready: async () => null },
   }
   const session = { clerk } as unknown as Session
   assert.is(await deleteKeys(session, 'many/', { yes: true }).catch(String), 'Error: no writer')
