@@ -4,6 +4,7 @@
 import { followServices } from '../credentials/services-file.ts'
 import { createShardmasterApp } from '../http/app.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
+import { hasDeparted } from '../http/tokens/departures.ts'
 import { Roster } from '../http/tokens/roster.ts'
 import { tokenRoutes } from '../http/tokens/token-routes.ts'
 import { systemClock } from '../process/clock.ts'
@@ -60,7 +61,10 @@ export async function startShardmaster(
     if (reason !== null)
       lifecycle.log('error', 'the next start with these flags will fail', { reason })
   })
-  const roster = new Roster(machine.tokens, () => ({ ...leavers(), ...addresses.all().groups }))
+  const members = () => ({ ...leavers(), ...addresses.all().groups })
+  const roster = new Roster(machine.tokens, members, process =>
+    hasDeparted(process, members(), machine.registry()),
+  )
   const node = await startNode<ShardmasterRequest, ShardmasterReply>(
     {
       kind: 'shardmaster',

@@ -16,6 +16,7 @@ const RETIRED_MS = 3_600_000
 export class Roster {
   readonly table: Pick<TokenTable, 'revision' | 'list'>
   private readonly members: () => Config['groups']
+  private readonly hasDeparted: (process: string) => boolean
   /** Identifies this run of the shardmaster. Revisions can be compared only within one run. */
   private readonly run = randomBytes(8).toString('hex')
   private readonly reports = new Map<string, Report>()
@@ -24,9 +25,14 @@ export class Roster {
   private announced = 0
 
   /** `members` returns the base URLs of all replicas by gid, including the shardmasters. */
-  constructor(table: Roster['table'], members: () => Config['groups']) {
+  constructor(
+    table: Roster['table'],
+    members: () => Config['groups'],
+    hasDeparted: (process: string) => boolean,
+  ) {
     this.table = table
     this.members = members
+    this.hasDeparted = hasDeparted
   }
 
   get position(): SyncPosition {
@@ -63,7 +69,8 @@ export class Roster {
   /** Lists the processes that have saved this revision to disk, and those that have not. */
   delivery(revision: number): { confirmed: string[]; unconfirmed: string[] } {
     const labels = new Map<string, string>()
-    for (const { process, usesArchive } of this.recentReports()) {
+    for (const { process, usesArchive, position } of this.recentReports()) {
+      if (!this.includes(position, revision) && this.hasDeparted(process)) continue
       labels.set(process, process)
       if (usesArchive) labels.set('archive', 'archive')
     }

@@ -1,0 +1,30 @@
+// Tells which of the processes that have followed the cluster's tokens were since taken out of the
+// cluster. A change of the tokens does not wait for them.
+
+import type { Config } from '../../shardmaster/config.ts'
+import { urlAt } from '../../shardmaster/fleet/ports.ts'
+import type { MachineRecord, Registry } from '../../shardmaster/fleet/registry.ts'
+
+/**
+ * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL` or `archive`.
+ * Silence proves nothing, so one that the cluster has never known, such as a spare group, stays.
+ */
+export function hasDeparted(
+  process: string,
+  members: Config['groups'],
+  { machines, lastGid }: Pick<Registry, 'machines' | 'lastGid'>,
+): boolean {
+  const live = machines.filter(({ state }) => state !== 'retired')
+  const [, group, id] = /^(\d+)\/(\d+)$/.exec(process) ?? []
+  if (group !== undefined) {
+    const [gid, replica] = [Number(group), Number(id)]
+    const isRunBy = ({ replicas }: MachineRecord): boolean =>
+      replicas.some(one => one.gid === gid && one.replica === replica && one.order === 'run')
+    const isKnown = members[gid] !== undefined || gid <= lastGid
+    return isKnown && !members[gid]?.[replica] && !live.some(isRunBy)
+  }
+  const isAgentOf = ({ name }: MachineRecord): boolean => process === `agent ${name}`
+  if (machines.some(isAgentOf)) return !live.some(isAgentOf)
+  const hosts = machines.filter(one => process === `dashboard ${urlAt(one, 'dashboard')}`)
+  return hosts.length > 0 && !hosts.some(({ services }) => services.includes('dashboard'))
+}
