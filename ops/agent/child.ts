@@ -44,6 +44,8 @@ export function restartDelayMs(code: number | null, quickExits: number): number 
 }
 
 export class Child {
+  /** The command of the latest start. */
+  startedAs: readonly string[] = []
   private crashes = NO_CRASHES
   private readonly options: ChildOptions
   private process: ChildProcess | null = null
@@ -52,7 +54,6 @@ export class Child {
   private quickExits = 0
   private startedAt = 0
   private lastObstacle: Obstacle | null = null
-  private startedAs: readonly string[] = []
   private isStopping = false
 
   /** Starts the process. */
@@ -84,7 +85,11 @@ export class Child {
 
   /** Restarts the process if it would now get other arguments. */
   restartIfOutdated(): void {
-    if (this.options.command().join() !== this.startedAs.join()) this.process?.kill('SIGTERM')
+    if (this.options.command().join() !== this.startedAs.join()) this.restart()
+  }
+
+  restart(): void {
+    this.process?.kill('SIGTERM')
   }
 
   /** Resolves when the process has ended. */

@@ -25,6 +25,7 @@ import type { MachineFile } from './folder.ts'
 import {
   argumentsOf,
   listenAddress,
+  missesPeer,
   type Program,
   replicaProgram,
   type Surroundings,
@@ -197,6 +198,7 @@ export class Children {
     if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
     running.status = status
     running.epoch = Math.max(running.epoch, epochOf(status))
+    if (missesPeer(status, running.child.startedAs, running.planned.peers)) running.child.restart()
   }
 }
 

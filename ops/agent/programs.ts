@@ -1,6 +1,7 @@
 // The flags of a machine's processes. Paths are relative to its folder.
 
 import { isIP } from 'node:net'
+import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
@@ -79,6 +80,22 @@ export function argumentsOf({ command, flags }: Program): readonly string[] {
       value === true ? [`--${name}`] : [`--${name}`, `${value}`],
     ),
   ]
+}
+
+/**
+ * Whether a replica must restart to reach its group. Until it has a configuration, it talks only to
+ * the ids in its flags, and a recovery may have added the only one that has data. A replica that
+ * hears a leader learns the others from it.
+ */
+export function missesPeer(
+  { role, leader, slots, snapshot }: Pick<ReplicaStatus, 'role' | 'leader' | 'slots' | 'snapshot'>,
+  startedAs: readonly string[],
+  peers: readonly string[],
+): boolean {
+  const hasVote = role !== 'forming' && role !== 'stranger'
+  if (hasVote || leader !== null || slots.applied > 0 || snapshot) return false
+  const given = startedAs[startedAs.indexOf('--peers') + 1]?.split(',') ?? []
+  return peers.some((url, id) => url !== '' && !given.some(one => one.startsWith(`${id}=`)))
 }
 
 function commonFlags(machine: MachineFile, listener: Listener, name: string): Program['flags'] {
