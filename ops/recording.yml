@@ -34,11 +34,11 @@ groups:
       - record: group:shardglass_configured:max
         expr: |
           max by (cluster, group) (label_replace(
-            (shardglass_master_group_shards unless on (cluster, role, group, replica, instance) up == 0) and on (cluster, replica) (
-              (shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)
-              == on (cluster) group_left () max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0))
-            ),
-            "group", "$1", "owner", "(.+)"
+          (shardglass_master_group_shards unless on (cluster, role, group, replica, instance) up == 0) and on (cluster, replica) (
+            (shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)
+            == on (cluster) group_left () max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0))
+          ),
+          "group", "$1", "owner", "(.+)"
           ))
       # Scraped groups outside the configuration that hold no shards: spares and removed groups.
       - record: group:shardglass_left:max
@@ -47,20 +47,35 @@ groups:
           and on (cluster) group:shardglass_configured:max
           unless on (cluster, group) group:shardglass_configured:max
           unless on (cluster, group) max by (cluster, group) ((shardglass_shards unless on (cluster, role, group, replica, instance) up == 0)) > 0
+      # Replicas in that configuration, for the groups whose members have changed.
+      - record: replica:shardglass_configured:max
+        expr: |
+          max by (cluster, group, replica) (label_replace(label_replace(
+          max by (cluster, member) ((shardglass_master_group_members unless on (cluster, role, group, replica, instance) up == 0) and on (cluster, replica) (
+            (shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)
+            == on (cluster) group_left () max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0))
+          )),
+          "group", "$1", "member", "(.+)/.+"), "replica", "$1", "member", ".+/(.+)"))
+      # Targets that are down, and that their group has replaced or removed.
+      - record: replica:shardglass_removed:max
+        expr: |
+          max by (cluster, role, group, replica) (up{role=~"shardmaster|shardkv"}) == 0
+          and on (cluster, group) replica:shardglass_configured:max
+          unless on (cluster, group, replica) replica:shardglass_configured:max
       # Replicas that a group should have.
       - record: group:shardglass_replicas:count
         expr: |
-          count by (cluster, role, group) (max by (cluster, role, group, replica) (up{role=~"shardmaster|shardkv"}))
+          count by (cluster, role, group) (max by (cluster, role, group, replica) ((up{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica) replica:shardglass_removed:max)))
           unless on (cluster, role, group) group:shardglass_left:max
       # Of these, replicas that are up.
       - record: group:shardglass_replicas_up:count
         expr: |
-          sum by (cluster, role, group) (max by (cluster, role, group, replica) (up{role=~"shardmaster|shardkv"}))
+          sum by (cluster, role, group) (max by (cluster, role, group, replica) ((up{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica) replica:shardglass_removed:max)))
           unless on (cluster, role, group) group:shardglass_left:max
       # Voters that are up.
       - record: group:shardglass_voters:sum
         expr: |
-          sum by (cluster, role, group) ((shardglass_paxos_is_voter unless on (cluster, role, group, replica, instance) up == 0) or 0 * up{role=~"shardmaster|shardkv"})
+          sum by (cluster, role, group) ((shardglass_paxos_is_voter unless on (cluster, role, group, replica, instance) up == 0) or 0 * (up{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica) replica:shardglass_removed:max))
           unless on (cluster, role, group) group:shardglass_left:max
       # Replicas that count towards quorum; newly added learners are excluded.
       - record: group:shardglass_members:min

@@ -13,7 +13,7 @@ const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_secon
 const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
 const BLOCKED = 'shardglass_machine_process_is_blocked'
 const EXITS = 'shardglass_machine_unclean_exits_total'
-const DOWN_PROCESSES = `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or up{role="archive"} == 0`)}))`
+const DOWN_PROCESSES = `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or (up{role="archive"} == 0 unless on (cluster) up{role="archive"} == 1)`)}))`
 /** Machines that have not reported to this leader, whose election has reset their silence. */
 const UNHEARD = `(${SILENCE} unless on (${MACHINE}) shardglass_machine_free_bytes)`
 /**

@@ -23,16 +23,28 @@ export type RecordedName =
   | 'replica:shardglass_event_loop_lag_seconds:p90_rate5m'
   | 'group:shardglass_configured:max'
   | 'group:shardglass_left:max'
+  | 'replica:shardglass_configured:max'
+  | 'replica:shardglass_removed:max'
   | 'group:shardglass_voters:sum'
   | 'group:shardglass_replicas:count'
   | 'group:shardglass_replicas_up:count'
   | 'group:shardglass_members:min'
   | 'group:shardglass_failures_survived:min'
 
-/** All replicas that are scrape targets, up or down. */
-const REPLICAS = 'up{role=~"shardmaster|shardkv"}'
+const TARGETS = 'up{role=~"shardmaster|shardkv"}'
 export const GROUP_LABELS = 'cluster, role, group'
 export const REPLICA_LABELS = `${GROUP_LABELS}, replica`
+/**
+ * All replicas that are scrape targets, up or down. Discovery keeps the last list of a node that
+ * is down, which may still name replicas that were removed since.
+ */
+const REPLICAS = `(${TARGETS} unless on (${REPLICA_LABELS}) replica:shardglass_removed:max)`
+const IN_NEWEST_CONFIG = [
+  'and on (cluster, replica) (',
+  '  shardglass_master_config_number',
+  '  == on (cluster) group_left () max by (cluster) (shardglass_master_config_number)',
+  ')',
+].join('\n')
 
 /**
  * Excludes groups that have left, according to the shardmasters that respond. Discovery keeps the
@@ -44,7 +56,7 @@ export const UNLESS_LEFT = `unless on (${GROUP_LABELS}) group:shardglass_left:ma
  * Selects the replicas that are down. A replica that has moved may still have a target at its old
  * address, so it counts as up if any of its targets responds.
  */
-export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${REPLICAS} == 1 ${UNLESS_LEFT}`
+export const REPLICAS_DOWN = `${REPLICAS} == 0 unless on (${REPLICA_LABELS}) ${TARGETS} == 1 ${UNLESS_LEFT}`
 
 /** Excludes a new cluster, whose processes are still coming up. */
 export const UNLESS_STARTING = 'unless on (cluster) cluster:shardglass_starting:max'
@@ -103,11 +115,8 @@ const SHORT_WINDOW_RULES: readonly Recording[] = [
     record: 'group:shardglass_configured:max',
     expr: [
       'max by (cluster, group) (label_replace(',
-      '  shardglass_master_group_shards and on (cluster, replica) (',
-      '    shardglass_master_config_number',
-      '    == on (cluster) group_left () max by (cluster) (shardglass_master_config_number)',
-      '  ),',
-      '  "group", "$1", "owner", "(.+)"',
+      `shardglass_master_group_shards ${IN_NEWEST_CONFIG},`,
+      '"group", "$1", "owner", "(.+)"',
       '))',
     ].join('\n'),
     why: 'Groups in the newest configuration known to a reachable shardmaster, with their shard counts.',
@@ -122,6 +131,26 @@ const SHORT_WINDOW_RULES: readonly Recording[] = [
     ].join('\n'),
     why: 'Scraped groups outside the configuration that hold no shards: spares and removed groups.',
     emptyWhile: 'every group is in the configuration',
+  },
+  {
+    record: 'replica:shardglass_configured:max',
+    expr: [
+      'max by (cluster, group, replica) (label_replace(label_replace(',
+      `max by (cluster, member) (shardglass_master_group_members ${IN_NEWEST_CONFIG}),`,
+      '"group", "$1", "member", "(.+)/.+"), "replica", "$1", "member", ".+/(.+)"))',
+    ].join('\n'),
+    why: 'Replicas in that configuration, for the groups whose members have changed.',
+    emptyWhile: 'no group has changed its members',
+  },
+  {
+    record: 'replica:shardglass_removed:max',
+    expr: [
+      `max by (${REPLICA_LABELS}) (${TARGETS}) == 0`,
+      'and on (cluster, group) replica:shardglass_configured:max',
+      'unless on (cluster, group, replica) replica:shardglass_configured:max',
+    ].join('\n'),
+    why: 'Targets that are down, and that their group has replaced or removed.',
+    emptyWhile: 'discovery lists no removed replica',
   },
   {
     record: 'group:shardglass_replicas:count',

@@ -11,6 +11,7 @@ import {
   histogram,
   LONG,
   MASTERS,
+  MEMBER_SERIES_MAX,
   OWNER_SERIES_MAX,
   SHARDS,
 } from './metric-family.ts'
@@ -128,6 +129,11 @@ export const SHARD_FAMILIES = {
     MASTERS,
     'Shards per group in the latest configuration; group 0 is unassigned; omitted above 64 groups',
     { owner: { bound: `group ids, of ${GROUPS_MAX} at most`, max: OWNER_SERIES_MAX + 1 } },
+  ),
+  master_group_members: gauge(
+    MASTERS,
+    '1 for each replica of a group whose members have changed; omitted above 320 such replicas',
+    { member: { bound: 'GROUP/REPLICA', max: MEMBER_SERIES_MAX } },
   ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {

@@ -110,3 +110,5 @@ export const SHARDS: LabelValues = { bound: 'number of a shard', max: SHARD_SERI
  * The most groups for which metrics have a series per owning group. With more, they are omitted.
  */
 export const OWNER_SERIES_MAX = 64
+/** The same for replicas: five in each of those groups. */
+export const MEMBER_SERIES_MAX = 5 * OWNER_SERIES_MAX

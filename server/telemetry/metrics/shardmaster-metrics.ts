@@ -7,7 +7,7 @@ import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
 import { countShards } from '../../shardmaster/rebalance.ts'
 import { isRestoring } from '../../shardmaster/restore.ts'
 import { fleetSources } from './fleet-metrics.ts'
-import { OWNER_SERIES_MAX } from './metric-family.ts'
+import { MEMBER_SERIES_MAX, OWNER_SERIES_MAX } from './metric-family.ts'
 import { by } from './metric-sources.ts'
 import { named } from './named-counts.ts'
 import type { OwnSources, ShardmasterSources } from './node-metrics.ts'
@@ -47,6 +47,11 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
       const owned = ownedShards(config())
       return owned.size <= OWNER_SERIES_MAX + 1 ? by('owner', owned) : []
     },
+    master_group_members: () =>
+      by(
+        'member',
+        changedMembers(config()).map(member => [member, 1] as const),
+      ),
     master_shard_spread: () => spreadOf(config()),
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,
@@ -61,6 +66,14 @@ function ownedShards(config: Config | null): ReadonlyMap<number, number> {
   for (const gid of Object.keys(config?.groups ?? {})) owned.set(Number(gid), 0)
   for (const [gid, count] of countShards(config?.shards ?? [])) owned.set(gid, count)
   return owned
+}
+
+/** `GID/REPLICA` of the groups for which an old list of targets may name other replicas. */
+function changedMembers(config: Config | null): readonly string[] {
+  const members = Object.entries(config?.addresses ?? {})
+    .filter(([gid]) => gid === '0' || config?.groups[gid] !== undefined)
+    .flatMap(([gid, urls]) => urls.flatMap((url, id) => (url === '' ? [] : `${gid}/${id}`)))
+  return members.length <= MEMBER_SERIES_MAX ? members : []
 }
 
 function spreadOf(config: Config | null): number {

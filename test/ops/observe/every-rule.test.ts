@@ -12,6 +12,7 @@ import { durationOf } from '../../../server/base/duration.ts'
 import { PROBLEM_CODES, problem, problemResponse } from '../../../server/http/gate/problem.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
+import { afterRepair } from '../../support/observe/alert-cases-groups.ts'
 import { of } from '../../support/observe/alert-series.ts'
 import {
   expand,
@@ -88,6 +89,15 @@ test('failures of every operation burn the error budget', () => {
     const series = { [of('requests_total', {}, `op="${op}", code="timeout"`)]: '0+60x10' }
     assert.is(resultOf('ShardglassErrorBudgetBurnsFast', series).length, 1, op)
   }
+})
+
+test('after a repair, a member that is down is reported, and the replaced replica is not', () => {
+  const ups = [1, 1, 0, 0].map((up, replica) => [of('up', { replica }), `${up}x10`])
+  const down = resultOf('ShardglassReplicaDown', afterRepair(Object.fromEntries(ups)))
+  assert.equal(
+    down.map(({ labels }) => labels.replica),
+    ['3'],
+  )
 })
 
 const STEP_SECONDS = 30

@@ -44,6 +44,22 @@ function afterItLeft(more: Readonly<Record<string, string>>): Record<string, str
   }
   return series
 }
+/** Replica 3 has replaced replica 2, whose machine is dead. One shardmaster has not heard of that. */
+export function afterRepair(more: Readonly<Record<string, string>>): Record<string, string> {
+  const series: Record<string, string> = { ...more }
+  for (const [replica, number, members] of [
+    [0, 5, [0, 1, 3]],
+    [1, 5, [0, 1, 3]],
+    [2, 4, [0, 1, 2]],
+  ] as const) {
+    const master = { role: 'shardmaster', group: 0, replica }
+    series[of('master_config_number', master)] = `${number}x200`
+    for (const id of members)
+      series[of('master_group_members', master, `member="1/${id}"`)] = '1x200'
+  }
+  return series
+}
+const REPLACED = 'it was replaced, and an old list of targets names it'
 const gone = { group: 3 }
 const LEFT = 'the group has left, and an old list of targets names it'
 
@@ -52,7 +68,10 @@ export const QUORUM_CASES: readonly AlertCase[] = [
     alert: 'ShardglassReplicaDown',
     fires: { what: 'one of three is down', series: group([1, 0, 1]), at: '2m' },
     spares: { what: 'it is back within a minute', series: { [of('up')]: '0x8 1x100' }, at: '2m' },
-    sparesToo: { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
+    sparesToo: [
+      { what: LEFT, series: afterItLeft({ [of('up', gone)]: '0x200' }), at: '5m' },
+      { what: REPLACED, series: afterRepair(group([1, 1, 0, 1])), at: '5m' },
+    ],
   },
   {
     alert: 'ShardglassNoTargets',
@@ -71,7 +90,10 @@ export const QUORUM_CASES: readonly AlertCase[] = [
     alert: 'ShardglassOneFailureFromLoss',
     fires: { what: 'two of three are up', series: group([1, 0, 1]), at: '7m' },
     spares: { what: 'three of three, or the only one of one', series: group([1, 1, 1]), at: '7m' },
-    sparesToo: { what: 'three vote, and a fourth learns', series: growing(3), at: '7m' },
+    sparesToo: [
+      { what: 'three vote, and a fourth learns', series: growing(3), at: '7m' },
+      { what: REPLACED, series: afterRepair(group([1, 1, 0, 1])), at: '7m' },
+    ],
   },
   {
     alert: 'ShardglassQuorumLost',

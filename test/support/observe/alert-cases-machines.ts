@@ -1,5 +1,6 @@
 // Cases of the alerts on machines and the controller.
 
+import { afterRepair } from './alert-cases-groups.ts'
 import { type AlertCase, of } from './alert-series.ts'
 
 const leader = (name: string, labels = '') => of(name, { role: 'shardmaster', group: 0 }, labels)
@@ -59,6 +60,16 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     },
     sparesToo: [
       { what: 'it was repaired', series: { [SILENCE]: '400+5x100' }, at: '2m' },
+      {
+        what: 'it was repaired, and an old list of targets names its replica and its archive',
+        series: afterRepair({
+          [SILENCE]: '400+5x100',
+          ...hosts({ m0: [1], m1: [1], m2: [0], m3: [1] }),
+          [of('up', { role: 'archive', group: 0 }, 'instance="m2:4300"')]: '0x100',
+          [of('up', { role: 'archive', group: 0 }, 'instance="m3:4300"')]: '1x100',
+        }),
+        at: '2m',
+      },
       { what: 'single processes are down', series: hosts({ m1: [0, 0, 1], m2: [0] }), at: '2m' },
       {
         what: 'its agent reports',

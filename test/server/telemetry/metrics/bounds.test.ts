@@ -89,6 +89,19 @@ test('with many groups none has a series of its own, and the spread stays', () =
   assert.is(samples(many.get('master_config_timestamp_seconds')!)[0]?.value, 1_700_000_000.5)
 })
 
+test('the members of changed groups have a series each, up to a limit', () => {
+  const members = (groups: number, addresses: object) =>
+    samples(shardmaster({ ...withGroups(groups), addresses }).get('master_group_members')!)
+  const urls = ['http://a:1', '', 'http://c:1']
+  assert.equal(
+    members(2, { 0: urls, 2: urls, 9: urls }).map(({ labels }) => labels.member),
+    ['0/0', '0/2', '2/0', '2/2'],
+  )
+  const changed = (count: number) => Array.from({ length: count }, () => Array(5).fill(urls[0]))
+  assert.is(members(70, { ...changed(64) }).length, 320)
+  assert.equal(members(70, { ...changed(65) }), [])
+})
+
 test('a shardmaster that knows no configuration says so', () => {
   const none = shardmaster(null)
   assert.is(samples(none.get('master_config_number')!)[0]?.value, -1)

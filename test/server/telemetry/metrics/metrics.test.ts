@@ -152,6 +152,8 @@ test('every family is exported where the catalog says, with its type, and has a 
   // These name tokens only for 10 s after a request, or before an expiry: clients.test.ts has them.
   // A link has series only while it is faulty, as it may be just after a node's restart.
   const transient = /_(client_(refusals|bytes|latency)|token_(ended|expiry)|link_(is|loss|round))_/
+  // No group has changed its members: bounds.test.ts has that.
+  seen.add(`${PREFIX}master_group_members`)
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name) && !transient.test(name)),
     ['snapshot_duration_seconds', 'tls_expiry_timestamp_seconds'].map(name => PREFIX + name),
