@@ -17,9 +17,17 @@ import { type Conflict, conflictPauseMs } from './conflict-backoff.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
 import { keyBytes } from './operation.ts'
-import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from './problem.ts'
+import {
+  errorOf,
+  isAboutAddress,
+  isJsonObject,
+  noGroup,
+  notUnderstood,
+  readProblem,
+  ShardglassError,
+} from './problem.ts'
 import { type Prefetched, ReadSet } from './read-set.ts'
-import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
+import { type Attempt, type CallOptions, CallTime, THROTTLED_PAUSE_MS, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
 import { type Check, Transaction } from './transaction.ts'
 
@@ -152,11 +160,12 @@ class Change {
     return { type: 'again', error }
   }
 
-  private committed({ base }: Target, body: Buffer): Attempt<AtomicResult> {
-    if (!this.wantsResults) return { type: 'done', value: { isDone: true } }
+  private committed(target: Target, body: Buffer): Attempt<AtomicResult> {
+    if (!this.wantsResults && isJsonObject(body)) return { type: 'done', value: { isDone: true } }
     const results = resultsIn(body)
-    if (results === null) return { type: 'failed', error: notUnderstood(base, 200, this.mayWrite) }
-    return { type: 'done', value: { isDone: true, results } }
+    if (results !== null) return { type: 'done', value: { isDone: true, results } }
+    this.sources.router.onRefused(target)
+    return { type: 'failed', error: notUnderstood(target.base, 200, this.mayWrite) }
   }
 
   private async interpret(
@@ -178,7 +187,9 @@ class Change {
       status,
       this.mayWrite,
     )
+    if (isAboutAddress(status, problem)) router.onRefused(target)
     if (!RETRIED.has(status)) return { type: 'failed', error }
+    if (status === 429) return { type: 'again', error, waitMs: THROTTLED_PAUSE_MS }
     if (problem.retryAfterMs !== undefined)
       return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
     if (code === 'given-up') {

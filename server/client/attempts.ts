@@ -8,8 +8,8 @@ import { type Lane, LEASE_PUTS_QUEUED_MAX } from './lanes.ts'
 import { NodeQueue } from './node-queue.ts'
 import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
-import { errorOf, notUnderstood, ShardglassError } from './problem.ts'
-import { type Attempt, type CallOptions, untilDone } from './retry.ts'
+import { errorOf, isAboutAddress, notUnderstood, ShardglassError } from './problem.ts'
+import { type Attempt, type CallOptions, THROTTLED_PAUSE_MS, untilDone } from './retry.ts'
 import { outOfTime } from './retry-budget.ts'
 import type { Router, Target } from './router.ts'
 
@@ -146,6 +146,7 @@ export class Attempts {
     }
     const isWrite = !call.isRead
     if (answer.type === 'notUnderstood') {
+      router.onRefused(target)
       return { type: 'failed', error: notUnderstood(target.base, null, isWrite) }
     }
     if (answer.type === 'failed') {
@@ -160,13 +161,14 @@ export class Attempts {
     }
     const { status, problem } = answer
     const create = () => errorOf(problem, status, isWrite)
+    if (isAboutAddress(status, problem)) router.onRefused(target)
     if (!RETRIED.has(status)) return { type: 'failed', error: create() }
     const error = this.sharedError(
       `${status} ${problem.code} ${problem.outcome} ${problem.detail}`,
       isWrite,
       create,
     )
-    if (status === 429) return { type: 'again', error, waitMs: 1_000 }
+    if (status === 429) return { type: 'again', error, waitMs: THROTTLED_PAUSE_MS }
     if (problem.retryAfterMs !== undefined) {
       // The node judged by the timeout of one attempt, so give the next one more of the call's time.
       call.timeouts += 1

@@ -6,7 +6,14 @@ import { SNAPSHOT_KEYS_MAX } from '../base/limits.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
 import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
-import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from './retry.ts'
+import {
+  type Attempt,
+  abortedRead,
+  type CallOptions,
+  CallTime,
+  THROTTLED_PAUSE_MS,
+  untilDone,
+} from './retry.ts'
 import type { NodesOptions } from './router.ts'
 
 export type ListOptions = CallOptions & {
@@ -80,7 +87,7 @@ const PAGE_KEYS = 1_000
  */
 const NODE_TIMEOUT_STEP_MS = 2_000
 const NODE_TIMEOUT_MS_MAX = 30_000
-const RETRIED = new Set([408, 429, 500, 502, 503, 504])
+const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
 const isConsistency = (value: unknown) =>
@@ -237,9 +244,12 @@ function interpret<T>(
   }
   const { status, body } = answer
   if (status !== 200) {
-    const error = errorOf(readProblem(status, body), status, false)
+    const problem = readProblem(status, body)
+    const error = errorOf(problem, status, false)
     // A node of the first release has no such route, but another node may.
-    return { type: RETRIED.has(status) || status === 404 ? 'again' : 'failed', error }
+    if (!RETRIED.has(status) && status !== 404) return { type: 'failed', error }
+    const waitMs = status === 429 ? THROTTLED_PAUSE_MS : (problem.retryAfterMs ?? 0)
+    return { type: 'again', error, waitMs }
   }
   const value = decode(body)
   if (value !== null) return { type: 'done', value }

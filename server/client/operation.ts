@@ -170,8 +170,9 @@ type HttpAnswer = {
 export function singleAnswer(operation: Operation, answer: HttpAnswer): KvAnswer {
   const { status, headers, body } = answer
   if (status === 200 || status === 204) {
-    // A deleted key has no version any more.
-    const version = parseVersion(headers.etag) ?? (operation.op === 'delete' ? 0 : null)
+    // A deleted key has no version any more. A 200 without one is a proxy's own page.
+    const isDeleted = operation.op === 'delete' && status === 204
+    const version = parseVersion(headers.etag) ?? (isDeleted ? 0 : null)
     if (version === null) return { type: 'notUnderstood' }
     const ttl = headers['shardglass-ttl']
     if (ttl === undefined || (operation.op !== 'get' && operation.op !== 'add'))

@@ -136,6 +136,17 @@ function isRejection(status: number): boolean {
   return status >= 300 && status < 500 && status !== 408 && status !== 499
 }
 
+/** Whether a refusal is one of load, or of something that is no node: other addresses may differ. */
+export function isAboutAddress(status: number, { code, retryAfterMs }: Problem): boolean {
+  if (status === 429 || retryAfterMs !== undefined) return true
+  return isRejection(status) && (code === 'not-found' || code.startsWith('http-'))
+}
+
+/** Whether a body is a JSON object, unlike the page that a proxy sends with a 200 of its own. */
+export function isJsonObject(body: Buffer): boolean {
+  return isRecord(parse(body.toString()))
+}
+
 /** The error for a request that has no group to go to. */
 export function noGroup(detail: string): ShardglassError {
   return new ShardglassError({ code: 'no-group', detail, outcome: 'not_applied' })

@@ -18,6 +18,9 @@ const ATTEMPT_MS_MIN = 3
 /** The most retries in a row without a pause: two nodes may redirect to each other. */
 const IMMEDIATE_RETRIES_MAX = 3
 
+/** The pause after a 429. */
+export const THROTTLED_PAUSE_MS = 1_000
+
 export type CallOptions = {
   /** The time limit for all attempts together, in ms. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number

@@ -259,6 +259,14 @@ export class Router {
     this.moveOn(target)
   }
 
+  /**
+   * Records that the target turned a request away. Another endpoint may serve it, whereas another
+   * replica would only redirect to this one.
+   */
+  onRefused(target: Target): void {
+    if (target.gid === 0) this.moveOn(target)
+  }
+
   /** Moves on from a failed target to the next replica, unless another call has. */
   private moveOn(target: Target): void {
     this.formerOwners.onFailed(target.gid)
