@@ -3,8 +3,6 @@
 package shardglass
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +21,8 @@ var (
 	jsonMembers = map[string]string{"atomic": "slot", "batch": "results", "changes": "cursor", "keys": "next"}
 	// A version as a compressing proxy leaves it.
 	versionTag = regexp.MustCompile(`^(?:W/)?"(\d+)(?:-(?:gzip|br|deflate|zstd))?"$`)
+	// Most errors of a handshake have no type of their own.
+	tlsMistake = regexp.MustCompile(`\b(?:x509|tls): |HTTP response to HTTPS client`)
 )
 
 type failure struct {
@@ -35,10 +35,7 @@ type failure struct {
 }
 
 func failureOfError(err error, isSent bool) *failure {
-	isTLS := errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.HostnameError{}) ||
-		errors.As(err, &x509.CertificateInvalidError{}) || errors.As(err, &x509.SystemRootsError{}) ||
-		errors.As(err, &tls.RecordHeaderError{}) ||
-		strings.Contains(err.Error(), "HTTP response to HTTPS client") // has no type before Go 1.21
+	isTLS := tlsMistake.MatchString(err.Error())
 	if isTLS && !isSent {
 		return &failure{code: "tls", err: err, isMisdirected: true}
 	}

@@ -16,7 +16,6 @@ const (
 	lockWait    = 5 * time.Minute
 	renewAfter  = 0.25 // of the TTL
 	giveUpAfter = 0.75 // of the TTL; the rest is for the work to stop
-	grantsMax   = 3    // if so many grants expire on their way, the TTL is too short
 	// How long tidying up may take at least: a key that is left behind expires anyway.
 	tidyUpMin = time.Second
 	// A timer does not count a suspend of the machine.
@@ -70,8 +69,8 @@ func acquire(ctx context.Context, name string, ttl time.Duration) (*lease, error
 	if ttl < time.Millisecond {
 		return nil, &Error{Code: "bad-request", Outcome: "not_applied", cause: fmt.Errorf("a TTL of %v is too short for a lock", ttl)}
 	}
-	for grants := 1; ; grants++ {
-		reply, err := Request(ctx, Call{Method: "POST", Path: "locks", Key: name, TTL: ttl, Wait: lockWait})
+	for waitEnds := time.Now().Add(lockWait); ; {
+		reply, err := Request(ctx, Call{Method: "POST", Path: "locks", Key: name, TTL: ttl, Wait: longer(0, time.Until(waitEnds))})
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +84,7 @@ func acquire(ctx context.Context, name string, ttl time.Duration) (*lease, error
 			return granted, nil
 		}
 		granted.release()
-		if grants == grantsMax || ctx.Err() != nil || !hasCode(err, "timeout", "condition-failed") {
+		if time.Now().After(waitEnds) || ctx.Err() != nil || !hasCode(err, "timeout", "condition-failed") {
 			return nil, err
 		}
 	}

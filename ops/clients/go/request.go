@@ -95,7 +95,9 @@ func (r request) run(ctx context.Context) (response, error) {
 			return response, nil
 		}
 		r.record(failure)
-		if failure.isFinal {
+		// Such as a lost shard: a watch or a renewal waits for the operator.
+		isRepairable := response.Status == 409 || response.Status == 410 || response.Status == 507
+		if failure.isFinal && !(r.isEstablished && isRepairable) {
 			return response, r.errorOf(failure.code, response.Status, failure.err)
 		}
 		if ctx.Err() != context.Canceled { // a caller that loses interest says nothing about the node

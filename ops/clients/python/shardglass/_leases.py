@@ -17,7 +17,6 @@ from ._retry import SILENCE_SECONDS, Body, Call, bytes_of, log
 
 RENEW_AFTER = 1 / 4  # of the TTL
 GIVE_UP_AFTER = 3 / 4  # of the TTL; the rest is for the work to stop
-GRANTS_MAX = 3  # if so many grants expire on their way, the TTL is too short
 LOST_RELEASE_SECONDS = 1  # a lost lock is about to expire anyway
 CLOCK_CHECK_SECONDS = 0.25  # a timer does not count a suspend of the machine
 
@@ -70,14 +69,14 @@ class _Lost(threading.Event):
 @contextmanager
 def _held(name: str, ttl: float, wait: float) -> Iterator[_Lease]:
     wait_ends = time.monotonic() + wait
-    for grants in range(1, GRANTS_MAX + 1):
+    while True:
         query = {"key": name, "ttl": ttl, "wait": max(0, wait_ends - time.monotonic())}
         lease = _Lease(name, json.loads(Call("POST", "locks", query).run().body)["version"], ttl)
         try:
             try:
                 lease.renew(ttl / 2)  # nobody knows how long the grant was on its way
             except Error as error:
-                if grants < GRANTS_MAX and error.code in ("timeout", "condition-failed"):
+                if time.monotonic() < wait_ends and error.code in ("timeout", "condition-failed"):
                     continue
                 raise
             yield lease

@@ -27,6 +27,7 @@ BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 0.25  # an election takes under a second
 ATTEMPT_SECONDS_MIN = 0.01  # a shorter attempt would only turn not_applied into unknown
 STORED_RESULTS = ("no-such-key", "condition-failed", "given-up")  # these speak for all attempts under one key
+REPAIRABLE_STATUSES = (409, 410, 507)  # such as a lost shard: a watch or a renewal waits for the operator
 TIMED_ROUTES = (*KEY_ROUTES, "locks", "atomic")  # the others would return less in less time
 
 log = logging.getLogger("shardglass")
@@ -100,7 +101,7 @@ class Call:
                 if "Idempotency-Key" in own:
                     raise self.error(failure.code, failure)
                 headers["Idempotency-Key"] = str(uuid.uuid4())
-            if failure.is_final or self.is_misdirected_at(nodes):
+            if self.is_final(failure) or self.is_misdirected_at(nodes):
                 raise self.error(failure.code, failure)
             pause = max(failure.pause, backoff) * random.uniform(1, 1.5)
             backoff = min(2 * backoff, BACKOFF_SECONDS_MAX)
@@ -138,11 +139,14 @@ class Call:
             self.doubt = self.doubt or failure
         if failure.code == "timeout":
             self.silence = min(2 * self.silence, SILENCE_SECONDS_MAX)
-        if not failure.is_final:
+        if not self.is_final(failure):
             _failed_at[node] = time.monotonic()
             if node not in self.failures:
                 log.warning("%s %s at %s: %s", self.method, self.path, node, failure.text)
         self.failures[node] = failure
+
+    def is_final(self, failure: Failure) -> bool:
+        return failure.is_final and not (self.is_established and failure.status in REPAIRABLE_STATUSES)
 
     def is_misdirected_at(self, nodes: list[str]) -> bool:
         is_everywhere = all(node in self.failures and self.failures[node].is_misdirected for node in nodes)
