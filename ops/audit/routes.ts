@@ -28,6 +28,7 @@ function acknowledgeRoute(audit: AuditService): Route {
     path: '/v1/audit/acknowledge',
     role: 'admin',
     query: ['id'],
+    unreadBody: [],
     doc: {
       operationId: 'acknowledge-violation',
       summary: 'Mark a violation as dealt with',

@@ -20,6 +20,7 @@ import { preflightHeaders } from './gate/cors.ts'
 import { partialBodyProblem } from './gate/headers.ts'
 import { isProblem, type Problem, problem } from './gate/problem.ts'
 import { parseQuery, splitTarget, targetProblem } from './gate/target.ts'
+import { unreadBodyProblem } from './gate/unread-body.ts'
 import { listenerOf } from './listener.ts'
 import { NodeExchange } from './node-exchange.ts'
 import { admits, type Route } from './route.ts'
@@ -111,11 +112,11 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
         targetProblem(exchange.target, isOwnHost) ??
         (route === null
           ? unmatchedResponse(shared, matchers, exchange)
-          : (admissionProblem(shared, route, exchange) ?? route.handle(exchange)))
+          : (admissionProblem(shared, route, exchange) ?? handle(route, exchange)))
       if (result === null) return
       if (!(result instanceof Promise)) return exchange.respond(result)
       result.then(
-        response => exchange.respond(response),
+        response => response === null || exchange.respond(response),
         error => exchange.fail(error),
       )
     } catch (error) {
@@ -129,6 +130,13 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
     for (const wait of shared.traffic.waits) wait.abort()
   }
   return { routes, shared, listener, endStreams, router: { find, serve } }
+}
+
+/** Runs the handler, after checking a body that it would not read. */
+function handle(route: Route, exchange: Exchange) {
+  if (route.unreadBody === undefined) return route.handle(exchange)
+  const checked = unreadBodyProblem(exchange, route.unreadBody)
+  return checked.then(refusal => refusal ?? route.handle(exchange))
 }
 
 type Env = { Bindings: HttpBindings }

@@ -5,6 +5,7 @@ import { includesRole } from '../base/tokens.ts'
 import type { Exchange, HttpResponse } from './exchange.ts'
 import type { Role } from './gate/auth.ts'
 import type { Problem } from './gate/problem.ts'
+import type { UnreadBody } from './gate/unread-body.ts'
 import type { RequestOp } from './traffic.ts'
 
 /** The parts of an OpenAPI 3.1 operation that cannot be derived from the route. */
@@ -83,6 +84,8 @@ export type Route = {
   readonly scope?: 'key'
   /** The accepted query parameters. Any other is rejected. */
   readonly query?: readonly string[]
+  /** Set on a write whose handler reads no body: which bodies the gate refuses. */
+  readonly unreadBody?: UnreadBody
   readonly doc: OperationDoc
   /** The route is called often enough to be served by the fast path (fast/). */
   readonly isHot?: boolean

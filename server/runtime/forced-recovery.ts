@@ -72,6 +72,7 @@ export function recoveryRoute(options: RecoveryOptions): Route {
     path: '/v1/recover',
     role: 'admin',
     query: ['formation', 'dryRun', 'reason'],
+    unreadBody: 'refused',
     doc: {
       operationId: 'recover',
       summary: 'Force recovery from this replica after its group has permanently lost its majority',

@@ -105,6 +105,17 @@ const VERSION_TAG = /^(W\/)?"(\d{1,16})"$/
 const CONFIG_TAG = /^(W\/)?"config-(\d{1,16})"$/
 export const NO_CONDITION: Condition = { type: 'none' }
 
+/** What compressing proxies append to a tag: `"7-gzip"`, Jetty's `"7--gzip"`, or `"7"-gzip`. */
+const CODING_SUFFIX = /(?<=\d"?)(?:(?:--?|;)(?:gzip|br|zstd|deflate|df))+(?="|\s*(?:,|$))/g
+
+/** Returns a header's tags as this node issued them. A version is the same in every encoding. */
+export function tagsHeader(
+  exchange: Exchange,
+  name: 'if-match' | 'if-none-match',
+): string | undefined {
+  return exchange.header(name)?.replace(CODING_SUFFIX, '')
+}
+
 /** The alternatives in a list of tags. Any one of them satisfies the request. */
 export type AnyOf<T> = { readonly first: T; readonly others: readonly T[] }
 
@@ -115,8 +126,8 @@ const NEVER = NUMBER_MAX
 
 /** Parses `If-Match: "v", …`, `If-Match: *` or `If-None-Match: *`, if present. */
 export function conditionsOf(exchange: Exchange): AnyOf<Condition> | Problem {
-  const match = exchange.header('if-match')
-  const noneMatch = exchange.header('if-none-match')
+  const match = tagsHeader(exchange, 'if-match')
+  const noneMatch = tagsHeader(exchange, 'if-none-match')
   if (match === undefined && noneMatch === undefined) return UNCONDITIONAL
   if (match !== undefined && noneMatch !== undefined) {
     return problem('bad-request', 'If-Match and If-None-Match exclude each other')
@@ -157,7 +168,7 @@ export function isNever(condition: Condition): boolean {
 
 /** Parses `If-Match: "config-N", …`. Returns null if the header is absent. */
 export function configConditionsOf(exchange: Exchange): AnyOf<number> | null | Problem {
-  const match = exchange.header('if-match')
+  const match = tagsHeader(exchange, 'if-match')
   if (match === undefined) return null
   const detail = 'If-Match must be "config-N" with the quotes'
   return strongNumbers(match, CONFIG_TAG) ?? problem('bad-request', detail)
@@ -184,9 +195,9 @@ export function conditionalRead(
   response: HttpResponse,
   etag: string,
 ): HttpResponse | null {
-  const match = exchange.header('if-match')
+  const match = tagsHeader(exchange, 'if-match')
   if (match !== undefined && match !== '*' && !tagsOf(match).includes(etag)) return null
-  const known = exchange.header('if-none-match')
+  const known = tagsHeader(exchange, 'if-none-match')
   if (known === undefined) return response
   const isKnown = known === '*' || tagsOf(known).some(tag => tag.replace(/^W\//, '') === etag)
   return isKnown ? { ...response, status: 304, body: null } : response

@@ -10,7 +10,7 @@ import { stopwatch } from '../../client/lock-lease.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
-import { encodingProblem, exactNumber, routingOf, sessionOf } from '../gate/headers.ts'
+import { encodingProblem, exactNumber, routingOf, sessionOf, tagsHeader } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
 import { jsonResponse, type Route } from '../route.ts'
@@ -70,7 +70,15 @@ function routesOf(
     return problem('bad-request', `name the lock: ${PATH}/NAME, or ?key=NAME`)
   }
   const role = method === 'GET' ? 'reader' : 'writer'
-  const common = { method, role, op: 'lock', scope: 'key', doc: LOCK_DOCS[method] } as const
+  const body = method === 'PUT' || method === 'DELETE' ? { unreadBody: [] } : {}
+  const common = {
+    method,
+    role,
+    op: 'lock',
+    scope: 'key',
+    doc: LOCK_DOCS[method],
+    ...body,
+  } as const
   return [
     { ...common, path: `${PATH}/{key}`, query, handle: inPath },
     { ...common, path: PATH, query: ['key', ...query], handle: inQuery },
@@ -186,7 +194,7 @@ async function acquireRequestOf(
 }
 
 function fencingTokenOf(exchange: Exchange): number | Problem {
-  const version = exactNumber(TOKEN_TAG.exec(exchange.header('if-match') ?? '')?.[2])
+  const version = exactNumber(TOKEN_TAG.exec(tagsHeader(exchange, 'if-match') ?? '')?.[2])
   const detail = 'If-Match must be the ETag with which POST granted the lock, such as "7"'
   return version ?? problem('bad-request', detail)
 }

@@ -33,6 +33,7 @@ export function deletePrefixRoute(options: KvRoutesOptions): Route {
     role: 'writer',
     scope: 'key',
     query: ['prefix', 'after', 'skipLost'],
+    unreadBody: 'refused',
     doc: DELETE_PREFIX_DOC,
     handle: exchange => handleDelete(options, exchange),
   }

@@ -32,6 +32,7 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
       method: 'POST',
       path: '/v1/leader/step-down',
       role: 'admin',
+      unreadBody: ['to'],
       doc: {
         operationId: 'stepDown',
         summary: 'Transfer leadership to another replica of the group',
@@ -58,7 +59,7 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
   ]
 }
 
-const BY_ADMIN = { method: 'POST', role: 'admin' } as const
+const BY_ADMIN = { method: 'POST', role: 'admin', unreadBody: [] } as const
 
 function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
   return {

@@ -71,6 +71,7 @@ export function defragRoute(defrag: Defrag | null): Route {
     method: 'POST',
     path: '/v1/defrag',
     role: 'admin',
+    unreadBody: [],
     doc: {
       operationId: 'defrag',
       summary: "Return the free pages of this replica's store to the file system",

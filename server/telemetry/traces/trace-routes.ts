@@ -45,6 +45,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
   const switched = {
     ...({ method: 'POST', role: 'admin' } as const),
     query: ['seconds'],
+    unreadBody: ['seconds'],
   }
   return [
     {
