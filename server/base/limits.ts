@@ -48,6 +48,10 @@ export const KEY_HISTORY_LIMIT = 20
 export const KEY_HISTORY_LIMIT_MAX = 1_000
 /** Bytes that one group returns per page. The last value may exceed it. */
 export const LIST_BYTES_MAX = 1024 * 1024
+/** The stored bytes that a group reads for one page, even if it returns only their keys. */
+export const LIST_READ_BYTES_MAX = 8 * 1024 * 1024
+/** A replica starts no further read in a step that has read this much from its store. */
+export const STEP_READ_BYTES_MAX = 16 * 1024 * 1024
 /** Keys in one snapshot read, which a node assembles in memory. A backup has no such limit. */
 export const SNAPSHOT_KEYS_MAX = 10_000
 /** The size of a snapshot read's keys, and of the values that it returns. */

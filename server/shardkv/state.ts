@@ -21,6 +21,7 @@ import {
 } from './keyspace.ts'
 import { GroupTime } from './kv/group-time.ts'
 import { OutcomeChecksum } from './kv/outcomes.ts'
+import { StepReads } from './kv/step-reads.ts'
 import { WriteFeed } from './kv/write-feed.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import { RestorePosition } from './restore/position.ts'
@@ -63,6 +64,7 @@ export class GroupState {
   /** Reports writes for the history of keys. Not replicated. */
   readonly writeFeed: WriteFeed = new WriteFeed(this)
   readonly rebase: Rebase
+  readonly stepReads = new StepReads()
   /** The last applied slot. */
   slot = 0
   /** Rises whenever the set of served shards, or of lost ones, changes. Not replicated. */

@@ -2,7 +2,7 @@
 // instant, after a quorum has confirmed the leader. The next page starts after the last key,
 // wherever the shards are by then.
 
-import { LIST_BYTES_MAX } from '../../base/limits.ts'
+import { LIST_BYTES_MAX, LIST_READ_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { blocksRead, type Lock, type LockTable } from '../atomic/lock-table.ts'
@@ -75,12 +75,15 @@ export function listIn(
   // List no keys of a lost shard: it may hold part of a backup that is being restored.
   const intact = shards.filter(shard => !lost.includes(shard))
   const scan = new ListScan(intact, request, store)
+  // The first key of each shard must be read, whatever its size.
+  const readBytesMax = scan.bytes + LIST_READ_BYTES_MAX
   try {
     const entries: ListedEntry[] = []
     let bytes = 0
     for (let next = scan.take(); next !== null; next = scan.take()) {
       if (next.stored === null && next.key === entries.at(-1)?.key) continue
-      if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX || scan.seeks > SEEKS_MAX) {
+      const isSpent = scan.seeks > SEEKS_MAX || (scan.bytes > readBytesMax && entries.length > 0)
+      if (entries.length >= request.limit || bytes >= LIST_BYTES_MAX || isSpent) {
         return { ...page, entries, isWhole: false }
       }
       const entry = entryOf(next, request, state, now.micros)
@@ -89,6 +92,7 @@ export function listIn(
     }
     return { ...page, entries, isWhole: true }
   } finally {
+    state.stepReads.add(scan.bytes, { now })
     scan.close()
   }
 }

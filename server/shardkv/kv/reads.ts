@@ -49,12 +49,14 @@ export class Reads {
   }
 
   read(request: ReadRequest, context: Context, view: View = EVERY_LOCK): ShardkvReply {
+    if (this.dependencies.state.stepReads.isSpent(context)) return { type: 'overloaded' }
     if (request.type === 'get') return this.readKey(request.key, context, view)
     if (request.type === 'list') return this.readPage(request, context, view)
     return { type: 'each', replies: this.readAll(request.keys, context, view) }
   }
 
   readStale(key: ByteString, context: Context): KeyReply {
+    if (this.dependencies.state.stepReads.isSpent(context)) return { type: 'overloaded' }
     return { ...this.readKey(key, context, NO_LOCK), staleMicros: context.leaderSilentMicros }
   }
 
@@ -90,6 +92,7 @@ export class Reads {
   private readAll(keys: readonly ByteString[], context: Context, view: View): readonly KeyReply[] {
     let bytes = 0
     return keys.map(key => {
+      if (bytes > GETS_BYTES_MAX) return { type: 'overloaded' }
       const reply = this.readKey(key, context, view)
       bytes += reply.type === 'ok' ? reply.value.length : 0
       return bytes > GETS_BYTES_MAX ? { type: 'overloaded' } : reply
@@ -114,6 +117,7 @@ export class Reads {
     const { slot } = state
     const stored = context.store.find(dataKey(shard, key))
     if (stored === undefined) return { type: 'noSuchKey', slot }
+    state.stepReads.add(stored.length, context)
     const { version, value, dueAt } = decodeVersioned(stored)
     const reply = { type: 'ok', version, value, slot } as const
     if (dueAt === 0) return reply

@@ -107,6 +107,7 @@ export class SelectedKeys {
   ): SnapshotEntry {
     if (stored === undefined) return { key, version: 0, value: NO_VALUE }
     const { selection, state } = this
+    state.stepReads.add(stored.length, { now })
     const { version, value, dueAt } = decodeVersioned(stored)
     const hasValue = selection.type === 'range' ? selection.hasValues : this.named.get(key)
     const entry = { key, version, value: hasValue ? value : NO_VALUE }

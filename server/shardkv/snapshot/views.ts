@@ -119,6 +119,10 @@ export class SnapshotViews {
       this.pauses.end(reader, context)
       return { type: 'snapshot', result: { type: 'closed' } }
     }
+    // Only a scan is put off: paused writers may be waiting for the later polls.
+    if (step.after?.scan !== null && this.state.stepReads.isSpent(context)) {
+      return { type: 'overloaded' }
+    }
     const view = this.open(reader, step, context)
     if (view === null) return { type: 'overloaded' }
     if (step.pauseMs > 0) this.pauses.begin(reader, view, step.pauseMs, context)

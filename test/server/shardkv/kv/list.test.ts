@@ -63,6 +63,60 @@ test('a page ends at its limit, and says whether there is more', () => {
   assert.equal([first?.version, Buffer.from(first?.value ?? []).toString()], [1, 'x'])
 })
 
+const LARGE = { op: 'put', value: Buffer.alloc(1024 * 1024) } as const
+
+/** Counts the MiB that the store returns. Like LMDB, it leaves out values if only keys are asked for. */
+function metered(made: LoneLeader) {
+  const { store } = made.context()
+  const [range, get] = [store.range.bind(store), store.get.bind(store)]
+  const meter = { mebibytes: 0 }
+  const counted = value => {
+    meter.mebibytes += (value?.length ?? 0) >> 20
+    return value
+  }
+  store.get = key => counted(get(key))
+  store.find = store.get
+  store.range = function* (keys) {
+    for (const [key, value] of range(keys))
+      yield [key, keys.isForKeys ? Buffer.of() : counted(value)]
+  }
+  return meter
+}
+
+test('the names of large values are listed a few at a time, and few values are read in vain', () => {
+  const made = new LoneLeader({})
+  made.follow(config(0, Array(16).fill(0)))
+  made.follow(config(1, Array(16).fill(1)))
+  const keys = Array.from({ length: 32 }, (_, index) => String.fromCharCode(65 + index))
+  for (const key of keys) made.write(key, key, LARGE)
+  const meter = metered(made)
+  const found = []
+  for (let isWhole = false; !isWhole; made.pass(1)) {
+    meter.mebibytes = 0
+    const page = listed(made, { end: 16, from: found.length === 0 ? '' : `${found.at(-1).key}\0` })
+    assert.ok(meter.mebibytes <= 10, `${meter.mebibytes} MiB for one page`)
+    found.push(...page.entries)
+    isWhole = page.isWhole
+  }
+  assert.equal(
+    found.map(({ key, version }) => version > 0 && key),
+    keys,
+  )
+})
+
+test('a step stops reading at its limit, and a batch of gets at that of its reply', () => {
+  const made = leader()
+  made.write('client', 'a', LARGE)
+  const meter = metered(made)
+  const read = request => made.machine.read(request, made.context()).type
+  const gets = { type: 'gets', keys: Array(100).fill('a') }
+  assert.equal([read(gets), read(gets), meter.mebibytes], ['each', 'each', 18])
+  for (const request of [gets, ALL, { type: 'get', key: 'a', consistency: 'linearizable' }])
+    assert.is(read(request), 'overloaded')
+  made.pass(1)
+  assert.is(made.read('a').type, 'ok')
+})
+
 test('a list meant for another group is redirected', () => {
   const made = leader()
   const replies: unknown[] = []
