@@ -17,6 +17,7 @@ import {
 } from './gate/problem.ts'
 import { NO_QUERY, type Query, splitTarget } from './gate/target.ts'
 import type { RequestSummary, RequestTrace } from './request-trace.ts'
+import type { Body } from './responses/body.ts'
 import type { Route } from './route.ts'
 import { type RequestOp, Traffic } from './traffic.ts'
 
@@ -26,7 +27,7 @@ export type HttpResponse = {
   readonly common?: HeaderBlock
   /** Flat list of names and values. */
   readonly headers: readonly string[]
-  readonly body: string | Uint8Array | null | EventStream
+  readonly body: string | Uint8Array | Body | null | EventStream
   /** The error code, if the response reports a problem. */
   readonly problem?: ProblemCode
   /** For a write that ran: the log slot that decided it. */
@@ -41,7 +42,7 @@ export type HeaderBlock = { readonly list: readonly string[]; readonly text: str
 /** A streamed response body, such as server-sent events or JSON lines. */
 export type EventStream = {
   /** Yields the formatted text. Must end soon after the signal is aborted. */
-  readonly events: (signal: AbortSignal) => AsyncIterable<string>
+  readonly events: (signal: AbortSignal) => AsyncIterable<string | Body>
   /** Set if a process of the cluster opened the stream. Metrics do not count it as a watch. */
   readonly isInternal?: true
 }
@@ -367,7 +368,7 @@ export function isEventStream(body: HttpResponse['body']): body is EventStream {
   return typeof body === 'object' && body !== null && 'events' in body
 }
 
-export function byteLength(body: string | Uint8Array | null): number {
+export function byteLength(body: string | Uint8Array | Body | null): number {
   if (body === null) return 0
   return typeof body === 'string' ? Buffer.byteLength(body) : body.length
 }

@@ -14,6 +14,8 @@ import {
 } from './exchange.ts'
 import { DRAIN_BYTES_MAX, UNSENT_BODY_MS } from './gate/bounds.ts'
 import type { Problem } from './gate/problem.ts'
+import { Body, CHUNK_BYTES } from './responses/body.ts'
+import { sendBody } from './responses/sender.ts'
 
 type NodeObjects = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
 
@@ -95,6 +97,22 @@ export class NodeExchange extends Exchange {
     else if (status !== 204 && status !== 304) fields.push('Content-Length', '0')
     if (this.shared.isClosing) outgoing.shouldKeepAlive = false
     outgoing.writeHead(status, fields)
+    if (body instanceof Body || (body !== null && length > CHUNK_BYTES)) this.sendLarge(body)
+    else this.sendSmall(body)
+  }
+
+  private sendLarge(body: string | Uint8Array | Body): void {
+    const { outgoing } = this
+    if (this.method === 'HEAD') return this.sendSmall(null)
+    sendBody(outgoing, body, this.shared).then(
+      () => outgoing.destroyed || this.sendSmall(null),
+      error => outgoing.destroy(error),
+    )
+  }
+
+  /** Writes the body, or the rest of it, and ends the response. */
+  private sendSmall(body: string | Uint8Array | null): void {
+    const { outgoing } = this
     if (this.isClosedBeforeBody()) {
       if (body === null) outgoing.flushHeaders()
       else outgoing.write(body)
@@ -119,9 +137,7 @@ export class NodeExchange extends Exchange {
     outgoing.writeHead(response.status, headersOf(response))
     outgoing.flushHeaders()
     if (this.method === 'HEAD' || shared.isClosing) control.abort()
-    pump(outgoing, stream.events(control.signal), shared.responseTimeoutMs, watcher, () =>
-      this.isStillGranted(),
-    )
+    pump(outgoing, stream.events(control.signal), shared, watcher, () => this.isStillGranted())
       .catch(error => outgoing.destroy(error))
       .finally(() => {
         unsubscribe()
@@ -166,37 +182,23 @@ function endSoon(outgoing: ServerResponse): void {
 
 async function pump(
   outgoing: ServerResponse,
-  events: AsyncIterable<string>,
-  unreadMs: number,
+  events: AsyncIterable<string | Body>,
+  shared: ExchangeShared,
   watcher: ClientCounters | null,
   isGranted: () => boolean,
 ): Promise<void> {
   for await (const event of events) {
     if (outgoing.destroyed) return
     if (!isGranted()) throw new Error('its token has expired, or was revoked or changed')
-    watcher?.onStreamed(Buffer.byteLength(event))
-    if (outgoing.write(event)) continue
-    await new Promise<void>(resolve => {
-      const stopTimer = closeIfUnread(outgoing, unreadMs)
-      const end = (): void => {
-        stopTimer()
-        outgoing.off('drain', end).off('close', end)
-        resolve()
-      }
-      outgoing.on('drain', end).on('close', end)
-    })
+    watcher?.onStreamed(byteLength(event))
+    await sendBody(outgoing, event, shared)
   }
 }
 
-/** Closes the connection of a client that stops reading. Returns a function that cancels this. */
-function closeIfUnread(outgoing: ServerResponse, unreadMs: number): () => void {
+/** Closes the connection of a client that does not read the end of its response. */
+function closeIfUnread(outgoing: ServerResponse, unreadMs: number): void {
   const timer = setTimeout(() => outgoing.destroy(), unreadMs)
-  const stop = (): void => {
-    clearTimeout(timer)
-    outgoing.off('close', stop)
-  }
-  outgoing.on('close', stop)
-  return stop
+  outgoing.on('close', () => clearTimeout(timer))
 }
 
 function hasNoBody(incoming: IncomingMessage): boolean {

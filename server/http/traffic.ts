@@ -8,6 +8,7 @@ import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
 import type { HttpResponse } from './exchange.ts'
 import type { Grant } from './gate/auth.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
+import { ResponseBudget } from './responses/budget.ts'
 
 /** The requests that a shardkv group serves. */
 export const GROUP_OPS = [...OPERATION_NAMES, 'atomic', 'batch', 'list'] as const
@@ -126,6 +127,7 @@ export class Traffic {
   readonly watchResets = new Map<string, number>()
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
   readonly clients = new ClientTable()
+  readonly responses: ResponseBudget
   bytesIn = 0
   bytesOut = 0
   /** The number of key reads that were run for this node's clients. */
@@ -143,7 +145,8 @@ export class Traffic {
   private readonly batchCodes = codesOf(BATCH_OPS)
 
   /** `gid` is the local group, whose slots serve as exemplars. */
-  constructor(gid = -1) {
+  constructor(gid = -1, responses = new ResponseBudget()) {
+    this.responses = responses
     this.gid = gid
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
   }

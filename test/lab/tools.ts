@@ -93,6 +93,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'cost, memory and failover time of watches',
     '[--measure cost|memory|failover] [--pairs 3] [--seconds 3] [--watchers 1000]',
   ],
+  responses: [
+    'run-responses.ts',
+    'memory and pauses of a node with many large responses',
+    '[CASE…] [--clients 500] [--heap 256] [--groups 1] [--against DIR]',
+  ],
   dev: ['run-dev.ts', 'time to the first put and memory of shardglass dev', '[--times 10]'],
   idle: ['run-idle.ts', 'CPU and memory of an idle local cluster', '[--seconds 15] [--after 30]'],
   dashboards: [

@@ -47,6 +47,7 @@ import { REBUILD_MUTANTS } from './rebuild.ts'
 import { REGISTRY_MUTANTS } from './registry.ts'
 import { RELEASE_MUTANTS } from './releases.ts'
 import { REPLACING_MUTANTS } from './replacing.ts'
+import { RESPONSE_MUTANTS } from './responses.ts'
 import { RESTORE_MUTANTS } from './restore.ts'
 import { RULES_MUTANTS } from './rules.ts'
 import { SEAT_MUTANTS } from './seats.ts'
@@ -95,6 +96,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...REPLACING_MUTANTS,
   ...STORE_COPY_MUTANTS,
   ...LIST_MUTANTS,
+  ...RESPONSE_MUTANTS,
   ...ANSWER_MUTANTS,
   ...WATCH_MUTANTS,
   ...RESTORE_MUTANTS,

@@ -8,6 +8,8 @@
 import type { Socket } from 'node:net'
 import type { HttpApp, Router } from '../app.ts'
 import type { ExchangeShared } from '../exchange.ts'
+import type { Body } from '../responses/body.ts'
+import { sendBody } from '../responses/sender.ts'
 import { Intake } from './intake.ts'
 import { type PlainChannel, type PlainHead, readPlainRequest } from './plain-exchange.ts'
 
@@ -145,6 +147,16 @@ class PlainConnection implements PlainChannel {
     socket.write(body)
     socket.uncork()
     this.onSent()
+  }
+
+  sendLarge(head: string, body: string | Uint8Array | Body): void {
+    const { socket } = this
+    if (!socket.writable) return
+    socket.write(head, 'latin1')
+    sendBody(socket, body, this.shared).then(
+      () => socket.writable && this.onSent(),
+      error => socket.destroy(error),
+    )
   }
 
   private onSent(): void {

@@ -22,6 +22,7 @@ import {
 import { KEEP_ALIVE_MS, PLAIN_HEAD_BYTES_MAX, PLAIN_TEXT_BYTES_MAX } from '../gate/bounds.ts'
 import type { Problem } from '../gate/problem.ts'
 import { isHost } from '../gate/target.ts'
+import { Body, CHUNK_BYTES } from '../responses/body.ts'
 
 /** The part of a request between target and body. It rarely changes within a connection. */
 export type PlainHead = {
@@ -39,6 +40,8 @@ export interface PlainChannel {
   /** Queues a small response. `text` has one character per byte. */
   sendSoon(text: string): void
   send(head: string, body: string | Uint8Array): void
+  /** Sends a body in chunks, as fast as the client reads. */
+  sendLarge(head: string, body: string | Uint8Array | Body): void
 }
 
 /** Returns null if Node must parse the request. `known` is an earlier head, reused if identical. */
@@ -163,6 +166,7 @@ export class PlainExchange extends Exchange {
     this.end(response, length)
     const head = headOf(response, length, this.shared.isClosing)
     if (body === null) this.channel.sendSoon(head)
+    else if (body instanceof Body || length > CHUNK_BYTES) this.channel.sendLarge(head, body)
     else if (length > PLAIN_TEXT_BYTES_MAX) this.channel.send(head, body)
     else if (typeof body !== 'string') this.channel.sendSoon(head + textOf(body))
     // ASCII needs no encoding. That keeps the refusals of an overloaded node cheap.

@@ -40,6 +40,11 @@ export const JSON_MEMBERS_MAX = 10_000
 export const BATCH_RESPONSE_BYTES_MAX = 32 * 1024 * 1024
 /** Total size of the bodies of requests in flight. */
 export const BODIES_BYTES_MAX = 256 * 1024 * 1024
+/** The range of the budget for responses (responses/budget.ts), which is a quarter of the heap. */
+export const RESPONSES_BYTES_MIN = 64 * 1024 * 1024
+export const RESPONSES_BYTES_MAX = 512 * 1024 * 1024
+/** The keys and values in one page of a list, from all groups. The last value may exceed it. */
+export const PAGE_BYTES_MAX = 8 * 1024 * 1024
 /** How much of a rejected body is read and discarded, so that the client sees the response. */
 export const DRAIN_BYTES_MAX = 16 * 1024 * 1024
 /** How long to wait for a rejected body whose client sent `Expect: 100-continue`. */

@@ -67,7 +67,7 @@ export class LockWatches {
 }
 
 function keyEventOf({ text, version, isDeleted }: EncodedChange): KeyEvent {
-  const { key, value, expired } = JSON.parse(text)
+  const { key, value, expired } = JSON.parse(text.toString())
   if (isDeleted) return { type: 'delete', key, version, isExpired: expired === true, cursor: null }
   const bytes = typeof value === 'string' ? Buffer.from(value) : Buffer.from(value.base64, 'base64')
   return { type: 'put', key, version, value: bytes, cursor: null }

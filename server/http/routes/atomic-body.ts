@@ -12,7 +12,7 @@ import { NO_CONDITION } from '../gate/headers.ts'
 import { decodeJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { ATOMIC_OPERATION, conditionFor, VERSIONED_KEY, writeOf } from './json-operations.ts'
-import { compactValue, slicedResponse } from './json-values.ts'
+import { compactValue, type JsonItem, slicedResponse } from './json-values.ts'
 
 export const ATOMIC_SCHEMA = z.strictObject({
   checks: z.array(VERSIONED_KEY).max(ATOMIC_KEYS_MAX).default([]),
@@ -115,7 +115,7 @@ export function withAddedKey(failure: Problem, items: readonly Item[]): Problem 
   return { ...failure, members: { key: textOf(add.key) } }
 }
 
-function fieldsOf(op: string, { version, sum, ttlMs }: WriteResult): object {
+function fieldsOf(op: string, { version, sum, ttlMs }: WriteResult): JsonItem {
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
   if (op === 'get') return { version, value: version === 0 ? null : compactValue(sum), ...ttl }
   if (op === 'add') return { version, sum: Number(Buffer.from(sum).toString()), ...ttl }

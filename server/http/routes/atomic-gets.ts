@@ -9,6 +9,7 @@ import type { KeyReply } from '../../shardkv/wire/reply.ts'
 import type { HttpResponse } from '../exchange.ts'
 import type { RoutingOptions } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { Reservation } from '../responses/reservation.ts'
 import { resultsResponse } from './atomic-body.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
@@ -19,13 +20,25 @@ export function isSnapshotRead(items: readonly Item[]): boolean {
   return items.some(hasGet) && items.every(({ write }) => write === null)
 }
 
-export async function readAtOnce(
+type Read = { readonly items: readonly Item[]; readonly routing: RoutingOptions }
+
+export function readAtOnce(
+  options: KvRoutesOptions,
+  snapshots: SnapshotReads,
+  read: Read,
+): Promise<HttpResponse | Problem> {
+  const reservation = new Reservation(options.traffic.responses)
+  return reservation.during(() => respond(options, snapshots, read, reservation))
+}
+
+async function respond(
   { describe, traffic }: KvRoutesOptions,
   snapshots: SnapshotReads,
-  { items, routing }: { readonly items: readonly Item[]; readonly routing: RoutingOptions },
+  { items, routing }: Read,
+  reservation: Reservation,
 ): Promise<HttpResponse | Problem> {
   const keys = items.map(item => [item.key, hasGet(item)] as const)
-  const snapshot = await snapshots.read({ type: 'keys', keys }, routing)
+  const snapshot = await snapshots.readWithin(reservation, { type: 'keys', keys }, routing)
   if (isProblem(snapshot)) return snapshot
   const { slot } = snapshot
   const context = { isRead: true, isDirect: false, location: describe('') }

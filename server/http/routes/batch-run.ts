@@ -87,6 +87,11 @@ export class BatchRun {
     )
   }
 
+  /** The response has no room for further values. */
+  private get isFull(): boolean {
+    return this.valueBytes > BATCH_RESPONSE_BYTES_MAX
+  }
+
   private subBatchesOf(chains: Iterable<Chain>): readonly SubBatch[] {
     const subBatches: SubBatch[] = []
     const open = new Map<number, SubBatch>()
@@ -116,7 +121,7 @@ export class BatchRun {
    */
   private async runSubBatch({ isRead, chains }: SubBatch, mayHaveRun = false): Promise<void> {
     const { isDirect, deadlineAt, session } = this.settings
-    const isAlone = chains.length === 1 || (!isRead && session === null)
+    const isAlone = chains.length === 1 || (isRead ? this.isFull : session === null)
     const { reply, isDefinite } = isAlone
       ? { reply: null, isDefinite: !mayHaveRun }
       : await this.call(this.requestOf(chains), mayHaveRun)
@@ -125,6 +130,7 @@ export class BatchRun {
     const isLast = !isAlone && (isDirect || shedMs !== undefined || performance.now() >= deadlineAt)
     const running: Promise<void>[] = []
     const incoming: Chain[] = []
+    const unread: Chain[] = []
     for (const [position, { first, others }] of chains.entries()) {
       const opReply = reply?.type === 'each' ? (reply.replies[position] ?? null) : reply
       // Keys of an incoming shard that its source still serves are forwarded there together.
@@ -135,6 +141,12 @@ export class BatchRun {
       // A delete gets `overloaded` if it was batched with writes for which there is no disk space.
       // Retry it alone.
       const isLeftOver = reply?.type === 'each' && opReply?.type === 'overloaded'
+      // The gets that did not fit into the reply follow together. One by one, all would be read at
+      // once.
+      if (isLeftOver && isRead && position > 0) {
+        unread.push({ first, others })
+        continue
+      }
       if (isLeftOver || (!isLast && (opReply === null || !isFinal(opReply)))) {
         running.push(this.runChain([first, ...others], !isDefinite))
         continue
@@ -145,6 +157,7 @@ export class BatchRun {
       )
       if (others.length > 0) running.push(this.runChain(others, false, isUncertain))
     }
+    if (unread.length > 0) running.push(this.runSubBatch({ isRead, chains: unread, bytes: 0 }))
     const isPart = incoming.length < chains.length
     if (isPart && incoming.length > 0)
       running.push(this.runSubBatch({ isRead, chains: incoming, bytes: 0 }, !isDefinite))
@@ -202,6 +215,7 @@ export class BatchRun {
     const { key, write, condition } = op
     const { session } = this.settings
     if (write !== null && session === null) return TOO_MANY_WRITES
+    if (write === null && this.isFull) return RESPONSE_TOO_LARGE
     const result = await this.call(
       write === null || session === null
         ? { type: 'get', key, consistency: 'linearizable' }
@@ -275,8 +289,7 @@ export class BatchRun {
     if (op.write !== null && OPERATIONS[op.write.op].returns === 'nothing')
       return { type: 'written', version, slot }
     this.valueBytes += value.length
-    if (this.valueBytes <= BATCH_RESPONSE_BYTES_MAX)
-      return { type: 'value', version, slot, value, ttlMs }
+    if (!this.isFull) return { type: 'value', version, slot, value, ttlMs }
     return isRead ? RESPONSE_TOO_LARGE : { type: 'valueOmitted', version, slot }
   }
 }

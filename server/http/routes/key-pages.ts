@@ -9,7 +9,9 @@ import { precedes, prefixRange } from '../../base/store.ts'
 import { arrange, isFolder, type ListOrder, listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedEntry, ListedReply } from '../../shardkv/wire/reply.ts'
+import { PAGE_BYTES_MAX } from '../gate/bounds.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { entriesBytes } from '../responses/reservation.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { ShardLists } from './shard-lists.ts'
 
@@ -28,6 +30,9 @@ export type PageRequest = Range & { readonly prefix: ByteString }
 type Shards = Pick<ListRequest, 'first' | 'end'>
 /** A page of keys. `next` is the key after which the next page starts, or null at the end. */
 export type Page = { readonly entries: readonly ListedEntry[]; readonly next: ByteString | null }
+/** `isCut`: a group ended its list early, having read too many bytes of values that it left out. */
+type Part = Page & { readonly isCut: boolean }
+type Replies = { readonly replies: readonly ListedReply[]; readonly isCut: boolean }
 
 /** Keys with `prefix`, greater than `after`, at least `from` and less than `to`. '': no bound. */
 export type Bounds = Readonly<Record<'prefix' | 'after' | 'from' | 'to', ByteString>>
@@ -59,11 +64,13 @@ export function rangeOf({ prefix, after, from, to }: Bounds): Pick<PageRequest, 
 /**
  * Reads one page across all groups. Hidden lock-queue entries are replaced by later keys. Groups
  * return few folders at a time, so a page of folders is filled for up to half of the time left.
+ * With `fillsNames`, so is a page with the names of large values.
  */
 export async function readPage(
   options: KvRoutesOptions,
   { prefix, ...request }: PageRequest,
   deadlineAt: number,
+  { fillsNames = false } = {},
 ): Promise<Page | Problem> {
   const hasFolders = request.folders !== undefined
   const fillsUntil = (performance.now() + deadlineAt) / 2
@@ -74,11 +81,12 @@ export async function readPage(
     if (isProblem(page)) return page
     const visible = page.entries.filter(one => isFolder(one) || !isHiddenEntry(one.key, prefix))
     const hasHidden = visible.length < page.entries.length
-    if (range === request && !hasHidden && !hasFolders) return page
+    const isShort = hasFolders || (fillsNames && page.isCut)
+    if (range === request && !hasHidden && !isShort) return page
     found.push(...visible)
     for (const { key, value } of visible) bytes += key.length + value.length
     if (page.next === null && found.length <= request.limit) return { entries: found, next: null }
-    const isLate = hasFolders && found.length > 0 && performance.now() > fillsUntil
+    const isLate = isShort && found.length > 0 && performance.now() > fillsUntil
     if (page.next === null || found.length >= request.limit || bytes >= LIST_BYTES_MAX || isLate) {
       const entries = found.slice(0, request.limit)
       return { entries, next: entries.at(-1)?.key ?? null }
@@ -92,18 +100,19 @@ async function readRange(
   options: KvRoutesOptions,
   { shard, skipsLost = false, ...request }: Range,
   deadlineAt: number,
-): Promise<Page | Problem> {
+): Promise<Part | Problem> {
   const { shards: count, gids } = options.cluster()
   if (gids.length === 0) {
     return problem('no-group', machineProblem(options.status()) ?? 'no group has joined')
   }
   const shards = { first: shard ?? 0, end: shard === undefined ? count : shard + 1 }
   if (shards.end > count) return problem('bad-request', `shard must be 0 to ${count - 1}`)
-  const replies = await listShards(options, request, { gids, shards, deadlineAt })
-  if (isProblem(replies)) return replies
+  const listed = await listShards(options, request, { gids, shards, deadlineAt })
+  if (isProblem(listed)) return listed
+  const { replies, isCut } = listed
   const lost = [...new Set(replies.flatMap(reply => reply.lost ?? []))].sort((a, b) => a - b)
   return lost.length === 0 || skipsLost
-    ? mergeReplies(options, request, replies)
+    ? { ...mergeReplies(options, request, replies), isCut }
     : lostProblem(lost)
 }
 
@@ -124,12 +133,13 @@ async function listShards(
   options: KvRoutesOptions,
   request: Range,
   of: { readonly gids: readonly number[]; readonly shards: Shards; readonly deadlineAt: number },
-): Promise<readonly ListedReply[] | Problem> {
+): Promise<Replies | Problem> {
   const { gids, shards, deadlineAt } = of
   const count = shards.end - shards.first
   const owners = Math.min(gids.length, count)
   const { step, spare } = owners === 1 ? ONE_GROUP_STEP : severalGroupsStep(owners)
-  const replies: ListedReply[] = []
+  let replies: readonly ListedReply[] = []
+  let isCut = false
   for (let { first } = shards; first < shards.end; first += step) {
     const end = Math.min(shards.end, first + step)
     const share = (request.limit * (end - first)) / (count * owners)
@@ -137,9 +147,30 @@ async function listShards(
     const query = { type: 'list', first, end, ...request, limit } as const
     const lists = await new ShardLists(options, query, deadlineAt).read()
     if (isProblem(lists)) return lists
-    replies.push(...lists)
+    isCut ||= !request.hasValues && lists.some(one => !one.isWhole && one.entries.length < limit)
+    replies = trimmed([...replies, ...lists], request)
   }
-  return replies
+  return { replies, isCut }
+}
+
+/** Ends the replies at the key that brings them to the size limit of a page. */
+function trimmed(replies: readonly ListedReply[], order: Range): readonly ListedReply[] {
+  if (!order.hasValues) return replies
+  const all = replies.flatMap(({ entries }) => entries)
+  if (entriesBytes(all) <= PAGE_BYTES_MAX) return replies
+  let bytes = 0
+  const sorted = arrange(all, order)
+  const last = sorted.find(entry => {
+    bytes += entriesBytes([entry])
+    return bytes >= PAGE_BYTES_MAX
+  })
+  if (last === undefined || last === sorted.at(-1)) return replies
+  return replies.map(reply => {
+    const entries = reply.entries.filter(({ key }) => !precedes(order, last.key, key))
+    // The reply with that key ends the page. The others are complete up to it, if they went beyond.
+    if (entries.at(-1)?.key === last.key) return { ...reply, entries, isWhole: false }
+    return { ...reply, entries, isWhole: reply.isWhole || entries.length < reply.entries.length }
+  })
 }
 
 /** Merges the replies into a page. If a moving shard is in two replies, the first one counts. */

@@ -27,6 +27,7 @@ import { decodeJson, jsonHeadersProblem, readBody } from '../gate/json.ts'
 import { boundTo } from '../gate/labels.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
+import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { type BatchOpName, codeOfBatch, FAILURES } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
@@ -37,7 +38,7 @@ import {
   singleKeyHeaderProblem,
   writeOf,
 } from './json-operations.ts'
-import { shownValue, slicedResponse } from './json-values.ts'
+import { itemValue, type JsonItem, slicedResponse } from './json-values.ts'
 import { BATCH_DOC } from './kv-docs.ts'
 import { type KvRoutesOptions, withReplayHeader } from './kv-replies.ts'
 
@@ -51,7 +52,7 @@ export function batchRoute(options: KvRoutesOptions): Route {
     scope: 'key',
     isHot: true,
     doc: BATCH_DOC,
-    handle: exchange => handleBatch(options, exchange),
+    handle: exchange => withinBudget(options, counted => handleBatch(counted, exchange)),
   }
 }
 
@@ -93,7 +94,7 @@ async function handleBatch(
   const headers = withReplayHeader(exchange, batch.isReplayed, trace)
   const counted = countOutcomes(exchange, batch)
   if (!isCompact) {
-    const jsonOf = (result: BatchResult, index: number): unknown =>
+    const jsonOf = (result: BatchResult, index: number): JsonItem =>
       resultJson(result, ops[index]?.write === null)
     return { ...(await slicedResponse({ results: [] }, results, jsonOf, headers)), ...counted }
   }
@@ -141,15 +142,15 @@ function batchProblem(
 }
 
 /** The JSON of one result, with the status that the operation would have had by itself. */
-function resultJson(result: BatchResult, isRead: boolean): unknown {
-  if (result.type === 'problem') return result.members
+function resultJson(result: BatchResult, isRead: boolean): JsonItem {
+  if (result.type === 'problem') return result.members as JsonItem
   const { type, version, slot } = result
   const outcome = isRead ? {} : { outcome: 'applied' }
   const common = { status: type === 'written' ? 204 : 200, ...outcome, version, slot }
   if (type === 'written') return common
   if (type === 'valueOmitted') return { ...common, isValueOmitted: true }
   const ttl = result.ttlMs === undefined ? {} : { ttl: result.ttlMs / 1000 }
-  return { ...common, value: shownValue(result.value), ...ttl }
+  return { ...common, value: itemValue(result.value), ...ttl }
 }
 
 export const BATCH_SCHEMA = z.strictObject({

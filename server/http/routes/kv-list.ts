@@ -10,17 +10,27 @@ import { LIST_STREAMS_MAX } from '../gate/bounds.ts'
 import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { KEYLESS } from '../request-trace.ts'
+import type { Body } from '../responses/body.ts'
+import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, jsonResponse, type Route } from '../route.ts'
-import { compactValue, inSlices, shownValue, slicedResponse } from './json-values.ts'
+import { compactValue, itemValue, type JsonItem, jsonLines, slicedResponse } from './json-values.ts'
 import { type Page, type PageRequest, readPage } from './key-pages.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
-/** Reads the first page of a range. Each page gets the request's full timeout. */
-type Pages = (range: PageRequest) => Promise<Page | Problem>
-type Render = (entry: ListedEntry) => object
+/**
+ * Reads the first page of a range, and passes it to `encode`. Each page gets the request's full
+ * timeout, and counts in the node's budget until it is encoded.
+ */
+type Pages = <Result>(
+  range: PageRequest,
+  encode: (page: Page) => Promise<Result>,
+) => Promise<Result | Problem>
+type Render = (entry: ListedEntry) => JsonItem
+/** The entries of a page as lines of JSON. */
+type Lines = Pick<Page, 'next'> & { readonly text: string | Body }
 /** The number of open streams of listings. */
 type Streams = { open: number }
 
@@ -72,12 +82,15 @@ async function handleList(
   if (isProblem(request)) return request
   const { deadlineMs } = routing
   const isSnapshot = exchange.query.get('consistency') === 'snapshot'
-  const pages: Pages = range =>
-    isSnapshot
-      ? snapshots.page(range, routing)
-      : readPage(options, range, performance.now() + deadlineMs)
+  const pages: Pages = (range, encode) =>
+    withinBudget(options, async (counted, reservation) => {
+      const page = await (isSnapshot
+        ? snapshots.page(range, routing, reservation)
+        : readPage(counted, range, performance.now() + deadlineMs, { fillsNames: !isLines }))
+      return isProblem(page) ? page : encode(page)
+    })
   // Clients of ordinary lists rely on getting all UTF-8 as text.
-  const render: Render = entry => entryJson(entry, request, isSnapshot ? compactValue : shownValue)
+  const render: Render = entry => entryJson(entry, request, isSnapshot ? compactValue : itemValue)
   let response: HttpResponse | Problem
   if (exchange.query.get('count') === 'true')
     response = isSnapshot
@@ -93,15 +106,14 @@ async function handleList(
   return { ...response, headers: [...response.headers, ...headers] }
 }
 
-async function asPage(
+function asPage(
   pages: Pages,
   request: PageRequest,
   render: Render,
 ): Promise<HttpResponse | Problem> {
-  const page = await pages(request)
-  if (isProblem(page)) return page
-  const next = page.next === null ? null : textOf(page.next)
-  return slicedResponse({ keys: [], next }, page.entries, render)
+  return pages(request, ({ entries, next }) =>
+    slicedResponse({ keys: [], next: next === null ? null : textOf(next) }, entries, render),
+  )
 }
 
 /**
@@ -115,21 +127,25 @@ async function asLines(
   render: Render,
   streams: Streams,
 ): Promise<HttpResponse | Problem> {
-  const first = await pages(request)
+  const encode = async ({ entries, next }: Page): Promise<Lines> => ({
+    text: await jsonLines(entries, render),
+    next,
+  })
+  const first = await pages(request, encode)
   if (isProblem(first)) return first
   if (streams.open >= LIST_STREAMS_MAX)
     return problem('overloaded', 'too many lists are being sent')
-  const events = async function* (signal: AbortSignal): AsyncGenerator<string> {
+  const events = async function* (signal: AbortSignal): AsyncGenerator<string | Body> {
     streams.open += 1
     try {
       for (
-        let page: Page | Problem = first;
+        let page: Lines | Problem = first;
         ;
-        page = await pages(listedAfter(request, page.next))
+        page = await pages(listedAfter(request, page.next), encode)
       ) {
         signal.throwIfAborted()
         if (isProblem(page)) throw new Error(page.detail)
-        yield* inSlices(page.entries, entry => `${JSON.stringify(render(entry))}\n`)
+        yield page.text
         if (page.next === null) break
       }
       yield '{"next":null}\n'
@@ -143,8 +159,8 @@ async function asLines(
 function entryJson(
   entry: ListedEntry,
   { hasValues }: PageRequest,
-  show: typeof shownValue,
-): object {
+  show: typeof itemValue,
+): JsonItem {
   const { key, version, value, ttlMs } = entry
   if (isFolder(entry)) return { key: textOf(key), version, isFolder: true }
   const ttl = ttlMs === undefined ? {} : { ttl: ttlMs / 1000 }
@@ -152,9 +168,9 @@ function entryJson(
   return hasValues ? { ...fields, value: show(value) } : fields
 }
 
-async function countAtOnce(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {
-  const page = await pages({ ...request, limit: SNAPSHOT_KEYS_MAX, hasValues: false })
-  return isProblem(page) ? page : jsonResponse({ count: page.entries.length, next: null })
+function countAtOnce(pages: Pages, request: PageRequest): Promise<HttpResponse | Problem> {
+  const all = { ...request, limit: SNAPSHOT_KEYS_MAX, hasValues: false }
+  return pages(all, async ({ entries }) => jsonResponse({ count: entries.length, next: null }))
 }
 
 /** Counts keys until half the deadline has passed. The client continues after `next`. */

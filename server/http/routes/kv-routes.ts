@@ -5,7 +5,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../base/operations.ts'
 import { isProbeKey } from '../../base/probe-key.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
-import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
+import { type KeyReply, type ShardkvReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange } from '../exchange.ts'
 import { keyProblem } from '../gate/auth.ts'
 import {
@@ -22,7 +22,9 @@ import {
 } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey, keyInPath } from '../gate/target.ts'
+import type { OnOutcome } from '../gateway/context.ts'
 import { lockRoutes } from '../locks/lock-routes.ts'
+import { withinBudget } from '../responses/reservation.ts'
 import type { OperationDoc, Route } from '../route.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
@@ -172,7 +174,7 @@ function execute(keyCall: KeyCall, submission: Submission): void {
   const { options, exchange, routing } = keyCall
   const { request, assigned, others } = submission
   const sentAt = others.length === 0 ? 0 : performance.now()
-  options.gateway.execute(request, routing, (gatewayReply, isDefinite, attempts, tries) => {
+  const onOutcome: OnOutcome<ShardkvReply> = (gatewayReply, isDefinite, attempts, tries) => {
     assigned?.release()
     exchange.guard(() => {
       const reply = singleReply(gatewayReply)
@@ -213,7 +215,26 @@ function execute(keyCall: KeyCall, submission: Submission): void {
       const context = { request, isRead, location, trace, isDirect }
       exchange.respond(kvResponse(exchange, reply, isDefinite, context))
     })
+  }
+  if (request.type !== 'get') return options.gateway.execute(request, routing, onOutcome)
+  options.gateway.execute(request, routing, (reply, isDefinite, attempts, tries) => {
+    const fits = reply?.type !== 'ok' || options.traffic.responses.hasRoom(reply.value.length)
+    if (fits) onOutcome(reply, isDefinite, attempts, tries)
+    else readWhenRoom(keyCall, request, onOutcome)
   })
+}
+
+/** Repeats a read whose value did not fit into the node's budget for responses. */
+function readWhenRoom(
+  { options, exchange, routing }: KeyCall,
+  request: KeyRequest,
+  onOutcome: OnOutcome<ShardkvReply>,
+): void {
+  const deadlineMs = Math.max(1, exchange.startedAt + routing.deadlineMs - performance.now())
+  withinBudget(options, ({ gateway }) => gateway.call(request, { ...routing, deadlineMs })).then(
+    ({ reply, isDefinite, attempts, tries }) => onOutcome(reply, isDefinite, attempts, tries),
+    error => exchange.fail(error),
+  )
 }
 
 /**

@@ -5,8 +5,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
 import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import type { RoutingOptions } from '../gate/headers.ts'
+import { type RoutingOptions, tagsHeader } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { Body, CHUNK_BYTES, type SharedPiece } from '../responses/body.ts'
+import { withinBudget } from '../responses/reservation.ts'
 import { feedProblem, waitMsOf } from '../watch/wait.ts'
 import { countRun, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
 import type { Watches } from './kv-watch.ts'
@@ -26,6 +28,8 @@ export class WaitingReads {
   private readonly watches: Watches
   /** Reads that have not been sent yet. All requests that one change wakes share one. */
   private readonly unsent = new Map<string, Promise<KeyReply | null>>()
+  /** The large values of those reads, so that the budget counts each once. */
+  private readonly pieces = new WeakMap<Uint8Array, SharedPiece>()
 
   constructor(options: KvRoutesOptions, watches: Watches) {
     this.options = options
@@ -40,7 +44,7 @@ export class WaitingReads {
     if ((exchange.query.get('consistency') ?? 'linearizable') !== 'linearizable') {
       return problem('bad-request', 'a read with wait is linearizable: leave out consistency')
     }
-    const known = exchange.header('if-none-match') ?? ''
+    const known = tagsHeader(exchange, 'if-none-match') ?? ''
     // A malformed tag never matches, so the client's loop would spin.
     if (!TAGS.test(known)) {
       const detail = 'If-None-Match must be a version in quotes, such as "7", or "0" for absent'
@@ -77,21 +81,32 @@ export class WaitingReads {
     const location = this.options.describe(key)
     const context = { request: getOf(key), isRead: true, location, trace: [], ...routing }
     const result = kvResponse(exchange, reply, true, context)
-    if (reply?.type !== 'noSuchKey') return result
+    if (reply?.type !== 'noSuchKey') return this.withSharedBody(result)
     const etag = ['ETag', ABSENT_TAG]
-    if (exchange.header('if-none-match')?.includes(ABSENT_TAG) === true) {
+    if (tagsHeader(exchange, 'if-none-match')?.includes(ABSENT_TAG) === true) {
       return { status: 304, common: location.withoutValue, headers: etag, body: null }
     }
     return { ...result, headers: [...result.headers, ...etag] }
   }
 
+  private withSharedBody(result: Result): Result {
+    const text = isProblem(result) ? null : result.body
+    if (!(text instanceof Uint8Array) || text.length <= CHUNK_BYTES) return result
+    const piece = this.pieces.get(text) ?? { text, size: text.length, holders: 0 }
+    this.pieces.set(text, piece)
+    return { ...result, body: new Body([piece]) }
+  }
+
   private get({ key, routing }: Read): Promise<KeyReply | null> {
-    const { gateway, traffic, describe } = this.options
+    const { traffic, describe } = this.options
     const id = JSON.stringify(routing) + key
     const send = async (): Promise<KeyReply | null> => {
       // A request that joined a read in flight could get a state from before its own start.
       this.unsent.delete(id)
-      const reply = singleReply((await gateway.call(getOf(key), routing)).reply)
+      const outcome = await withinBudget(this.options, ({ gateway }) =>
+        gateway.call(getOf(key), routing),
+      )
+      const reply = singleReply(outcome.reply)
       countRun(traffic, true, reply, describe(key).shard)
       return reply
     }

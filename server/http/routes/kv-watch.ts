@@ -9,6 +9,7 @@ import { keyProblem } from '../gate/auth.ts'
 import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
+import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { readChanges } from '../watch/change-page.ts'
 import { ClusterFeed } from '../watch/cluster-feed.ts'
@@ -79,7 +80,7 @@ export class Watches {
 
   constructor(options: KvRoutesOptions) {
     this.options = options
-    this.feed = new ClusterFeed(options)
+    this.feed = new ClusterFeed(options, options.traffic.responses)
     this.linger = lingering(this.feed, options.traffic)
   }
 
@@ -121,7 +122,10 @@ export class Watches {
       feed,
       shardOf,
       cluster: clusterTag(this.name, options.cluster().identity),
-      page: after => (isExact ? pageOfKey : pageOfPrefix)(options, prefix, after),
+      page: after =>
+        withinBudget(options, counted =>
+          (isExact ? pageOfKey : pageOfPrefix)(counted, prefix, after),
+        ),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
       hasOldNodes: () => this.hasOldNodes(),
       onReset: reason => watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1),

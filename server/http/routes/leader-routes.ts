@@ -59,7 +59,7 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
   ]
 }
 
-const BY_ADMIN = { method: 'POST', role: 'admin', unreadBody: [] } as const
+const BY_ADMIN = { method: 'POST', unreadBody: [], role: 'admin' } as const
 
 function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
   return {

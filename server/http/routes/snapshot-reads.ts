@@ -19,6 +19,7 @@ import {
 } from '../../shardkv/snapshot/reader.ts'
 import type { RoutingOptions } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
+import { entriesBytes, NO_ROOM, type Reservation } from '../responses/reservation.ts'
 import { lostProblem, type Page, type PageRequest } from './key-pages.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -38,14 +39,33 @@ export class SnapshotReads {
   }
 
   /** Reads the whole range, and returns its first `limit` keys and folders. */
-  async page(request: PageRequest, routing: RoutingOptions): Promise<Page | Problem> {
+  async page(
+    request: PageRequest,
+    routing: RoutingOptions,
+    reservation: Reservation,
+  ): Promise<Page | Problem> {
     const { from, to, prefix, hasValues, limit, shard = null } = request
-    const snapshot = await this.read({ type: 'range', from, to, prefix, shard, hasValues }, routing)
+    const selection = { type: 'range', from, to, prefix, shard, hasValues } as const
+    const snapshot = await this.readWithin(reservation, selection, routing)
     if (isProblem(snapshot)) return snapshot
     if (snapshot.lost.length > 0 && !request.skipsLost) return lostProblem(snapshot.lost)
     const all = arrange(snapshot.entries, request)
     const entries = all.slice(0, limit)
     return { entries, next: all.length > limit ? (entries.at(-1)?.key ?? null) : null }
+  }
+
+  /** Like `read`, but counts the result in the node's budget for responses. */
+  async readWithin(
+    reservation: Reservation,
+    selection: Selection,
+    routing: RoutingOptions,
+  ): Promise<Snapshot | Problem> {
+    const snapshot = await reservation.read({
+      deadlineMs: routing.deadlineMs,
+      attempt: deadlineMs => this.read(selection, { ...routing, deadlineMs }),
+      bytesOf: result => (isProblem(result) ? 0 : entriesBytes(result.entries)),
+    })
+    return snapshot ?? NO_ROOM
   }
 
   async read(selection: Selection, routing: RoutingOptions): Promise<Snapshot | Problem> {

@@ -4,6 +4,8 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Change } from '../../shardkv/watch/recent.ts'
+import { FREE_BYTES } from '../responses/budget.ts'
+import { entriesBytes } from '../responses/reservation.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
 import { UNKNOWN } from './cursor.ts'
 import { Positions } from './positions.ts'
@@ -32,6 +34,8 @@ export class CatchUp {
   private readonly pauses = new Map<number, number>()
   /** shard → when its group last sent missed changes, ms. */
   private readonly advancedAt = new Map<number, number>()
+  /** The last reply was large. Such replies are dropped while the node's budget is exhausted. */
+  private isLarge = false
 
   /** `from` lists pairs of shard and version. UNKNOWN means the shard's current version. */
   constructor(feed: ClusterFeed, from: Iterable<readonly [number, number]>, client: CatchUpClient) {
@@ -75,19 +79,25 @@ export class CatchUp {
    */
   private shouldFetch(gid: number): boolean {
     const { sources } = this.feed
-    if (!this.client.hasCapacity() || sources.isUnresponsive(gid)) return false
+    if (this.awaitsRoom || !this.client.hasCapacity() || sources.isUnresponsive(gid)) return false
     return [...this.behind.keys()].some(shard => !this.isStalled(shard))
+  }
+
+  private get awaitsRoom(): boolean {
+    return this.isLarge && this.feed.budget.isExhausted
   }
 
   private async fetch(gid: number): Promise<void> {
     const { signal } = this.controller
     const release = await this.feed.catchUpPermits(gid).acquire(signal)
-    if (release === null) return
+    if (release === null || this.awaitsRoom) return release?.()
     const sentAt = performance.now()
     const request = { gid, after: this.positions.known(), isPatient: false }
     const reply = await this.feed.sources.changes({ type: 'changes', ...request })
     release()
-    if (reply !== null && !signal.aborted) this.take(gid, reply, sentAt)
+    if (reply === null || signal.aborted) return
+    this.isLarge = entriesBytes(reply.changes) > FREE_BYTES
+    if (!this.awaitsRoom) this.take(gid, reply, sentAt)
   }
 
   private take(gid: number, reply: ChangesReply, sentAt: number): void {

@@ -3,6 +3,7 @@
 // shards, and all groups while a shard or one of its changes is missing. Each group is polled
 // separately, so a group that is down delays only its own shards.
 
+import { ResponseBudget } from '../responses/budget.ts'
 import { UNKNOWN, VersionVector } from './cursor.ts'
 import { FollowedShards } from './followed-shards.ts'
 import { GroupPoller } from './group-poller.ts'
@@ -38,6 +39,7 @@ const CATCH_UPS_MAX = 8
 export class ClusterFeed {
   readonly throttle = new EventThrottle()
   readonly sources: Sources
+  readonly budget: ResponseBudget
   readonly catchUpPermits = permitsByNumber(CATCH_UPS_MAX)
   /** Followed shards that no group has served for `stallMs`. */
   stalled = new Set<number>()
@@ -52,7 +54,8 @@ export class ClusterFeed {
   private lastReplyAt = 0
   private run: Run | null = null
 
-  constructor(options: FeedOptions) {
+  constructor(options: FeedOptions, budget = new ResponseBudget()) {
+    this.budget = budget
     this.options = options
     this.sources = new Sources(options)
   }

@@ -3,44 +3,59 @@
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { ListedEntry } from '../../shardkv/wire/reply.ts'
+import { type Body, type Piece, type SharedPiece, textBody, withCommas } from '../responses/body.ts'
 import { shownValue } from '../routes/json-values.ts'
 
 /** A change encoded once for all its listeners. It does not retain the raw value. */
-export type EncodedChange = {
+export type EncodedChange = SharedPiece & {
   readonly shard: number
   readonly version: number
   readonly key: ByteString
   /** The raw size of key and value. The JSON text may be six times as long. */
   readonly bytes: number
   readonly isDeleted: boolean
-  readonly text: string
 }
+
+/** One event of a watch. `cursor` is its id. */
+export type WatchEvent = { readonly cursor: string | null } & (
+  | { readonly name: 'current' | 'advanced' | 'stalled' | 'reset'; readonly data: EventData }
+  /** The consumer empties `changes`, which the waiting producer would otherwise keep in memory. */
+  | { readonly name: 'keys' | 'changes'; readonly changes: EncodedChange[] }
+)
+type EventData = { readonly reason?: string; readonly detail?: string }
+
+/** What a watch sends in one write: comments, or events. */
+export type WatchOutput = string | readonly WatchEvent[]
+
+/** A longer text is kept as bytes, which sockets can share and which take no room on the heap. */
+const STRING_BYTES_MAX = 16 * 1024
 
 export function encodeChange(change: Change): EncodedChange {
   const { shard, version, key, value } = change
   const text = plainText(change) ?? JSON.stringify(changeJson(change))
+  const size = Buffer.byteLength(text)
   return {
     shard,
     version,
     key,
     bytes: key.length + (value?.length ?? 0),
     isDeleted: value === null,
-    text,
+    text: size > STRING_BYTES_MAX ? Buffer.from(text) : text,
+    size,
+    holders: 0,
   }
 }
 
-/** Formats one event. `data` is an object or its JSON text. */
-export function eventOf(name: string, data: object | string, cursor: string | null = null): string {
-  const id = cursor === null ? '' : `id: ${cursor}\n`
-  return `${id}event: ${name}\ndata: ${typeof data === 'string' ? data : JSON.stringify(data)}\n\n`
+/** Formats events as server-sent events. */
+export function streamText(output: WatchOutput): string | Body {
+  return typeof output === 'string' ? output : textBody(output.flatMap(piecesOf))
 }
 
-export function listEventOf(
-  name: 'keys' | 'changes',
-  all: readonly EncodedChange[],
-  cursor: string | null,
-): string {
-  return eventOf(name, `{"${name}":[${all.map(({ text }) => text).join()}]}`, cursor)
+function piecesOf(event: WatchEvent): Piece[] {
+  const { name, cursor } = event
+  const head = `${cursor === null ? '' : `id: ${cursor}\n`}event: ${name}\ndata: `
+  if ('data' in event) return [`${head}${JSON.stringify(event.data)}\n\n`]
+  return [`${head}{"${name}":[`, ...withCommas(event.changes.splice(0)), ']}\n\n']
 }
 
 /** Printable ASCII that needs no escaping in JSON. */

@@ -9,9 +9,10 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { HEARTBEAT_COMMENT_MS } from '../gate/bounds.ts'
+import type { Body } from '../responses/body.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
 import { type Cursor, type Origin, START, VersionVector } from './cursor.ts'
-import { eventOf, listEventOf } from './event-text.ts'
+import { streamText, type WatchEvent, type WatchOutput } from './event-text.ts'
 import { type CursorAt, Listing, type ListingSources } from './listing.ts'
 import { Lost, RESET_DETAILS, type ResetReason } from './reset.ts'
 import { Subscription } from './subscription.ts'
@@ -58,14 +59,23 @@ const STALLED_TICKS = 5
 const OVERDUE_MS = 20
 
 /** Yields the watch's server-sent events until the signal is aborted. */
-export function keyEvents(
+export async function* keyEvents(
   sources: WatchSources,
   watched: Watched,
   signal: AbortSignal,
-): AsyncGenerator<string> {
+): AsyncGenerator<string | Body> {
+  for await (const output of watchOutput(sources, watched, signal)) yield streamText(output)
+}
+
+/** Like `keyEvents`, but does not format the events. */
+export function watchOutput(
+  sources: WatchSources,
+  watched: Watched,
+  signal: AbortSignal,
+): AsyncGenerator<WatchOutput> {
   const watch = new Watch(sources, watched)
   const { tickMs = TICK_MS } = sources
-  return withTicks(
+  return withTicks<WatchOutput>(
     { events: sourceSignal => watch.events(sourceSignal), onTick: () => watch.onTick(), tickMs },
     signal,
   )
@@ -91,7 +101,7 @@ class Watch {
     this.watched = watched
   }
 
-  async *events(signal: AbortSignal): AsyncGenerator<string> {
+  async *events(signal: AbortSignal): AsyncGenerator<WatchOutput> {
     const { feed, shardOf, onReset, open } = this.sources
     const { prefix, isExact, after, hasListing, ping } = this.watched
     // Send something at once, so that the client and any proxies see that the stream is open.
@@ -108,7 +118,7 @@ class Watch {
           onReset(reason)
           // The event needs an id, or a browser would resume from the previous id and miss the
           // listing.
-          yield eventOf('reset', { reason, detail: RESET_DETAILS[reason] }, START)
+          yield [{ name: 'reset', data: { reason, detail: RESET_DETAILS[reason] }, cursor: START }]
         }
         const cursorNow = (): CursorAt => this.cursorNow(subscription, origin)
         this.listing = new Listing(this.sources, subscription, cursorNow)
@@ -126,7 +136,7 @@ class Watch {
     }
   }
 
-  onTick(): string | null {
+  onTick(): WatchOutput | null {
     const { feed, cutOffMs = CUT_OFF_MS } = this.sources
     const { ping } = this.watched
     if (this.subscription === null) return ping
@@ -134,7 +144,8 @@ class Watch {
     const detail = stallOf(this.subscription) ?? this.listing?.problem ?? null
     if (detail !== null) {
       this.isCurrentDue = true
-      return this.stalledTicks++ % STALLED_TICKS === 0 ? eventOf('stalled', { detail }) : ping
+      const isDue = this.stalledTicks++ % STALLED_TICKS === 0
+      return isDue ? [{ name: 'stalled', data: { detail }, cursor: null }] : ping
     }
     this.stalledTicks = 0
     if (!this.isCurrentDue) return ping
@@ -161,7 +172,7 @@ class Watch {
   private async *changes(
     subscription: Subscription,
     cursorNow: () => CursorAt,
-  ): AsyncGenerator<string> {
+  ): AsyncGenerator<WatchOutput> {
     const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
     const { currentAt = Number.POSITIVE_INFINITY } = this.watched
     for (let passed = 0; ; ) {
@@ -172,15 +183,15 @@ class Watch {
       // An idle watch gets `current` too, or its cursor would expire.
       const isCurrent = (this.isCurrentDue || changes.length === 0) && subscription.isLive
       if (isCurrent) this.isCurrentDue = false
-      const current = isCurrent ? eventOf('current', {}, cursor) : ''
+      const current: WatchEvent[] = isCurrent ? [{ name: 'current', data: {}, cursor }] : []
       // A page may end during the catch-up, and then needs a cursor that keeps the progress.
       const isAdvanced = !isCurrent && Number.isFinite(currentAt) && subscription.passed > passed
       passed = subscription.passed
-      if (changes.length === 0) yield isAdvanced ? eventOf('advanced', {}, cursor) : current
-      else {
-        yield listEventOf('changes', changes, cursor) + current
+      if (changes.length > 0) {
+        yield [{ name: 'changes', changes, cursor }, ...current]
         await subscription.accumulate()
-      }
+      } else if (isAdvanced) yield [{ name: 'advanced', data: {}, cursor }]
+      else yield isCurrent ? current : ''
     }
   }
 

@@ -87,7 +87,8 @@ export class KeyListener implements Listener {
     return new Promise(resolve => {
       this.wake = () => {
         clearTimeout(timer)
-        resolve()
+        this.wake = () => undefined
+        this.feed.budget.wakeUps.run(resolve)
       }
       const timer = setTimeout(this.wake, this.pollMs)
     })

@@ -7,7 +7,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import type { Page } from '../routes/key-pages.ts'
-import { type EncodedChange, encodeChange, listEventOf } from './event-text.ts'
+import { type EncodedChange, encodeChange, type WatchOutput } from './event-text.ts'
 import type { Permits } from './permits.ts'
 import { CHECK_MS, sleep } from './sources.ts'
 import type { Subscription } from './subscription.ts'
@@ -27,9 +27,9 @@ export type ListingSources = {
 export type CursorAt = (listedTo: ByteString | null) => string | null
 
 /**
- * An event's text (possibly ''), and the last key listed so far (null: the listing is complete).
+ * An event (or ''), and the last key listed so far (null: the listing is complete).
  */
-type Unsent = { readonly text: string; readonly lastKey: ByteString | null }
+type Unsent = { readonly output: WatchOutput; readonly lastKey: ByteString | null }
 
 /** An entry of a page, or a newer change of the same key. */
 type Entry = Change | EncodedChange
@@ -64,7 +64,7 @@ export class Listing {
    * Yields events with the keys after `subscription.lastKey`, and with the changes of keys that
    * were already listed. Throws Lost if the watch must start over.
    */
-  async *events(signal: AbortSignal): AsyncGenerator<string> {
+  async *events(signal: AbortSignal): AsyncGenerator<WatchOutput> {
     const { subscription } = this
     while (subscription.lastKey !== null) {
       await subscription.until(() => subscription.isLive || subscription.hasChanges)
@@ -75,7 +75,7 @@ export class Listing {
     }
   }
 
-  private async *pageEvents(after: ByteString, signal: AbortSignal): AsyncGenerator<string> {
+  private async *pageEvents(after: ByteString, signal: AbortSignal): AsyncGenerator<WatchOutput> {
     const { permits } = this.sources
     const release = await permits.acquire(signal)
     if (release === null) throw signal.reason
@@ -92,7 +92,7 @@ export class Listing {
       }, HOLD_MS)
       for (let next = this.unsent.shift()?.(); next !== undefined; next = this.unsent.shift()?.()) {
         lastKey = next.lastKey
-        yield next.text
+        yield next.output
       }
     } finally {
       this.subscription.limitTo(lastKey)
@@ -121,23 +121,24 @@ export class Listing {
     const cursorAt = this.cursorNow()
     const earlier = this.changesUpTo(after, changes)
     this.unsent = [
-      () => ({ text: earlier, lastKey: after }),
+      () => ({ output: earlier, lastKey: after }),
       ...slices(merged(listed, within)).map(keys => () => keysEvent(keys, cursorAt)),
-      () => ({ text: '', lastKey: next }),
+      () => ({ output: '', lastKey: next }),
     ]
   }
 
   /** Returns a `changes` event for the keys up to `lastKey`, or '' if none changed. */
-  private changesUpTo(lastKey: ByteString, taken: readonly EncodedChange[]): string {
+  private changesUpTo(lastKey: ByteString, taken: readonly EncodedChange[]): WatchOutput {
     const changes = taken.filter(({ key }) => key <= lastKey)
-    return changes.length === 0 ? '' : listEventOf('changes', changes, this.cursorNow()(lastKey))
+    if (changes.length === 0) return ''
+    return [{ name: 'changes', changes, cursor: this.cursorNow()(lastKey) }]
   }
 }
 
 function keysEvent(keys: readonly Entry[], cursorAt: CursorAt): Unsent {
   const lastKey = keys.at(-1)?.key ?? ''
-  const encoded = keys.map(entry => ('text' in entry ? entry : encodeChange(entry)))
-  return { text: listEventOf('keys', encoded, cursorAt(lastKey)), lastKey }
+  const changes = keys.map(entry => ('text' in entry ? entry : encodeChange(entry)))
+  return { output: [{ name: 'keys', changes, cursor: cursorAt(lastKey) }], lastKey }
 }
 
 /** The newest version of each key that exists, in the order of the keys. */

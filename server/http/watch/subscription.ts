@@ -71,8 +71,7 @@ export class Subscription implements Listener, CatchUpClient {
   limitTo(lastKey: ByteString | null): void {
     this.lastKey = lastKey
     if (lastKey === null) return
-    const kept = this.buffered.flat().filter(({ key }) => key <= lastKey)
-    this.buffered = []
+    const kept = this.unbuffer().filter(({ key }) => key <= lastKey)
     this.bytes = 0
     this.fedBytes = this.buffer(kept)
   }
@@ -147,11 +146,9 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   /** Removes and returns the buffered changes, if any. Throws Lost. */
-  take(): readonly EncodedChange[] {
+  take(): EncodedChange[] {
     if (this.failure !== null) throw this.failure
-    const taken: EncodedChange[] = []
-    for (const changes of this.buffered) for (const change of changes) taken.push(change)
-    this.buffered = []
+    const taken = this.unbuffer()
     this.bytes = 0
     this.fedBytes = 0
     for (const [shard, version] of this.ahead) {
@@ -209,13 +206,22 @@ export class Subscription implements Listener, CatchUpClient {
     if (before === 0) this.bufferedAt = performance.now()
     for (const { bytes } of changes) this.bytes += bytes
     this.buffered.push(changes)
+    this.feed.budget.hold(changes)
     if (this.bytes >= this.wakeBytes) this.wake()
     return this.bytes - before
   }
 
+  private unbuffer(): EncodedChange[] {
+    const all: EncodedChange[] = []
+    for (const changes of this.buffered) for (const change of changes) all.push(change)
+    this.buffered = []
+    this.feed.budget.release(all)
+    return all
+  }
+
   private fail(failure: Error): void {
     this.failure ??= failure
-    this.buffered = []
+    this.unbuffer()
     this.catchUp?.end()
     this.wake()
   }
@@ -227,7 +233,8 @@ export class Subscription implements Listener, CatchUpClient {
       this.wake = () => {
         this.wakeBytes = Number.POSITIVE_INFINITY
         clearTimeout(timer)
-        resolve()
+        this.wake = () => undefined
+        this.feed.budget.wakeUps.run(resolve)
       }
       const timer = setTimeout(this.wake, ms)
     })

@@ -22,30 +22,30 @@ export function pingFor(exchange: Exchange): string | Problem {
   return value === '1' ? PING : problem('bad-request', 'Shardglass-Ping must be 0 or 1')
 }
 
-export type Ticking = {
+export type Ticking<Event> = {
   /** Yields the stream's events. Must end soon after its signal is aborted. */
-  readonly events: (signal: AbortSignal) => AsyncGenerator<string>
+  readonly events: (signal: AbortSignal) => AsyncGenerator<Event | ''>
   /** The text to send, perhaps ''; null ends the stream. */
-  readonly onTick: () => string | null
+  readonly onTick: () => Event | '' | null
   readonly tickMs: number
 }
 
 /** Interleaves events and ticks. The next event is requested only after the last was consumed. */
-export async function* withTicks(
-  { events, onTick, tickMs }: Ticking,
+export async function* withTicks<Event>(
+  { events, onTick, tickMs }: Ticking<Event>,
   signal: AbortSignal,
-): AsyncGenerator<string> {
+): AsyncGenerator<Event> {
   const controller = new AbortController()
   const source = events(controller.signal)
   /** Output that is ready, in order: at most one event and one tick. */
-  const ready: (() => string | null)[] = []
+  const ready: (() => Event | '' | null)[] = []
   let isRequested = false
   let wake = (): void => undefined
-  const push = (step: () => string | null): void => {
+  const push = (step: () => Event | '' | null): void => {
     if (!ready.includes(step)) ready.push(step)
     wake()
   }
-  const onEvent = (result: IteratorResult<string>): void =>
+  const onEvent = (result: IteratorResult<Event | ''>): void =>
     push(() => {
       isRequested = false
       return result.done === true ? null : result.value

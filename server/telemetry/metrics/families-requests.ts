@@ -61,6 +61,12 @@ export const REQUEST_FAMILIES = {
   requests_waiting: gauge(NODES, 'Requests that wait for a change or a lock'),
   request_streams: gauge(NODES, 'Open key and configuration watches'),
   watch_usage_ratio: gauge(NODES, 'Key watches and waiting requests, as a share of their limit'),
+  response_budget_usage_ratio: gauge(NODES, 'Memory held for responses, as a share of its budget'),
+  response_budget_waits_total: counter(NODES, 'Large reads that waited for room in that budget'),
+  response_budget_evictions_total: counter(
+    NODES,
+    'Connections closed because their client did not read while that budget was exhausted',
+  ),
   request_bytes_total: counter(NODES, 'Bytes of request and response bodies', {
     direction: ['in', 'out'],
   }),

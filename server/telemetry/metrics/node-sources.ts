@@ -10,7 +10,7 @@ import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
-type RequestName = 'watch_usage_ratio' | Extract<CommonName, `request${string}`>
+type RequestName = 'watch_usage_ratio' | Extract<CommonName, `${'request' | 'response'}${string}`>
 type StorageName = Extract<Exclude<CommonName, HealthName>, `${'wal' | 'store' | 'disk'}_${string}`>
 type HostName = Extract<CommonName, `host_${string}` | `transport_${string}` | 'node_info'>
 type SpanName = Extract<CommonName, `trace_${string}`>
@@ -31,6 +31,9 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
     requests_waiting: () => traffic.waits.size,
     request_streams: () => traffic.streams.size - traffic.internalStreams.size,
     watch_usage_ratio: () => watchUsage(traffic),
+    response_budget_usage_ratio: () => traffic.responses.bytes / traffic.responses.bytesMax,
+    response_budget_waits_total: () => traffic.responses.delayedReads,
+    response_budget_evictions_total: () => traffic.responses.evictions,
     request_bytes_total: () =>
       by('direction', [
         ['in', traffic.bytesIn],

@@ -35,7 +35,9 @@ export class LiveApi {
     const route = target.split('?')[0].replace(/(kv|locks)\/.*/, '$1/{key}')
     await this.contract.check(method, route, response)
     const text = await response.text()
-    const json = response.headers.get('content-type')?.includes('json') ? JSON.parse(text) : null
+    const json = /[/+]json/.test(response.headers.get('content-type') ?? '')
+      ? JSON.parse(text)
+      : null
     return { status: response.status, etag: response.headers.get('etag'), text, json }
   }
 

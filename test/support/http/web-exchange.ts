@@ -13,6 +13,7 @@ import {
 } from '../../../server/http/exchange.ts'
 import { createAuth } from '../../../server/http/gate/auth.ts'
 import { type Problem, problem } from '../../../server/http/gate/problem.ts'
+import { Body } from '../../../server/http/responses/body.ts'
 import { ApiContract } from './api-contract.ts'
 
 /** What an app answers, without a server. Throws if the response breaks the app's openapi.json. */
@@ -37,6 +38,10 @@ function contractOf(app: HttpApp, exchange: Exchange): ApiContract | undefined {
     contracts.set(app, answer && new ApiContract(JSON.parse(answer.body)))
   }
   return contracts.get(app)
+}
+
+function bytesOf(body: string | Uint8Array | Body): Buffer {
+  return body instanceof Body ? Buffer.concat([...body.chunks()]) : Buffer.from(body)
 }
 
 const NOBODY = {
@@ -92,9 +97,7 @@ export class WebExchange extends Exchange {
     if (isEventStream(body)) {
       return this.resolve(new Response(this.streamed(body), { status, headers }))
     }
-    this.resolve(
-      new Response(typeof body === 'string' ? body : Buffer.from(body), { status, headers }),
-    )
+    this.resolve(new Response(typeof body === 'string' ? body : bytesOf(body), { status, headers }))
   }
 
   private streamed(stream: EventStream): ReadableStream<Uint8Array> {
@@ -109,7 +112,7 @@ export class WebExchange extends Exchange {
     return new ReadableStream({
       async pull(target) {
         const next = await events.next()
-        if (next.done !== true) return target.enqueue(Buffer.from(next.value))
+        if (next.done !== true) return target.enqueue(bytesOf(next.value))
         end()
         target.close()
       },

@@ -1,6 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { compactValue, slicedResponse } from '../../../../server/http/routes/json-values.ts'
+import {
+  compactValue,
+  itemValue,
+  shownValue,
+  slicedResponse,
+} from '../../../../server/http/routes/json-values.ts'
 
 const test = suite('values in JSON responses')
 
@@ -23,6 +28,17 @@ test('a sliced response is plain JSON, and other work runs between large items',
     assert.ok(String(body) === JSON.stringify({ keys, next: '[]' }))
     assert.is(hasRun, keys.length === 3)
   }
+})
+
+test('a large value is sent as the JSON of the whole, with the announced length', async () => {
+  const texts = ['x', '"value":0\\\n', '\u0001値🦔é\u007f\u2028'].map(text => text.repeat(30_001))
+  const binary = [0, 1, 2].map(more => Buffer.alloc(100_000 + more, 0xfe))
+  const values = [...texts.map(text => Buffer.from(text)), ...binary]
+  const item = value => ({ key: '"value":0', value, ttl: 1 })
+  const { body } = await slicedResponse({ keys: [] }, values, value => item(itemValue(value)))
+  const expected = Buffer.from(JSON.stringify({ keys: values.map(shownValue).map(item) }))
+  assert.ok(Buffer.concat([...body.chunks()]).equals(expected))
+  assert.is(body.length, expected.length)
 })
 
 test.run()

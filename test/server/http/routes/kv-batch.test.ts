@@ -370,7 +370,7 @@ test('values that exceed one response are omitted, and marked so', async () => {
   const value = 'v'.repeat(1024 * 1024)
   node.backend.script = () => ({ type: 'ok', version: 1, value: Buffer.from(value), slot: 1 })
   const gets = Array.from({ length: 33 }, (_, index) => ({ op: 'get', key: `k${index}` }))
-  const found = await results(node, [...gets, { op: 'puthash', key: 'h', value: 'x' }])
+  const found = await results(node, [...gets, { op: 'puthash', key: 'k32', value: 'x' }])
   assert.equal([found[31]!.status, String(found[31]!.value).length], [200, value.length])
   assert.equal([found[32]!.status, found[32]!.value], [413, undefined])
   assert.equal(

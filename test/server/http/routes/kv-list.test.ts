@@ -237,7 +237,30 @@ test('a group that has left is asked for what it still gives away', async () => 
 
 test('a page ends where one of the groups has ended its own page', async () => {
   const node = twoGroups(['0:ace:more', '1:bdf'])
-  assert.is(named(await page(node)), 'a b c d e | e')
+  assert.is(named(await page(node, '?values=true')), 'a b c d e | e')
+})
+
+test('a page of names is filled if a group has stopped early', async () => {
+  const node = twoGroups(['0:ac:more', '1:bdf'], ['0:e', '1:df'])
+  assert.is(named(await page(node)), 'a b c d e f | null')
+})
+
+test('a page of many shards ends at its size limit, and the next loses no key', async () => {
+  const node = new KvNode({ cluster: () => ({ shards: 320, gids: [1] }) } as never)
+  const value = Buffer.alloc(1024 * 1024, 'x')
+  // Each request for 16 shards finds one key, in an order other than that of the shards.
+  const keyOf = first => String(100 + (((first / 16) * 7) % 20))
+  node.backend.submit = ({ first, from }, done) => {
+    const entries = keyOf(first) >= from ? [{ key: keyOf(first), version: 1, value }] : []
+    const shards = Array.from({ length: 16 }, (_, index) => first + index)
+    done({ type: 'listed', shards, givers: [], entries, isWhole: true })
+  }
+  const pages = []
+  for (const after of ['', '107', '115']) {
+    const { keys, next } = await page(node, `?values=true&after=${after}`)
+    pages.push([keys[0].key, keys.length, next])
+  }
+  assert.equal(pages.join(' '), '100,8,107 108,8,115 116,4,')
 })
 
 test('keys that are not counted within half of the timeout are left to the next request', async () => {

@@ -52,7 +52,7 @@ export class Groups {
       epoch: this.epoch,
     })
     const gateway = { call: async request => ({ reply: await this.reply(request) }) }
-    this.feed = new ClusterFeed({ gateway, cluster, stallMs: 60_000, ...options })
+    this.feed = new ClusterFeed({ gateway, cluster, stallMs: 60_000, ...options }, options.budget)
   }
 
   write(key, text) {
@@ -102,7 +102,8 @@ export class Groups {
     }
     const isExact = key !== undefined
     const watched = { prefix, isExact, after: parseCursor(after), hasListing: list, ping: '' }
-    for await (const text of keyEvents(sources, watched, signal)) {
+    for await (const body of keyEvents(sources, watched, signal)) {
+      const text = String(body)
       for (const [, id, name, json] of text.matchAll(/(?:id: (.*)\n)?event: (\w+)\ndata: (.*)/g)) {
         const data = JSON.parse(json)
         yield { ...data, id, name, entries: data.keys ?? data.changes ?? [] }

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ResponseBudget } from '../../../../server/http/responses/budget.ts'
 import type { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
 import { VersionVector } from '../../../../server/http/watch/cursor.ts'
 import { encodeChange } from '../../../../server/http/watch/event-text.ts'
@@ -11,7 +12,7 @@ const test = suite('subscription')
 
 test('a burst from a group is not lost for a client that reads, however long its text', () => {
   const subscription = new Subscription(
-    { vector: new VersionVector([2]) } as unknown as ClusterFeed,
+    { vector: new VersionVector([2]), budget: new ResponseBudget() } as unknown as ClusterFeed,
     '',
   )
   const zeros = { shard: 0, key: 'a', value: Buffer.alloc(1024 * 1024) }

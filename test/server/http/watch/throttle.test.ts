@@ -4,6 +4,7 @@ import '../../../support/steady-clock.ts'
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ResponseBudget } from '../../../../server/http/responses/budget.ts'
 import type { ClusterFeed } from '../../../../server/http/watch/cluster-feed.ts'
 import { encodeChange } from '../../../../server/http/watch/event-text.ts'
 import { Subscription } from '../../../../server/http/watch/subscription.ts'
@@ -51,7 +52,10 @@ test('long pauses end together', async () => {
 
 test('a paused stream lets a few changes accumulate, but not so many that it could lose them', async () => {
   const throttle = { pause: (sleep: (ms: number) => Promise<void>) => sleep(5_000) }
-  const subscription = new Subscription({ throttle } as unknown as ClusterFeed, '')
+  const subscription = new Subscription(
+    { throttle, budget: new ResponseBudget() } as unknown as ClusterFeed,
+    '',
+  )
   let isAwake = false
   void subscription.accumulate().then(() => {
     isAwake = true

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ResponseBudget } from '../../../../server/http/responses/budget.ts'
 import { UNKNOWN } from '../../../../server/http/watch/cursor.ts'
 import { KeyListener } from '../../../../server/http/watch/key-listener.ts'
 import { until } from '../../../support/cluster/cluster.ts'
@@ -67,7 +68,12 @@ test('a key is read again whenever the feed may have missed its change', async (
     stalls: feed => feed.stalled.add(3),
   }
   for (const [name, cause] of Object.entries(causes)) {
-    const feed = { join() {}, versionOf: () => UNKNOWN, stalled: new Set() }
+    const feed = {
+      join() {},
+      versionOf: () => UNKNOWN,
+      stalled: new Set(),
+      budget: new ResponseBudget(),
+    }
     const listener = new KeyListener(feed, 'k', 3, new AbortController().signal)
     const next = listener.next()
     cause(feed, listener)
