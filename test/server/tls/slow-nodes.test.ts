@@ -263,8 +263,9 @@ test('the new Clerks of a process take turns at a node, and stay while it makes 
   )
   const gets = Promise.all(clerks.map(clerk => clerk.get('k')))
   await sleep(200)
-  assert.is(connections(), HANDSHAKES_MAX)
+  const begun = connections()
   await gets
+  assert.is(begun, HANDSHAKES_MAX)
   assert.equal([proxies[0].connections, connections()], [clerks.length, clerks.length])
 })
 
@@ -301,6 +302,8 @@ test('a kept connection does not vouch for a peer that cannot be dialled', async
   own.server.close()
   assert.ok(await relay.probe(own.url, null))
   await transports[0].call({ url: own.url }, GET, 1_000)
+  // The search that follows the failed dial has probes of its own.
+  await sleep(2_000)
   assert.not(await relay.probe(own.url, null))
   assert.equal([await relay.probe(urls[1], urls[2]), proxies[2].connections], [true, 1])
   assert.not(await relay.probe(own.url, urls[2]), 'it is no member')
