@@ -7,6 +7,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { Socket } from 'node:net'
+import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
@@ -81,7 +82,8 @@ function flagsOf(options: ClusterOptions): readonly string[] {
 }
 
 function spawnCluster(flags: readonly string[]): ChildProcessWithoutNullStreams {
-  const program = fileURLToPath(new URL('../start-dev.js', import.meta.url))
+  // Not `new URL`, which Vitest rewrites to a web address in a linked package under jsdom.
+  const program = join(dirname(fileURLToPath(import.meta.url)), '../start-dev.js')
   // The test's loaders, debugger and coverage are not meant for the cluster.
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(NODE|SHARDGLASS)_/.test(name),
