@@ -54,6 +54,7 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/recovery/refound.test',
     '/releases/conversion.test',
     '/machines/identity.test',
+    '/machines/retired.test',
     '/deploy/credentials.test',
     '/local-machines.test',
     '/recovery/stuck-release.test',
