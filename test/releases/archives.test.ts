@@ -36,10 +36,15 @@ function everySpan(search) {
 /** Opens the folder with the release's own code, adds `spans`, and returns all that it has. */
 async function readBy(release: Release, spans = []) {
   const store = RELEASES.indexOf(release) < RELEASES.indexOf('78150234') ? 'shelf' : 'segment-store'
-  const { Shelf } = await importRelease(release, `ops/archive/${store}.js`)
+  const { Shelf, SegmentStore = Shelf } = await importRelease(release, `ops/archive/${store}.js`)
   const { Search } = await importRelease(release, 'ops/archive/search.js')
   const bounds = { bytesMax: 2 ** 30, ageMsMax: 7 * DAY_MS }
-  const shelf = new Shelf({ ...bounds, folder: rig.folder, sync: 'normal', nowMs: () => rig.nowMs })
+  const shelf = new SegmentStore({
+    ...bounds,
+    folder: rig.folder,
+    sync: 'normal',
+    nowMs: () => rig.nowMs,
+  })
   shelf.store([spans])
   const search = new Search()
   search.update(shelf.segments())

@@ -1,25 +1,33 @@
 // Backups that earlier releases made (see pack-data.ts) restore into a cluster of this one.
 
 import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
-import { BACKUP_FILE, BACKUP_FOLDER, contentsOf } from '../support/releases/kept-backups.ts'
+import { backupPaths, contentsOf } from '../support/releases/kept-backups.ts'
 import { setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
-import { CLUSTER_VERSION, RELEASES } from '../support/releases/releases.ts'
+import { CLUSTER_VERSION, releasesSince } from '../support/releases/releases.ts'
 
 const test = suite('backups of earlier releases')
+let cluster: TestCluster
 
-for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] >= 3)) {
+test.after(() => cluster?.stop())
+
+for (const release of releasesSince(3)) {
   const { folder, facts } = unpackData(release)
+  const { file, followed } = backupPaths(folder, false)
   const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv)
-  let cluster: TestCluster
+
+  const deleteAll = async () => {
+    const clerk = cluster.clerk(60_000)
+    await Promise.all(Object.keys(await contentsOf(cluster)).map(key => clerk.delete(key)))
+  }
 
   test(`${release}: an empty cluster of this release starts`, async () => {
+    await cluster?.stop()
     setClockOfChildren(facts)
     const shardmasterFlags = ['--shards', '5']
     cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], shardmasterFlags })
@@ -27,32 +35,50 @@ for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] >= 3)) {
     assert.equal(await contentsOf(cluster), {})
   })
 
-  test.after(async () => {
-    await cluster?.stop()
-    rmSync(folder, { recursive: true })
-  })
+  test.after(() => rmSync(folder, { recursive: true }))
 
   test(`${release}: a file restores with every key, value and TTL`, async () => {
     assert.ok(Object.keys(facts.backups.first).length > 60)
-    await shardctl('backup', 'check', join(folder, BACKUP_FILE))
-    await shardctl('restore', join(folder, BACKUP_FILE))
+    await shardctl('backup', 'check', file)
+    await shardctl('restore', file)
     assert.equal(await contentsOf(cluster), facts.backups.first)
   })
 
   test(`${release}: a prefix of a folder restores into a live cluster`, async () => {
     const part = ['--prefix', 'backed-up/', '--delete-extra', '--yes']
     assert.not.equal(facts.backups.last, facts.backups.first)
-    await shardctl('restore', join(folder, BACKUP_FOLDER), ...part)
+    await shardctl('restore', followed, ...part)
     assert.equal(await contentsOf(cluster), facts.backups.last)
   })
 
   test(`${release}: a whole folder restores to its last cut`, async () => {
-    const clerk = cluster.clerk(60_000)
-    await Promise.all(Object.keys(await contentsOf(cluster)).map(key => clerk.delete(key)))
-    await shardctl('backup', 'check', join(folder, BACKUP_FOLDER))
-    await shardctl('restore', join(folder, BACKUP_FOLDER))
+    await deleteAll()
+    await shardctl('backup', 'check', followed)
+    await shardctl('restore', followed)
     assert.equal(await contentsOf(cluster), facts.backups.last)
   })
+
+  if (CLUSTER_VERSION[release] >= 4) {
+    test(`${release}: the restores have brought back its tokens and revocations`, async () => {
+      const listed = await cluster.shardmasters(60_000).tokens.list()
+      const states = listed.map(({ name, role, state }) => `${name} ${role} ${state}`)
+      for (const line of ['valid reader valid', 'revoked reader revoked', 'backup backup valid'])
+        assert.ok(states.includes(line), states.join())
+    })
+
+    test(`${release}: an encrypted file and folder are checked without their key, and restore with it`, async () => {
+      const encrypted = backupPaths(folder, true)
+      for (const [path, contents] of [
+        [encrypted.file, facts.encrypted.first],
+        [encrypted.followed, facts.encrypted.last],
+      ]) {
+        await deleteAll()
+        assert.match(await shardctl('backup', 'check', path, '--json'), '"recordsVerified":false')
+        await shardctl('restore', path, '--identity', encrypted.identity)
+        assert.equal(await contentsOf(cluster), contents)
+      }
+    })
+  }
 }
 
 test.run()

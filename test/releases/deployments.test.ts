@@ -14,7 +14,8 @@ import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/rele
 
 const test = suite('deployment folders of earlier releases')
 
-for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] >= 3)) {
+// Later releases have agents: machines.test.ts.
+for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] === 3)) {
   const folder = mkdtempSync(join(tmpdir(), 'deployment-'))
   const out = join(folder, 'prod')
   const context = ['--context', join(out, 'admin')]

@@ -7,10 +7,12 @@ import { RULES } from '../../server/base/rules.ts'
 import * as library from '../../server/client/clerk.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
+import { shardctlSays } from '../support/cluster/shardctl.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
 import { recordedEvents, setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
-import { addToSums, type Facts, factsOf } from '../support/releases/kept-facts.ts'
+import { addToSums, type Facts, factsOf, writesOf } from '../support/releases/kept-facts.ts'
 import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
+import { differences } from './programs/differences.ts'
 import { featuresProgram } from './programs/features-program.ts'
 import { asked } from './programs/http-requests.ts'
 
@@ -100,6 +102,26 @@ for (const release of RELEASES) {
         [],
       )
       assert.ok(points.some(({ at }) => at < recordedBefore.at(-1).at))
+    })
+  }
+
+  if (CLUSTER_VERSION[release] >= 4) {
+    test(`${release}: the history of keys has every write, with its token`, async () => {
+      assert.ok(before.writes.every(([, writes]) => writes.length > 0))
+      assert.equal(await writesOf(kept), before.writes)
+    })
+
+    test(`${release}: the cluster keeps its identity, its backup jobs and the tokens of jobs`, async () => {
+      const { cluster } = kept
+      assert.ok((await cluster.shardmasters(60_000).query()).identity.id)
+      const lasting = before.jobs.jobs.map(({ isOverdue: _, ...job }) => job)
+      const jobs = await shardctlSays(['backup', 'jobs', '--json'], cluster.shardctlEnv)
+      assert.equal(differences(lasting, JSON.parse(jobs).jobs, 'values'), [])
+      const { url } = cluster.node('kv1-0')
+      for (const token of Object.values(before.jobTokens)) {
+        assert.is((await asked({ url, token }, '/v1/status')).status, 200)
+        assert.is((await asked({ url, token }, '/v1/kv/plain/9')).status, 403)
+      }
     })
   }
 

@@ -31,14 +31,30 @@ const COPY_KINDS = [
   'writes',
 ]
 const TTL_KINDS = [...COPY_KINDS, 'forget', 'lapse', 'task']
+const RECOVERY_KINDS = [
+  ...TTL_KINDS,
+  'cancel',
+  'configExcept',
+  'discardRestore',
+  'recovery',
+  'restore',
+]
+const TOKENS_KINDS = [...MASTERS_KINDS, 'backupMade', 'cancelled', 'tokens']
 const CASES = [
   { release: '5bd4582', rules: RULES[0], expected: KINDS, masters: MASTERS_KINDS },
   { release: 'fa4d86b', rules: RULES[2], expected: TTL_KINDS, masters: MASTERS_KINDS },
   {
     release: '78150234',
     rules: RULES[3],
-    expected: [...TTL_KINDS, 'cancel', 'configExcept', 'discardRestore', 'recovery', 'restore'],
-    masters: [...MASTERS_KINDS, 'backupMade', 'cancelled', 'tokens'].sort(),
+    expected: RECOVERY_KINDS,
+    masters: TOKENS_KINDS.toSorted(),
+  },
+  {
+    release: '5b299278',
+    rules: RULES[4],
+    // A delta also carries the skipped moves.
+    expected: RECOVERY_KINDS.map(kind => (kind === 'configExcept' ? 'configDelta' : kind)),
+    masters: [...TOKENS_KINDS, 'backupJob', 'fleet'].sort(),
   },
 ] as const
 
@@ -77,6 +93,7 @@ function run(
   const cluster = new TwinCluster({ ...given, random, shardCount: 8, partitioner })
   const commands = new DrawnCommands(cluster, random)
   const isLarge = seed % 5 === 1
+  if (given.rules.hasIdentity) commands.found()
   if (given.rules.restores) commands.restore()
   for (let step = 0; step < STEPS; step++) {
     commands.next()

@@ -5,20 +5,25 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { build } from 'esbuild'
+import { reachableDeclarations } from '../../ops/build/declarations.ts'
 import { pack } from '../support/releases/packed.ts'
 import { RELEASES, releaseFile } from '../support/releases/releases.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 /** Programs, threads, the client library and the bundler, below `dist/`. */
 const ENTRY_POINT =
-  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|deploy|(build\/)?bundle)|client\/clerk)\.js$/
+  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|deploy|(build\/)?bundle|dev\/testing)|client\/clerk)\.js$/
 const BENCHMARK = /^ops\/(load|compare)\//
 /** What the programs read beside their code. */
 const BESIDE = ['package.json', 'ops/node.sh', 'ops/RUNBOOK.md', 'dashboard/assets']
 /** What `shardglass init` copies into a deployment's folder, in the releases that have it. */
 const FOR_INIT = ['ops/alerts.yml', 'ops/recording.yml', 'ops/alertmanager.yml', 'grafana']
+/** What starts a machine's processes, in the releases with an agent. */
+const FOR_AGENT = ['ops/shardglass.sh', 'ops/supervise.sh']
+/** The bundler of those releases also reads the declarations that these reach. */
+const DECLARATIONS = ['dist/server/client/clerk.d.ts', 'dist/ops/dev/testing.d.ts']
 
 const release = RELEASES.find(commit => commit === process.argv[2])
 if (release === undefined) throw new Error(`name a release: ${RELEASES.join(' or ')}`)
@@ -30,12 +35,20 @@ try {
   execFileSync('tar', ['-xf', tar, '-C', folder])
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   const compiler = join(ROOT, 'node_modules/.bin/tsc')
-  execFileSync(compiler, ['-p', 'tsconfig.build.json'], { cwd: folder, stdio: 'inherit' })
+  const flags = ['-p', 'tsconfig.build.json', '--removeComments']
+  execFileSync(compiler, flags, { cwd: folder, stdio: 'inherit' })
   const forInit = existsSync(join(folder, 'ops/deploy.ts')) ? FOR_INIT : []
-  pack(file, folder, [...BESIDE, ...forInit, ...(await loadedFiles(folder))])
+  const hasAgent = existsSync(join(folder, 'ops/agent'))
+  const forAgent = hasAgent ? [...FOR_AGENT, ...declarations(folder)] : []
+  pack(file, folder, [...BESIDE, ...forInit, ...forAgent, ...(await loadedFiles(folder))])
   console.log(`${file}: ${statSync(file).size} bytes`)
 } finally {
   rmSync(folder, { recursive: true, force: true })
+}
+
+function declarations(root: string): readonly string[] {
+  const reached = reachableDeclarations(DECLARATIONS.map(name => join(root, name)))
+  return [...reached].map(path => relative(root, path))
 }
 
 /** The programs, and all that they import of the release itself. */

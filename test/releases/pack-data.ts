@@ -14,7 +14,7 @@ import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { makeBackups } from '../support/releases/kept-backups.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
-import { addToSums, factsOf, SUMS } from '../support/releases/kept-facts.ts'
+import { addToSums, factsOf, SUMS, writesOf } from '../support/releases/kept-facts.ts'
 import { pack } from '../support/releases/packed.ts'
 import {
   CLUSTER_VERSION,
@@ -46,6 +46,7 @@ if (release === undefined) throw new Error(`name a release: ${RELEASES.join(' or
 const file = releaseFile(release, 'data')
 const hasTransactions = CLUSTER_VERSION[release] >= 2
 const hasVersion3 = CLUSTER_VERSION[release] >= 3
+const hasVersion4 = CLUSTER_VERSION[release] >= 4
 const folder = mkdtempSync(join(tmpdir(), 'kept-'))
 const kept = await KeptCluster.start(folder, releaseRoot(release))
 try {
@@ -62,6 +63,7 @@ try {
   }
   const tokens = hasVersion3 ? await makeTokens() : undefined
   if (hasVersion3) await keepTtls(clerk)
+  const jobTokens = hasVersion4 ? await makeJobTokens() : undefined
   const { shards } = await shardmasters.query()
   for (const [shard, gid] of shards.entries()) {
     if (shard % 3 === 0) await shardmasters.move(shard, 3 - gid, { reason: 'there' })
@@ -78,6 +80,7 @@ try {
   cluster.restart('kv1-2')
   await cluster.ready(['kv1-2'])
   const backups = hasVersion3 ? await makeBackups(cluster, releaseRoot(release)) : undefined
+  const encrypted = hasVersion4 ? await makeBackups(cluster, releaseRoot(release), true) : undefined
   await until('traces in the archive', () =>
     factsOf(kept, []).then(
       () => true,
@@ -86,10 +89,17 @@ try {
   )
   await new Promise(done => setTimeout(done, SPANS_MS))
   const facts = await factsOf(kept, [...PLAIN, ...SPECIAL, ...SUMS, ...KEPT_TTLS, 'ttl/day'])
+  const ofVersion4 = hasVersion4 && {
+    ...{ jobTokens, encrypted, writes: await writesOf(kept) },
+    jobs: JSON.parse(await shardctl('backup', 'jobs', '--json')),
+  }
   const locked = hasTransactions ? await leaveUnfinished(clerk) : []
   await clerk.close()
   await kept.end()
-  writeFileSync(join(folder, 'facts.json'), JSON.stringify({ ...facts, locked, tokens, backups }))
+  writeFileSync(
+    join(folder, 'facts.json'),
+    JSON.stringify({ ...facts, ...ofVersion4, locked, tokens, backups }),
+  )
   mkdirSync(join(folder, 'dashboard'), { recursive: true })
   // Random bytes that do not compress, and that a node writes again.
   for (const node of cluster.nodes) rmSync(join(node.folder, 'reserve'), { force: true })
@@ -114,6 +124,14 @@ async function makeTokens() {
   // Exit code 3: the archive or the dashboard has not saved the revocation yet.
   await token('revoke revoked').catch(error => assert.equal(error.code, 3, error.message))
   return { valid, revoked }
+}
+
+/** The secrets of tokens with the roles for jobs. One has a TTL. */
+async function makeJobTokens() {
+  return {
+    monitor: await shardctl('token', 'create', 'monitor', '--role', 'monitor'),
+    backup: await shardctl('token', 'create', 'backup', '--role', 'backup', '--ttl', '1d'),
+  }
 }
 
 async function keepTtls(clerk: Clerk): Promise<void> {

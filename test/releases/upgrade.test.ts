@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { RELEASES } from '../support/releases/releases.ts'
 import { upgradeUnderLoad } from '../support/releases/rolling-upgrade.ts'
+import { upgradeByGroup } from '../support/releases/upgrade-by-group.ts'
 
 const test = suite('upgrade')
 
@@ -15,6 +16,11 @@ for (const release of RELEASES) {
     assert.equal([failed, rules], [0, RULES.length - 1])
     assert.ok(acknowledged > 0 && moves > 0 && entries > 0)
   })
+}
+
+for (const release of RELEASES.slice(0, -1)) {
+  test(`every feature works after an upgrade from ${release}, one group at a time`, () =>
+    upgradeByGroup(release))
 }
 
 test.run()

@@ -96,10 +96,11 @@ export async function traceCalls(shardctl: Shardctl): Promise<void> {
   const [{ gid, slot }] = instances
   const { handoffs } = await json(shardctl, 'trace handoff --limit 2')
   const [move] = handoffs
+  const nextYear = new Date().getUTCFullYear() + 1
   const [instance, handoff, timeline, table] = await Promise.all([
     json(shardctl, `trace instance ${gid}/${slot}`),
     json(shardctl, `trace handoff ${move.shard} --config ${move.config}`),
-    json(shardctl, 'trace timeline --since 24h --until 2100-01-01T00:00:00Z --limit 5'),
+    json(shardctl, `trace timeline --since 24h --until ${nextYear}-01-01T00:00:00Z --limit 5`),
     shardctl('trace slow --group 2'),
     codes(shardctl, [[`trace request ${'9'.repeat(32)}`, 1]]),
   ])

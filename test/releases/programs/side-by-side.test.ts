@@ -9,6 +9,7 @@ import { RULES } from '../../../server/base/rules.ts'
 import * as library from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
+import { readExposition } from '../../support/observe/exposition.ts'
 import { prepare } from '../../support/prepare.ts'
 import {
   CLUSTER_VERSION,
@@ -123,6 +124,31 @@ const REQUESTS_SINCE_3 = [
   ['GET /v1/keys?prefix=h3/&values=true'],
 ]
 
+const REQUESTS_SINCE_4 = [
+  ['PUT /v1/kv/h4/a/1?ttl=1h', 'one'],
+  ['PUT /v1/kv/h4/b', '9007199254740993'],
+  ['POST /v1/add/h4/b'],
+  [
+    'POST /v1/atomic',
+    {
+      ops: [
+        { op: 'get', key: 'h4/b' },
+        { op: 'touch', key: 'h4/a/1', ttl: 3600 },
+      ],
+    },
+  ],
+  ['GET /v1/keys?prefix=h4/&reverse=true'],
+  ['GET /v1/keys?prefix=h4/&delimiter=/'],
+  ['GET /v1/keys?prefix=h4/&consistency=snapshot&values=true'],
+  ['GET /v1/kv/h4/b?wait=0'],
+  ['DELETE /v1/keys?prefix=h4/'],
+  ['POST /v1/locks/l4?ttl=1h', 'holder'],
+  ['POST /v1/locks/l4?ttl=1h', 'other'],
+  ['PUT /v1/locks/l4?ttl=1h', undefined, { 'if-match': '"999999"' }],
+  ['GET /v1/locks/l4'],
+  ['DELETE /v1/locks/l4', undefined, { 'if-match': '"999999"' }],
+]
+
 /** Each succeeds. FOLDER is the cluster's own. */
 const COMMANDS_SINCE_3 = [
   'token create program --role reader --prefix p/ --ttl 90d',
@@ -223,6 +249,8 @@ test('requests for keys get the same statuses, headers and bodies', async () => 
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row))
   for (const row of REQUESTS_SINCE_3)
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(3))
+  for (const row of REQUESTS_SINCE_4)
+    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(4))
 })
 
 test('shardctl gives the same exit codes and output for keys', async () => {
@@ -314,6 +342,30 @@ test('every metric keeps its name, type and labels', async () => {
           name,
         )
     }
+  }
+})
+
+test('every histogram keeps its buckets, and a series that was there from the start still is', async () => {
+  for (const node of ['sm0', 'kv1-0']) {
+    const [after, ...befores] = await onAll(async side => {
+      const { body } = await request(side, node, 'GET /metrics')
+      return readExposition(body.join('\n')).series
+    })
+    const bucketOf = ({ name, labels }) => `${name}{le="${labels.le}"}`
+    const seriesOf = ({ name, labels }) => `${name} ${Object.entries(labels).sort().join(' ')}`
+    const names = new Set(after.map(({ name }) => name))
+    const buckets = befores.flat().filter(({ name, labels }) => 'le' in labels && names.has(name))
+    // Other series appear with their first event, which one cluster may have had and the other not.
+    const zeros = befores
+      .flat()
+      .filter(({ name, value }) => /^shardglass_.*_(total|count)$/.test(name) && value === 0)
+    assert.ok(buckets.length > 100 && zeros.length > 50)
+    const kept = new Set([...after.map(bucketOf), ...after.map(seriesOf)])
+    const promised = new Set([...buckets.map(bucketOf), ...zeros.map(seriesOf)])
+    assert.deepEqual(
+      [...promised].filter(one => !kept.has(one)),
+      [],
+    )
   }
 })
 

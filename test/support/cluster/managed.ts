@@ -17,7 +17,8 @@ import { Child, ROOT } from './child.ts'
 import { freeBase, until } from './cluster.ts'
 import { shardctlSays } from './shardctl.ts'
 
-export const SHARDGLASS = join(ROOT, 'ops/shardglass.sh')
+const SCRIPT = 'ops/shardglass.sh'
+export const SHARDGLASS = join(ROOT, SCRIPT)
 /** Generous, since a dozen processes may share a core with other tests. */
 export const PATIENCE_MS = 180_000
 const MACHINES_MAX = 9
@@ -51,6 +52,8 @@ export class ManagedCluster {
   readonly out: string
   readonly admin: string
   readonly basePort: number
+  /** The build whose `shardglass` runs the next commands and agents. */
+  root = ROOT
   private readonly hosting: Hosting
   /** By folder. */
   private readonly agents = new Map<string, Child>()
@@ -145,7 +148,7 @@ export class ManagedCluster {
    * among sessions, and one share cannot start a whole cluster beside other tests.
    */
   run(folder: string, prefix: readonly string[] = []): Child {
-    const command = [...prefix, 'sh', SHARDGLASS, 'run', folder]
+    const command = [...prefix, 'sh', join(this.root, SCRIPT), 'run', folder]
     return this.agentIn(folder).run(
       command,
       { NODE: process.execPath },
@@ -187,7 +190,7 @@ export class ManagedCluster {
 
   /** Runs `shardglass COMMAND FLAGS… --out OUT`. Resolves to its output; rejects if it fails. */
   async shardglass(...args: readonly string[]): Promise<string> {
-    const command = ['sh', SHARDGLASS, ...args, '--out', this.out]
+    const command = ['sh', join(this.root, SCRIPT), ...args, '--out', this.out]
     const child = new Child('shardglass').run(command, { NODE: process.execPath })
     const code = await child.gone()
     if (code !== 0) throw new Error(`shardglass ${args[0]} exited with ${code}: ${child.output}`)

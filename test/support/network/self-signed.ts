@@ -12,7 +12,7 @@ export function selfSigned(): { readonly key: string; readonly cert: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const algorithm = sequence(oid(ECDSA_WITH_SHA256))
   const name = sequence(der(0x31, sequence(oid(COMMON_NAME), der(0x0c, Buffer.from('peer')))))
-  const validity = sequence(utcTime('200101000000Z'), utcTime('491231235959Z'))
+  const validity = sequence(utcTime('200101000000Z'), NO_EXPIRY)
   const address = der(0x87, Buffer.from([127, 0, 0, 1]))
   const extensions = sequence(
     sequence(oid(SUBJECT_ALT_NAME), der(0x04, sequence(address))),
@@ -47,3 +47,4 @@ const sequence = (...parts: readonly Buffer[]) => der(0x30, Buffer.concat(parts)
 const oid = (hex: string) => der(0x06, Buffer.from(hex, 'hex'))
 const integer = (value: number) => der(0x02, Buffer.from([value]))
 const utcTime = (text: string) => der(0x17, Buffer.from(text))
+const NO_EXPIRY = der(0x18, Buffer.from('99991231235959Z'))

@@ -6,9 +6,11 @@ import type { RequestId } from '../../../server/replica/session.ts'
 import type { Condition, NumberedWrite, Write } from '../../../server/shardkv/kv/operation.ts'
 import { probe, writeEntry } from '../../../server/shardkv/restore/batch.ts'
 import { encodeCommand } from '../../../server/shardkv/wire/command.ts'
+import { encodeCommand as encodeMastersCommand } from '../../../server/shardmaster/command.ts'
 import { type Config, shardOf } from '../../../server/shardmaster/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import type { Random } from '../random.ts'
+import { drawFleetCommand } from './drawn-fleet.ts'
 import type { TwinCluster } from './twin-cluster.ts'
 
 const HOUR_MS = 3_600_000
@@ -51,7 +53,8 @@ export class DrawnCommands {
   next(): void {
     const { random, cluster } = this
     const drawn = random.next()
-    if (cluster.rules.recovers && random.chance(0.08)) this.administer()
+    if (cluster.rules.machinesMax > 0 && random.chance(0.2)) drawFleetCommand(cluster, random)
+    else if (cluster.rules.recovers && random.chance(0.08)) this.administer()
     else if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
     else if (drawn < 0.5) this.write()
     else if (drawn < 0.7) this.writes(random.between(1, BATCH_MOST))
@@ -93,6 +96,18 @@ export class DrawnCommands {
     }
   }
 
+  /** The first join, with the identity that a real leader would add. Deltas need one. */
+  found(): void {
+    const change = { op: 'join', gid: 1, servers: ['http://g1:80'] } as const
+    const command = encodeMastersCommand({
+      ...{ type: 'change', change, actor: 'operator', reason: '', ifConfig: null },
+      ...{ lastLeaveKeys: null, isSettled: true, identity: { id: '0123456789abcdef', bornAt: 1 } },
+      session: { client: 'founder', number: 1, acked: 0 },
+    })
+    this.cluster.masters.log(command)
+    this.cluster.settle()
+  }
+
   /** Into the empty cluster: a restore that is abandoned, and one that is finished. */
   restore(): void {
     const { cluster, random } = this
@@ -119,7 +134,7 @@ export class DrawnCommands {
     for (let left = 6; left > 0; left--) this.cluster.pass(500)
   }
 
-  /** The operator's commands of cluster version 3. */
+  /** The operator's commands from cluster version 3 on. */
   private administer(): void {
     const { random, cluster } = this
     const { masters, groups, config } = cluster
@@ -128,7 +143,13 @@ export class DrawnCommands {
     const tokens = action => masters.ask({ type: 'tokens', action })
     const log = command => groups.get(gid).log(encodeCommand(command))
     const revoke = { op: 'revoke', fileAdmins: [], force: true, actor: 'operator' }
+    const job = { job: entry.name, extent: { bytes: 9, from: 1, to: 2 } }
+    const ofVersion4 = [
+      () => masters.ask({ type: 'backupJob', ...job, alertAfterMs: random.pick([HOUR_MS, null]) }),
+      () => tokens({ op: 'create', entry: { ...entry, role: 'monitor' }, actor: 'operator' }),
+    ]
     random.pick([
+      ...(cluster.rules.hasJobRoles ? ofVersion4 : []),
       () => tokens({ op: 'create', entry, actor: 'operator' }),
       () => tokens({ ...revoke, entries: [entry] }),
       () => tokens({ op: 'merge', entries: [entry] }),
@@ -167,14 +188,18 @@ export class DrawnCommands {
   }
 
   private transaction(): void {
+    const { rules } = this.cluster
     const client = this.random.pick(this.clients)
     const session = { client: client.name, number: this.numberOf(client), acked: client.acked }
     const keys = new Set(Array.from({ length: this.random.between(1, 4) }, () => this.key()))
     const items = [...keys].map((key, resultIndex) => {
       const write = this.drawWrite()
-      const isCheck = write.op === 'puthash' || write.op === 'touch'
-      const hasResult = !isCheck && this.cluster.rules.extendsWrites && this.random.chance(0.5)
+      const isCheck =
+        write.op === 'puthash' || (write.op === 'touch' && !rules.touchesInTransactions)
+      const hasResult = !isCheck && rules.extendsWrites && this.random.chance(0.5)
       const item = { key, condition: this.condition(), write: isCheck ? null : write }
+      if (isCheck && rules.readsAtOnce)
+        return { ...item, get: { index: resultIndex, bytesMax: 200 } }
       return hasResult ? { ...item, resultIndex } : item
     })
     // All but the coordinator refuse it.

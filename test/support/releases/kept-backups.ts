@@ -1,13 +1,21 @@
-// The backups in a release's data, made by its own shardctl: one file, and a folder of `--follow`.
+// The backups in a release's data, made by its own shardctl: one file, and a folder of `--follow`,
+// in the clear and encrypted.
 
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { built, Child } from '../cluster/child.ts'
 import { type TestCluster, until } from '../cluster/cluster.ts'
 
-export const BACKUP_FILE = 'backups/single.backup'
-export const BACKUP_FOLDER = 'backups/followed'
+/** Where the backups are, below the cluster's folder. */
+export function backupPaths(folder: string, isEncrypted: boolean) {
+  const parent = join(folder, isEncrypted ? 'encrypted' : 'backups')
+  const [file, followed, identity] = ['single.backup', 'followed', 'identity'].map(name =>
+    join(parent, name),
+  )
+  return { parent, file, followed, identity }
+}
 
 /** Key → its value in base64, and whether it has a TTL. */
 export type Contents = Record<string, readonly [value: string, hasTtl: boolean]>
@@ -21,19 +29,21 @@ export async function contentsOf(cluster: TestCluster): Promise<Contents> {
 }
 
 /** Returns what the file holds, as does the folder's first cut, and what its last cut holds. */
-export async function makeBackups(cluster: TestCluster, root: string) {
+export async function makeBackups(cluster: TestCluster, root: string, isEncrypted = false) {
   const clerk = cluster.clerk(60_000)
-  const folder = join(cluster.folder, BACKUP_FOLDER)
+  const { parent, file, followed: folder, identity } = backupPaths(cluster.folder, isEncrypted)
+  mkdirSync(parent)
+  const flags = isEncrypted ? ['--encrypt-to', await newRecipient(identity)] : []
   const backup = (...args: string[]) =>
     new Child('backup').run(
-      built('ops/shardctl.js', ['--timeout', '60', 'backup', ...args], root),
+      built('ops/shardctl.js', ['--timeout', '60', 'backup', ...args, ...flags], root),
       cluster.shardctlEnv,
     )
   const files = () =>
     readdirSync(folder, { recursive: true }).filter(name => name.endsWith('.backup')).length
-  mkdirSync(join(cluster.folder, 'backups'))
+  await clerk.delete('backed-up/added')
   for (const name of ['changed', 'deleted']) await clerk.put(`backed-up/${name}`, 'before')
-  const single = backup(join(cluster.folder, BACKUP_FILE))
+  const single = backup(file)
   assert.equal(await single.gone(), 0, single.output)
   const first = await contentsOf(cluster)
   const follower = backup('--follow', folder, '--every', '1s')
@@ -53,4 +63,11 @@ export async function makeBackups(cluster: TestCluster, root: string) {
     await follower.kill('SIGTERM')
   }
   return { first, last: await contentsOf(cluster) }
+}
+
+/** Writes a private key that protects nothing but test data, and returns its public key. */
+async function newRecipient(file: string): Promise<string> {
+  const identity = await generateIdentity()
+  writeFileSync(file, `${identity}\n`, { mode: 0o600 })
+  return identityToRecipient(identity)
 }

@@ -28,7 +28,7 @@ const REPEATS = ['puthash/repeated/a', 'puthash/repeated/b', 'puthash/repeated/a
 export async function factsOf(kept: KeptCluster, keys: readonly string[]): Promise<Facts> {
   const { cluster } = kept
   const [clerk, shardmasters] = [cluster.clerk(60_000), cluster.shardmasters(60_000)]
-  const archive = new ArchiveClient({ url: kept.archiveUrl, token: TOKEN })
+  const archive = new ArchiveClient({ url: kept.archiveUrl, token: TOKEN, timeoutMs: 60_000 })
   try {
     const repeats = [await repeatedChange(kept)]
     for (const [at, path] of REPEATS.entries()) repeats.push(await repeated(kept, path, at + 1))
@@ -58,6 +58,19 @@ export async function addToSums({ cluster }: KeptCluster): Promise<number> {
   const body = JSON.stringify({ ops: SUMS.map(key => ({ op: 'add', key, amount: 5 })) })
   const site = { url: cluster.node('kv1-0').url, token: TOKEN }
   return (await asked(site, '/v1/atomic', { method: 'POST', headers, body })).status
+}
+
+/** The writes of some keys, as the archive's history has them. */
+export async function writesOf({ cluster }: KeptCluster) {
+  const site = { url: cluster.node('kv1-0').url, token: TOKEN }
+  const writes = []
+  for (const key of ['versions', 'deleted', 'hashes', SUMS[0], 'backed-up/deleted']) {
+    const { status, body } = await asked(site, `/v1/history?key=${key}`)
+    if (status !== 200) throw new Error(`the history of ${key}: ${body}`)
+    const { entries } = JSON.parse(body.toString())
+    writes.push([key, entries.filter(({ type }) => type === 'write')])
+  }
+  return writes
 }
 
 async function tracesOf(archive: ArchiveClient): Promise<Pick<Facts, 'instance' | 'handoffs'>> {

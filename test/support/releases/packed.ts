@@ -5,6 +5,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 
 const TAR_BYTES_MAX = 256 * 1024 * 1024
+/** The best compression of more than this would take minutes. */
+const BEST_BYTES_MAX = 32 * 1024 * 1024
 /** The same files make the same bytes, whoever packs them and when. */
 const SAME = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner']
 
@@ -22,7 +24,10 @@ export function pack(file: string, folder: string, names: readonly string[]): vo
     ...names,
   ]
   const tar = execFileSync('tar', words, { maxBuffer: TAR_BYTES_MAX })
-  const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS }
+  const params = {
+    [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS,
+    [constants.BROTLI_PARAM_QUALITY]: tar.length > BEST_BYTES_MAX ? 9 : 11,
+  }
   writeFileSync(file, brotliCompressSync(tar, { params }))
 }
 

@@ -16,11 +16,21 @@ import { join, resolve } from 'node:path'
 import { unpack } from './packed.ts'
 
 /** By commit, oldest first. */
-export const RELEASES = ['5bd4582', 'fa4d86b', '78150234'] as const
+export const RELEASES = ['5bd4582', 'fa4d86b', '78150234', '5b299278'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** The highest cluster version that each release supports. */
-export const CLUSTER_VERSION: Record<Release, number> = { '5bd4582': 0, fa4d86b: 2, '78150234': 3 }
+export const CLUSTER_VERSION: Record<Release, number> = {
+  '5bd4582': 0,
+  fa4d86b: 2,
+  '78150234': 3,
+  '5b299278': 4,
+}
+
+/** The releases that support this cluster version. */
+export function releasesSince(version: number): readonly Release[] {
+  return RELEASES.filter(release => CLUSTER_VERSION[release] >= version)
+}
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const CACHE = join(ROOT, 'node_modules/.cache/releases')

@@ -71,6 +71,10 @@ export class TwinGroup<Request, Reply> {
     machine.onLeadership(context)
   }
 
+  stored(key: ByteString): Uint8Array | undefined {
+    return this.copy(this.leading).store.get(key)
+  }
+
   ask(request: Request): void {
     this.leader.onRequest(0, request, this.copy(this.leading).context)
   }

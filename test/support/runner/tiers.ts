@@ -51,6 +51,9 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/deploy/manual.test',
     // Drills of about a minute or more. CI has a shorter test of each subject.
     '/releases/upgrade.test',
+    '/releases/years-ahead.test',
+    '/releases/machines.test',
+    '/post-transport.test',
     '/recovery/refound.test',
     '/releases/conversion.test',
     '/machines/identity.test',

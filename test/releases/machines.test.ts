@@ -1,0 +1,115 @@
+// An earlier release makes and runs machines under agents. This one takes over their folders, one
+// machine at a time. They are written anew each time, because certificates expire.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RULES } from '../../server/base/rules.ts'
+import { ROOT } from '../support/cluster/child.ts'
+import { until } from '../support/cluster/cluster.ts'
+import { ManagedCluster, PATIENCE_MS } from '../support/cluster/managed.ts'
+import { CLUSTER_VERSION, releaseRoot, releasesSince } from '../support/releases/releases.ts'
+
+const test = suite('machine folders of earlier releases')
+const MACHINES = [1, 2, 3]
+
+for (const release of releasesSince(4)) {
+  const old = releaseRoot(release)
+  let cluster: ManagedCluster
+  let clerk: ReturnType<ManagedCluster['clerk']>
+  let before: unknown
+  let writes = 0
+  let hasFailed = false
+
+  test.after(() => cluster?.stop())
+
+  /** Each builds on those before it. */
+  const step = (name: string, work: () => Promise<void>) =>
+    test(`${release}: ${name}`, async () => {
+      assert.not(hasFailed, 'an earlier step failed')
+      await work().catch(cause => {
+        hasFailed = true
+        throw new Error(`${cause}\n${cluster?.report()}`, { cause })
+      })
+    })
+
+  /** What would differ if a machine were admitted anew, or a replica moved or rebuilt. */
+  async function placement() {
+    const { machines } = await cluster.fullStrength()
+    return machines.map(({ id, name, replicas, services, last }) => ({
+      ...{ id, name, services },
+      seats: replicas.map(({ gid, replica, since }) => [gid, replica, since]),
+      directories: last.replicas.map(({ observed }) => observed.incarnation).sort(),
+    }))
+  }
+
+  async function write(): Promise<void> {
+    writes += 1
+    assert.is((await clerk.add('writes')).value, writes)
+  }
+
+  async function restartFrom(root: string, number: number): Promise<void> {
+    const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    assert.is(await cluster.shutDown(number), 0)
+    await write()
+    cluster.root = root
+    cluster.start(number)
+    await cluster.untilFleet(`machine ${number} runs ${version}`, ({ machines }) =>
+      machines.some(
+        one => cluster.numberOf(one) === number && one.last?.version.startsWith(version),
+      ),
+    )
+    await cluster.fullStrength()
+  }
+
+  step('it writes the folders and runs them', async () => {
+    cluster = await ManagedCluster.empty()
+    cluster.root = old
+    const hosts = MACHINES.map(number => cluster.host(number)).join()
+    const shape = `--groups 1 --shards 4 --base-port ${cluster.basePort}`.split(' ')
+    await cluster.shardglass('init', '--machines', hosts, ...shape)
+    for (const number of MACHINES) cluster.start(number)
+    before = await placement()
+    clerk = cluster.clerk()
+    await write()
+    await until(
+      'its newest cluster version',
+      async () => (await cluster.shardmasters.upgrade()).rules === CLUSTER_VERSION[release],
+      PATIENCE_MS,
+    )
+  })
+
+  step('a machine is upgraded and rolled back', async () => {
+    await restartFrom(ROOT, 1)
+    await restartFrom(old, 1)
+  })
+
+  step('all are upgraded, and keep their ids, replicas and directories', async () => {
+    for (const number of MACHINES) await restartFrom(ROOT, number)
+    await until(
+      'the newest cluster version',
+      async () => {
+        const { rules, waitsFor } = await cluster.shardmasters.upgrade()
+        if (rules === RULES.length - 1) return true
+        if (waitsFor.length === 0) await cluster.shardmasters.finishUpgrade([])
+        return false
+      },
+      PATIENCE_MS,
+    )
+    await write()
+    assert.equal(await placement(), before)
+  })
+
+  step('its admin folder renews the certificates and adds a machine', async () => {
+    const { token, ca } = cluster
+    await cluster.shardglass('renew')
+    await cluster.shardglass('add', '--machines', cluster.host(4), '--spare')
+    cluster.start(4)
+    await cluster.untilFleet('machine 4 is admitted', ({ machines }) => machines.length === 4)
+    assert.equal([cluster.token, cluster.ca], [token, ca])
+    assert.is(await cluster.shardctl('get', 'writes'), String(writes))
+  })
+}
+
+test.run()

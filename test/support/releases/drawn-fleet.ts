@@ -1,0 +1,61 @@
+// The commands of the registry of machines, drawn by a seed. They go straight into the shardmasters'
+// log, so a few machines with fewer names are admitted, retired and admitted again in any order.
+
+import { encodeCommand } from '../../../server/shardmaster/command.ts'
+import type { FleetCommand } from '../../../server/shardmaster/fleet/command.ts'
+import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import type { FleetAction, Step } from '../../../server/shardmaster/fleet/step.ts'
+import type { Random } from '../random.ts'
+import type { TwinCluster } from './twin-cluster.ts'
+
+const IDS = Array.from({ length: 8 }, (_, at) => String(at).repeat(16))
+const NAMES = ['m1', 'm2', 'm3', 'm4']
+const BASE_PORT = 4100
+
+export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
+  const stored = (key: string) => {
+    const bytes = cluster.masters.stored(key)
+    return bytes === undefined ? null : JSON.parse(Buffer.from(bytes).toString())
+  }
+  const [id, name, gid] = [random.pick(IDS), random.pick(NAMES), random.between(90, 93)]
+  const record = stored(`mr${id}`)
+  const others = IDS.filter(() => random.chance(0.3))
+  const firstStart = { replicas: [], services: ['archive'], replaces: random.pick(NAMES) }
+  const entry = { machine: id, gid, since: 0, ...random.pick([{}, ...(record?.replicas ?? [])]) }
+  const servers = [urlAt({ host: record?.host ?? name, basePort: BASE_PORT }, gid)]
+  const step = random.pick<Step>([
+    { op: 'retire', machine: id },
+    { op: 'serve', service: 'dashboard', machine: id },
+    { op: 'found', gid, seats: [id] },
+    { op: random.pick(['join', 'place']), gid, servers, seats: [id] },
+    {
+      op: random.pick(['stop', 'delete', 'forget']),
+      machine: id,
+      gid: entry.gid,
+      since: entry.since,
+    },
+  ])
+  const action = random.pick<FleetAction>([
+    { op: random.pick(['pause', 'resume']) },
+    { op: 'repairAfter', ms: 60_000 },
+    { op: 'drain', name, forMs: 60_000 },
+    { op: random.pick(['decommission', 'recommission', 'readmit']), name },
+    { op: 'addGroup', gid, size: 1 },
+  ])
+  const machine = { id, name, host: name, basePort: BASE_PORT, zone: '', isFilled: true }
+  const command = random.pick<FleetCommand>([
+    { op: 'admit', machine: { ...machine, firstStart: null }, silent: others },
+    { op: 'admit', machine: { ...machine, firstStart }, silent: others },
+    { op: 'merge', id, record, retired: others.slice(0, 1), firstStart: null },
+    {
+      ...{ op: 'steps', revision: stored('ms')?.revision ?? 0, config: cluster.config.num },
+      ...{ steps: [{ step, purpose: 'repair', reason: 'drawn' }], isSettled: true },
+    },
+    {
+      ...{ op: 'act', action, actor: 'operator', machines: [id], reason: 'drawn' },
+      result: { effects: [], warnings: [], gid: null },
+    },
+  ])
+  cluster.masters.log(encodeCommand({ type: 'fleet', command }))
+  cluster.settle()
+}
