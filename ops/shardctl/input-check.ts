@@ -47,9 +47,11 @@ export function checkInput(
   program.hook('preAction', (_, command) => {
     const given = takeGiven()
     const { mistakes, warnings } = reviewOptions(given, argv(), repetitionOf)
-    for (const { option, texts } of given) {
-      const kind = /<(\w+)/.exec(option.flags)?.[1] ?? ''
-      mistakes.push(...texts.flatMap(text => valueMistake(option.long ?? '', kind, text) ?? []))
+    for (const one of given) {
+      const { flags, long = '' } = one.option
+      const kind = /<(\w+)/.exec(flags)?.[1] ?? ''
+      const texts = textsInEffect(one, program)
+      mistakes.push(...texts.flatMap(text => valueMistake(long, kind, text) ?? []))
     }
     for (const [index, argument] of command.registeredArguments.entries()) {
       const [kind, text] = [argument.name(), command.args[index]]
@@ -62,12 +64,27 @@ export function checkInput(
   })
 }
 
-function* ignoredInput(program: Command): Iterable<string> {
-  const { token, archive = '' } = program.opts<GlobalOptions>()
+/** A value that another one overrides does no harm, whatever it is. */
+function textsInEffect(
+  { command, option, texts }: GivenOption,
+  program: Command,
+): readonly string[] {
+  if (option.long === '--token-file' && hasToken(program)) return []
+  return Array.isArray(command.getOptionValue(option.attributeName())) ? texts : texts.slice(-1)
+}
+
+function hasToken(program: Command): boolean {
   const isFlag = (name: string): boolean => program.getOptionValueSource(name) === 'cli'
   // With the flag --context, SHARDGLASS_TOKEN is ignored.
-  const hasToken = isFlag('token') || (token !== undefined && !isFlag('context'))
-  if (hasToken && isFlag('tokenFile')) {
+  return (
+    isFlag('token') || (program.opts<GlobalOptions>().token !== undefined && !isFlag('context'))
+  )
+}
+
+function* ignoredInput(program: Command): Iterable<string> {
+  const { archive = '' } = program.opts<GlobalOptions>()
+  const isFlag = (name: string): boolean => program.getOptionValueSource(name) === 'cli'
+  if (hasToken(program) && isFlag('tokenFile')) {
     yield `--token-file is ignored: ${isFlag('token') ? '--token' : 'SHARDGLASS_TOKEN'} is set`
   }
   if (splitList(archive).length > 1) yield '--archive takes one URL: only the first applies'

@@ -242,6 +242,12 @@ test('M is minutes in every duration of shardctl, but alone it is refused for a 
   assert.match(call('backup', '--keep', '6M').said, /write 6min for minutes, or 186d for months/)
 })
 
+test('a path that is overridden may be empty, as an unset variable leaves it', () => {
+  assert.equal(call('status', '--token', 'a', '--token-file', '').isRun, true)
+  assert.equal(call('status', '--tls-ca', '', '--tls-ca', 'ca.crt').isRun, true)
+  assert.equal(call('status', '--tls-ca', 'ca.crt', '--tls-ca', '').isRun, false)
+})
+
 test('shardctl names a flag that another one outranks', () => {
   assert.match(call('status', '--token', 'a', '--token-file', 'b').said, /--token-file is ignored/)
   assert.match(
