@@ -53,7 +53,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, key-history, import,
   repair after, group, group add, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
-  shardglass rebuild-admin, shardglass refound, shardglass refresh`
+  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh`
 /** Their output is a log, or that of another program. */
 const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
   shardglass shardkv, shardglass archive, shardglass dashboard, shardglass dev, shardglass help`
