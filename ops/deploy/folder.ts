@@ -17,7 +17,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
-import { expiryMs, issuersOf } from '../../server/tls/certificates.ts'
+import { expiryMs } from '../../server/tls/certificates.ts'
 import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
@@ -268,7 +268,7 @@ export function newClientSecrets(): Files {
 /** Both are in PEM format. False for a missing or damaged certificate. */
 function isIssuedBy(certificate: string | undefined, ca: string): boolean {
   try {
-    return issuersOf([new X509Certificate(certificate ?? '')], [new X509Certificate(ca)]) !== null
+    return new X509Certificate(certificate ?? '').verify(new X509Certificate(ca).publicKey)
   } catch {
     return false
   }
