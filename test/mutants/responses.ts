@@ -24,8 +24,8 @@ export const RESPONSE_MUTANTS: readonly Mutant[] = [
   {
     name: 'catch-up-ignores-budget',
     file: 'server/http/watch/catch-up.ts',
-    find: 'this.isLarge && this.feed',
-    replace: '!this.isLarge && this.feed',
+    find: 'return this.isLarge && this.feed.budget.isExhausted',
+    replace: 'return false',
     by: { file: RESPONSES, test: 'a catch-up takes no large' },
   },
   {

@@ -67,10 +67,10 @@ test('a read compares weakly with If-None-Match, and strongly with If-Match', ()
   const answer = { status: 200, headers: [], body: 'v' }
   const statusFor = (name: string, value: string) =>
     conditionalRead(exchange({ [name]: value }), answer, '"7"')?.status ?? 412
-  for (const known of ['"7"', 'W/"7"', '*', '"1", W/"7"', '"1","7"', 'x, "7"']) {
+  for (const known of ['"7"', 'W/"7"', '*', '"1", W/"7"', '"1","7"', 'x, "7"', '"7-gzip"']) {
     assert.is(statusFor('if-none-match', known), 304, known)
   }
-  for (const other of ['"1"', '7', 'w/"7"', '"7-gzip"', '']) {
+  for (const other of ['"1"', '7', 'w/"7"', '"7-other"', '']) {
     assert.is(statusFor('if-none-match', other), 200, other)
   }
   for (const match of ['"7"', '*', '"1", "7"']) assert.is(statusFor('if-match', match), 200, match)
