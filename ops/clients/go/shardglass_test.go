@@ -154,9 +154,9 @@ func TestALockHasOneHolderAtATime(t *testing.T) {
 
 func TestALockIsRenewedAndItsLossIsReported(t *testing.T) {
 	err := WithRenewedLock(background, "leader", 16*time.Second, func(held context.Context, _ string) error {
-		must(Request(held, Call{Method: "POST", Path: "touch", Key: "leader", TTL: time.Hour}))
 		var lock struct{ Holder struct{ TTL float64 } }
-		for lock.Holder.TTL == 0 || lock.Holder.TTL > 16 { // until a renewal sets the TTL back
+		for before := 0.0; before == 0 || lock.Holder.TTL <= before+1; { // until a renewal adds to the TTL
+			before = lock.Holder.TTL
 			equal(t, sleep(held, 50*time.Millisecond), true)
 			equal(t, json.Unmarshal(must(Request(held, Call{Method: "GET", Path: "locks/leader"})).Body, &lock), nil)
 		}

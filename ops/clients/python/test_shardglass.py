@@ -102,8 +102,9 @@ class Client(unittest.TestCase):
             return json.loads(request("GET", "locks/leader")[2])["holder"]["ttl"]
 
         with renewed_lock("leader", ttl=16) as (_, lost):
-            request("POST", "touch", key="leader", ttl=3600)
-            while remaining() > 16:  # until a renewal sets the TTL back
+            before = remaining()
+            while (now := remaining()) <= before + 1:  # until a renewal adds to the TTL
+                before = now
                 self.assertFalse(lost.wait(0.05))
             request("DELETE", "kv", key="leader")
             self.assertTrue(lost.wait(60))
