@@ -47,8 +47,10 @@ const redirect =
   (status: number): Fault =>
   async exchange => {
     const { request, relay, forward } = exchange
-    if (request.url.endsWith('&')) relay(await forward())
-    else page(status, { location: `${request.url}&` })(exchange)
+    const { url } = request
+    if (!url.startsWith('/moved')) return page(status, { location: `/moved${url}` })(exchange)
+    request.url = url.slice('/moved'.length)
+    relay(await forward())
   }
 
 const hangUp: Fault = ({ response }) => response.destroy()

@@ -1,13 +1,17 @@
 // The Python and Go packages: their own tests, their linters, and their pages of the manual as typed.
 
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { createCa } from '../../../ops/deploy/openssl.ts'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
+import { loopbackCertificate } from '../../support/network/tls-files.ts'
 
 const test = suite('the Python and Go packages')
 const folder = mkdtempSync(join(tmpdir(), 'packages-'))
@@ -125,6 +129,30 @@ test("a Go module takes the package by a replace, and the page's examples print 
     shell(script, app, { ...access, ...GO_CACHE, CLONE: ROOT }),
   )
   assertPrinted(output, examples)
+})
+
+test('both packages trust the CA of SSL_CERT_FILE, and keep their connection', async () => {
+  if (!['python3', 'go', 'openssl'].every(isInstalled)) return
+  const ca = createCa()
+  const node = createServer(loopbackCertificate(ca), (request, response) => {
+    const isGet = request.method === 'GET'
+    response.writeHead(isGet ? 200 : 204, { etag: '"1"' }).end(isGet ? 'blue' : '')
+  })
+  let connections = 0
+  await once(node.on('secureConnection', () => connections++).listen(0, '127.0.0.1'), 'listening')
+  writeFileSync(join(folder, 'ca.pem'), ca.cert)
+  const variables = {
+    ...{ SHARDGLASS_URL: `https://127.0.0.1:${node.address().port}`, SHARDGLASS_TOKEN: 't' },
+    ...{ SSL_CERT_FILE: join(folder, 'ca.pem'), PYTHONPATH: PYTHON_PACKAGE, ...GO_CACHE },
+  }
+  const python = `python3 -c 'from shardglass import *; [print(get("a").decode()) for _ in range(20)]'`
+  try {
+    assert.is((await shell(python, folder, variables)).match(/^blue$/gm).length, 20)
+    assert.ok(connections < 10, `${connections} connections`)
+    assert.match(await shell('go run -mod=mod .', join(folder, 'app'), variables), /^blue$/m)
+  } finally {
+    node.close()
+  }
 })
 
 test('programs that import the clients from docs/examples get the packages', async () => {
