@@ -61,6 +61,15 @@ function filesIn(folder) {
   return Object.fromEntries(files.map(name => [name, read(folder, name)]))
 }
 
+/** Whether the log or the store of the machine's replica of group 1 has the text. */
+function hasStored(home, text) {
+  const folder = join(home, 'data/kv1')
+  const files = readdirSync(folder, { recursive: true }).filter(name =>
+    /\.wal$|data\.mdb$/.test(name),
+  )
+  return files.some(name => readFileSync(join(folder, name)).includes(text))
+}
+
 async function call(url, path, token, tls = {}, more = {}) {
   const connections = new Connections({ perNode: 1, tls: { ca: cluster.ca, ...tls } })
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
@@ -252,18 +261,15 @@ test('the running machine learns of no further write', async () => {
   await cluster.untilFleet('machine 3 is silent', ({ machines }) =>
     machines.some(({ name, silentMs }) => name === cluster.host(3) && silentMs > 5_000),
   )
-  const trust = { ca: read(cluster.home(3), 'tls/ca.crt') }
-  const { body } = await call(
-    cluster.url(3, 1),
-    '/v1/kv/kept?consistency=stale',
-    tokens.admin,
-    trust,
+  await cluster.kill(3)
+  assert.equal(
+    [1, 3].map(number => hasStored(cluster.home(number), 'third')),
+    [true, false],
   )
-  assert.is(body.toString(), 'second')
+  assert.not.match(read(cluster.home(3), 'data/kv1/cluster-tokens.json'), 'revoked')
 })
 
 test('a successor joins, and finds the whole history of a key', async () => {
-  await cluster.kill(3)
   await cluster.shardglass('replace', '--machine', cluster.host(3), '--with', cluster.host(4))
   cluster.start(4)
   await cluster.fullStrength()
