@@ -54,7 +54,7 @@ const CASES = [
     rules: RULES[4],
     // A delta also carries the skipped moves.
     expected: RECOVERY_KINDS.map(kind => (kind === 'configExcept' ? 'configDelta' : kind)),
-    masters: [...TOKENS_KINDS, 'backupJob', 'fleet'].sort(),
+    masters: [...MASTERS_KINDS, 'backupJob', 'cancelled', 'fleet', 'tokens'].sort(),
   },
 ] as const
 
