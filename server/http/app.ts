@@ -20,7 +20,7 @@ import { preflightHeaders } from './gate/cors.ts'
 import { partialBodyProblem } from './gate/headers.ts'
 import { isProblem, type Problem, problem } from './gate/problem.ts'
 import { parseQuery, splitTarget, targetProblem } from './gate/target.ts'
-import { unreadBodyProblem } from './gate/unread-body.ts'
+import { hasBody, unreadBodyProblem } from './gate/unread-body.ts'
 import { listenerOf } from './listener.ts'
 import { NodeExchange } from './node-exchange.ts'
 import { admits, type Route } from './route.ts'
@@ -134,7 +134,7 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
 
 /** Runs the handler, after checking a body that it would not read. */
 function handle(route: Route, exchange: Exchange) {
-  if (route.unreadBody === undefined) return route.handle(exchange)
+  if (route.unreadBody === undefined || !hasBody(exchange)) return route.handle(exchange)
   const checked = unreadBodyProblem(exchange, route.unreadBody)
   return checked.then(refusal => refusal ?? route.handle(exchange))
 }

@@ -15,6 +15,11 @@ const BYTES_MAX = 64 * 1024
 /** What HTTP libraries send in place of no body. */
 const BLANK = /^\s*(?:\{\s*\}|\[\s*\]|null|"")?\s*$/
 
+export function hasBody(exchange: Exchange): boolean {
+  const length = exchange.header('content-length') ?? '0'
+  return length !== '0' || exchange.header('transfer-encoding') !== undefined
+}
+
 export function unreadBodyProblem(exchange: Exchange, rule: UnreadBody): Promise<Problem | null> {
   return readBody(exchange, BYTES_MAX, body => {
     const text = body.toString()
