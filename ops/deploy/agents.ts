@@ -23,8 +23,11 @@ export type Access = { readonly token: string; readonly ca: string }
 type Place = Pick<Machine, 'host' | 'basePort'>
 
 const TIMEOUT_MS = 10_000
-/** Processes reload at once when their agent asks them to, and else within 10 s. */
-export const RELOAD_WAIT_MS = 20_000
+/**
+ * Processes reload at once when their agent asks them to, and else within 10 s. The rest is for a
+ * busy machine, where the archive gets the CPU last.
+ */
+export const RELOAD_WAIT_MS = 90_000
 export const POLL_MS = 250
 /** The statuses for an unknown token, and for too many of them. */
 const UNKNOWN_TOKEN = [401, 429]

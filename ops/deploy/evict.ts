@@ -63,7 +63,9 @@ export async function evict(argv: Lines): Promise<Lines> {
   const scope: Scope = { folder, plan: state.plan, evicted, staying, kept }
   checkMachines(scope, previous, state)
   checkKept(tokens, kept)
-  await checkAgents(folder, staying)
+  await checkAgents(folder, staying).catch(error => {
+    throw new Refusal(`${describe(error)}\nTo go on without a machine, add it to --machines.`)
+  })
   if (!flags.yes) return [...planLines(scope, doomedNames(tokens, kept)), ...changeLines(folder)]
   folder.update(previous, state.plan)
   try {
