@@ -22,9 +22,6 @@ const (
 	probeAfter = 2 * time.Second
 )
 
-// Go would repeat a redirected PUT as a GET, and report that one's success.
-var client = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-
 type response struct {
 	Reply
 	header http.Header
@@ -53,7 +50,7 @@ func (r *request) attempt(ctx context.Context, node *node) (response, *failure) 
 	}
 
 	var result response
-	incoming, err := client.Do(outgoing)
+	incoming, err := newClient().Do(outgoing)
 	if err == nil {
 		result = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
 		result.Body, err = io.ReadAll(progress{incoming.Body, func() { silent.Reset(r.silence) }})
@@ -131,7 +128,7 @@ func probeUntilSilent(ctx context.Context, node *node, silence time.Duration, on
 
 // isSilent is false for a node that refuses new connections, since it may still finish its requests.
 func isSilent(node *node, silence time.Duration) bool {
-	prober := client
+	prober := newClient()
 	prober.Timeout = silence
 	response, err := prober.Get(node.url + "/healthz")
 	if err != nil {

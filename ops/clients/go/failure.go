@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -37,6 +38,9 @@ type failure struct {
 func failureOfError(err error, isSent bool) *failure {
 	isTLS := tlsMistake.MatchString(err.Error())
 	if isTLS && !isSent {
+		if path := os.Getenv("SSL_CERT_FILE"); path != "" && caModifiedAt().IsZero() {
+			err = fmt.Errorf("%w; SSL_CERT_FILE is %s, which does not exist", err, path)
+		}
 		return &failure{code: "tls", err: err, isMisdirected: true}
 	}
 	return &failure{code: "unreachable", err: err, mayHaveRun: isSent}

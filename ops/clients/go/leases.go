@@ -48,7 +48,7 @@ func WithRenewedLock(ctx context.Context, name string, ttl time.Duration, work f
 	go func() {
 		for sleep(held, lease.left(renewAfter)) {
 			if err := lease.renew(held, 0); hasCode(err, "condition-failed") {
-				held.lose()
+				held.markLost()
 			} else if err != nil { // any other failure may pass while the lease lasts
 				sleep(held, shorter(time.Second, ttl/8))
 			}
@@ -63,6 +63,7 @@ type lease struct {
 	version uint64
 	ttl     time.Duration
 	sentAt  atomic.Pointer[time.Time]
+	isLost  atomic.Bool
 }
 
 func acquire(ctx context.Context, name string, ttl time.Duration) (*lease, error) {
@@ -131,7 +132,7 @@ type heldContext struct {
 }
 
 func (l *lease) until(ctx context.Context, fraction float64) heldContext {
-	inner, lose := context.WithCancel(ctx)
+	inner, lose := context.WithCancel(context.WithValue(ctx, leaseKey{}, l))
 	held := heldContext{inner, lose, l, fraction}
 	go func() {
 		for sleep(held, shorter(l.left(fraction), clockCheckEvery)) { // which calls held.Err
@@ -145,9 +146,19 @@ func (c heldContext) Err() error {
 	if deadline, ok := c.Deadline(); ok && time.Until(deadline) <= 0 {
 		<-c.Context.Done() // the deadline's timer is due, and gives DeadlineExceeded
 	} else if c.lease.left(c.fraction) <= 0 {
-		c.lose()
+		c.markLost()
 	}
 	return c.Context.Err()
+}
+
+// leaseKey finds the lease in the context of a lock's work, so that a failed request can name it.
+type leaseKey struct{}
+
+func (c heldContext) markLost() {
+	if c.Context.Err() == nil && !c.lease.isLost.Swap(true) {
+		log.Printf("shardglass: the lock %s is lost", c.lease.name)
+	}
+	c.lose()
 }
 
 // Register keeps key alive until ctx ends, and writes it again if it has expired. It renews and deletes

@@ -155,6 +155,9 @@ func (r *request) ended(ctx context.Context, status int, last *failure) (respons
 	if ctx.Err() == context.Canceled {
 		code = "aborted"
 	}
+	if held, ok := ctx.Value(leaseKey{}).(*lease); ok && held.isLost.Load() {
+		return response{}, r.errorOf(code, status, fmt.Errorf("the lock %s is lost: %w", held.name, ctx.Err()))
+	}
 	return response{}, r.errorOf(code, status, fmt.Errorf("%w (last attempt: %v)", ctx.Err(), last.err))
 }
 

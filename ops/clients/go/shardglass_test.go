@@ -162,6 +162,7 @@ func TestALockIsRenewedAndItsLossIsReported(t *testing.T) {
 		}
 		must(Request(background, Call{Method: "DELETE", Path: "kv", Key: "leader"}))
 		sleep(held, time.Minute)
+		equal(t, Put(held, "late", nil).Error(), "the lock leader is lost: context canceled")
 		return held.Err()
 	})
 	equal(t, err, context.Canceled)

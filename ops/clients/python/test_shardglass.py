@@ -41,6 +41,25 @@ class Client(unittest.TestCase):
         with self.assertRaisesRegex(OSError, "400 .*bad-request"):
             put("a", "b", ttl="soon")
 
+    def test_a_mistaken_argument_is_named(self):
+        for call, cause in [
+            (lambda: put("none", None), "not None"),
+            (lambda: shardglass.list_page(count=True), "a count lists no keys"),
+            (lambda: lock("typo", ttl="10s").__enter__(), "ttl must be a number"),
+            (lambda: renewed_lock("typo", wait=None).__enter__(), "wait must be a number"),
+        ]:
+            self.assertRaisesRegex(TypeError, cause, call)
+
+    def test_a_forked_child_neither_holds_nor_releases_a_lock(self):
+        with renewed_lock("forked", ttl=600) as (_, lost):
+            child = os.fork()
+            is_lost = lost.is_set()
+            if child != 0:
+                self.assertEqual((os.waitpid(child, 0)[1], is_lost), (0, False))
+                self.assertIsNotNone(get("forked"))
+        if child == 0:
+            os._exit(0 if is_lost else 1)
+
     def test_a_write_whose_response_is_lost_is_applied_once(self):
         url = os.environ["SHARDGLASS_URL"]
 

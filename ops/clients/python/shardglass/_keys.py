@@ -54,6 +54,8 @@ def list_page(
     prefix: str = "", after: str | None = None, within: float = 30, **query: Any
 ) -> tuple[list[Entry], str | None]:
     """Returns one page of keys, and the `after` of the next page, which is None at the end."""
+    if query.get("count"):
+        raise TypeError('a count lists no keys: use request("GET", "keys", prefix=…, count=True)')
     query = {"prefix": prefix or None, "after": after, "from": query.pop("from_", None), **query}
     page = json.loads(Call("GET", "keys", query, within=within).run().body)
     entries = [Entry(one["key"], value_in(one), one["version"], one.get("ttl")) for one in page["keys"]]
@@ -95,5 +97,7 @@ def _send(
     within: float = 30,
     **query: Any,
 ) -> Response:
+    if method == "PUT" and body is None:
+        raise TypeError('a value must be bytes, text or a file, not None: an empty value is b""')
     headers = {**(headers or {}), **(condition or {})}
     return Call(method, "kv", {"key": key, **query}, body, headers, statuses or expect, within).run()

@@ -6,9 +6,11 @@ A TTL is counted from when its renewal was first sent, so it ends here before it
 from __future__ import annotations
 
 import json
+import os
 import threading
 import time
 from contextlib import contextmanager
+from datetime import timedelta
 from typing import Iterator
 
 from ._errors import Error
@@ -27,6 +29,7 @@ class _Lease:
     def __init__(self, name: str, version: int, ttl: float) -> None:
         self.name, self.version, self.ttl = name, version, ttl
         self.sent_at = time.monotonic(), time.time()
+        self.pid = os.getpid()  # a forked child neither holds nor releases its parent's lock
 
     def left(self, fraction: float) -> float:
         """The seconds until this fraction of the TTL has passed. The wall clock covers a suspend."""
@@ -40,6 +43,8 @@ class _Lease:
         self.sent_at = sent_at
 
     def release(self) -> None:
+        if os.getpid() != self.pid:
+            return
         within = max(LOST_RELEASE_SECONDS, min(30, self.left(1)))
         try:
             Call("DELETE", "locks", {"key": self.name}, None, if_match(self.version), within=within).run()
@@ -55,7 +60,7 @@ class _Lost(threading.Event):
         self.lease = lease
 
     def is_set(self) -> bool:
-        if self.lease.left(GIVE_UP_AFTER) <= 0:
+        if self.lease.left(GIVE_UP_AFTER) <= 0 or os.getpid() != self.lease.pid:
             self.set()
         return super().is_set()
 
@@ -66,8 +71,15 @@ class _Lost(threading.Event):
         return self.is_set()
 
 
+def _check_seconds(**durations: object) -> None:
+    for name, seconds in durations.items():
+        if seconds is None or isinstance(seconds, (str, bytes, timedelta)):
+            raise TypeError(f"{name} must be a number of seconds, not {type(seconds).__name__}")
+
+
 @contextmanager
 def _held(name: str, ttl: float, wait: float) -> Iterator[_Lease]:
+    _check_seconds(ttl=ttl, wait=wait)
     wait_ends = time.monotonic() + wait
     while True:
         query = {"key": name, "ttl": ttl, "wait": max(0, wait_ends - time.monotonic())}
@@ -119,6 +131,7 @@ def register(key: str, address: Body, stop: threading.Event, ttl: float = 10) ->
 
     It renews and deletes only its own write: while another instance has the key, this one stands by.
     """
+    _check_seconds(ttl=ttl)
     value = bytes_of(address)
     version = put(key, value, ttl=ttl)
     query, silence = {"key": key, "ttl": ttl}, min(SILENCE_SECONDS, ttl / 8)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import socket
 import ssl
@@ -38,7 +39,9 @@ def failure_of_error(error: Exception) -> Failure:
     is_sent = not isinstance(error, URLError)
     # A connection that merely breaks during its handshake raises a subclass of SSLError.
     if not is_sent and type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError):
-        return Failure("tls", str(cause), is_misdirected=True)
+        ca_file = os.environ.get("SSL_CERT_FILE")
+        hint = f"; SSL_CERT_FILE is {ca_file}, which does not exist" if ca_file and not os.path.isfile(ca_file) else ""
+        return Failure("tls", f"{cause}{hint}", is_misdirected=True)
     code = "timeout" if isinstance(cause, socket.timeout) else "unreachable"
     return Failure(code, str(cause) or repr(cause), may_have_run=is_sent)
 
