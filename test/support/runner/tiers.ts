@@ -53,7 +53,6 @@ export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
     '/releases/upgrade.test',
     '/releases/years-ahead.test',
     '/releases/machines.test',
-    '/post-transport.test',
     '/recovery/refound.test',
     '/releases/conversion.test',
     '/machines/identity.test',
