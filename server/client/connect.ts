@@ -85,6 +85,12 @@ export function usesTls(address: Address, tls: ClientTls | null, mayBePlain = AN
   return address.protocol === 'https:' || isEnforced || !(processRule ?? mayBePlain)(address)
 }
 
+/** The settings with which a connection would be opened now. Null: the process's connector has them. */
+export function currentSettings(tls: ClientTls | null): SecureContextOptions | null {
+  if (tls === null) return connector === null ? {} : null
+  return typeof tls === 'function' ? tls() : tls
+}
+
 /**
  * Creates the agent for one address. If `tls` is null, TLS connections use the process's connector
  * or, without one, the runtime's defaults.

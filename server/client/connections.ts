@@ -294,7 +294,7 @@ export class ConnectionPool {
     const probe = () => this.request(PROBE)
     this.url = url
     this.agent = agent
-    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe }) : null
+    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe, tls }) : null
     this.token = options.token
     this.send = requestFor(url)
     this.pathPrefix = pathname.replace(/\/+$/, '')

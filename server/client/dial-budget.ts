@@ -3,7 +3,7 @@
 
 import { clearTimeout, setTimeout } from 'node:timers'
 
-export const HANDSHAKES_MAX = 16
+export const HANDSHAKES_MAX = 4
 /**
  * A handshake gives up its place once none has finished for this long. The delay is then not the
  * node's work on them, but the network, and more handshakes at a time cost nothing.
@@ -23,13 +23,21 @@ export function dialInTurn(address: string, dial: Dial): void {
   budget.add(dial)
 }
 
-/** When one of the current handshakes with the address last finished, ms of `performance.now()`. */
+/** Records that a waiting dial was given an idle connection instead. */
+export function onHandedOver(address: string): void {
+  const budget = budgets.get(address)
+  if (budget !== undefined) budget.handedOverAt = performance.now()
+}
+
+/** When one of the current dials to the address last got a connection, ms of `performance.now()`. */
 export function lastHandshakeAt(address: string): number {
-  return budgets.get(address)?.finishedAt ?? Number.NEGATIVE_INFINITY
+  const budget = budgets.get(address)
+  return budget ? Math.max(budget.finishedAt, budget.handedOverAt) : Number.NEGATIVE_INFINITY
 }
 
 class DialBudget {
   finishedAt = Number.NEGATIVE_INFINITY
+  handedOverAt = Number.NEGATIVE_INFINITY
   private readonly address: string
   private readonly waiting: Dial[] = []
   private places = HANDSHAKES_MAX
@@ -48,7 +56,9 @@ class DialBudget {
   private startNext(): void {
     if (this.isStarting) return
     this.isStarting = true
-    while (this.places > 0 && this.waiting.length > 0) this.waiting.shift()?.(this.takePlace())
+    // While idle connections serve the queue, more than one handshake would only take their CPU.
+    const unused = performance.now() - this.handedOverAt < STANDSTILL_MS ? HANDSHAKES_MAX - 1 : 0
+    while (this.places > unused && this.waiting.length > 0) this.waiting.shift()?.(this.takePlace())
     this.isStarting = false
     if (this.running === 0) budgets.delete(this.address)
   }

@@ -1,13 +1,23 @@
 // The TLS connections to one node. A handshake costs the node far more than a request, so it belongs
 // to the pool and not to a request, as it would in Node's agent: it finishes even if its request has
 // timed out, and a request takes whichever connection is ready first. Slowness thus makes no work.
+//
+// A pool that waits for its turn to dial may be given another pool's idle connection instead. So
+// hundreds of clients that start together in one process need far fewer handshakes.
 
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
-import type { ConnectionOptions } from 'node:tls'
-import { CONNECT_OPTIONS, HANDSHAKE_TIMEOUT_MS, whenConnected } from './connect.ts'
-import { dialInTurn, lastHandshakeAt } from './dial-budget.ts'
+import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
+import {
+  type ClientTls,
+  CONNECT_OPTIONS,
+  currentSettings,
+  HANDSHAKE_TIMEOUT_MS,
+  whenConnected,
+} from './connect.ts'
+import { dialInTurn, lastHandshakeAt, onHandedOver } from './dial-budget.ts'
+import { wasOpenedWith } from './tls-sessions.ts'
 
 /** How long, and on how many connections, a response is awaited only to keep the connection. */
 const LINGER_MS = 8_000
@@ -35,14 +45,20 @@ export type TlsPoolOptions = {
   readonly connectionsMax: number
   /** Starts a request without effect. Nodes close a connection that has carried none. */
   readonly probe: () => ClientRequest
+  /** The settings that the agent was created with. */
+  readonly tls: ClientTls | null
 }
+
+/** Origin → the pools that wait for their turn to dial, in order, with the settings that they need. */
+const queued = new Map<string, Map<TlsPool, SecureContextOptions>>()
 
 export class TlsPool {
   private readonly options: TlsPoolOptions
   private readonly address: string
   private readonly connect: () => Socket | undefined
   private readonly assign: (waiting: Waiting) => void
-  private readonly open = new Set<Socket>()
+  /** Each connection, with its listener for `close`. */
+  private readonly open = new Map<Socket, () => void>()
   private readonly dials = new Set<Dial>()
   private readonly lingering = new Set<ClientRequest>()
   private waiting: Waiting[] = []
@@ -72,7 +88,10 @@ export class TlsPool {
       const next = this.next ?? new Error('the connection was closed')
       return next instanceof Error ? void fail?.(next) : next
     }
-    agent.on('free', () => this.serve())
+    agent.on('free', socket => {
+      this.serve()
+      this.handOver(socket)
+    })
   }
 
   /** When the node last finished a handshake with this process, ms of `performance.now()`. */
@@ -112,10 +131,73 @@ export class TlsPool {
     dialInTurn(this.address, end => {
       this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
       this.isAwaitingTurn = false
+      this.leaveQueue()
       if (!this.needsDial) return end(false)
       this.dial(end)
       this.serve()
     })
+    if (this.isAwaitingTurn) this.joinQueue()
+  }
+
+  private joinQueue(): void {
+    const { url, tls } = this.options
+    const pools = queued.get(url.origin) ?? new Map()
+    if (pools.has(this)) return
+    try {
+      const settings = currentSettings(tls)
+      if (settings !== null) queued.set(url.origin, pools.set(this, settings))
+    } catch {
+      // The dial reports it.
+    }
+  }
+
+  private leaveQueue(): void {
+    const { origin } = this.options.url
+    const pools = queued.get(origin)
+    if (pools?.delete(this) === true && pools.size === 0) queued.delete(origin)
+  }
+
+  /** Gives a connection, if it is idle, to the first queued pool that has none and would trust it. */
+  private handOver(socket: Socket): void {
+    const { url, agent } = this.options
+    const pools = queued.get(url.origin)
+    if (pools === undefined || socket.destroyed) return
+    const idle = Object.values(agent.freeSockets).find(sockets => sockets?.includes(socket))
+    if (idle === undefined) return
+    for (const [pool, settings] of pools) {
+      if (pool.open.size > 0 || !wasOpenedWith(socket, settings)) continue
+      pool.waiting = pool.waiting.filter(({ request }) => !request.destroyed)
+      const first = pool.waiting.shift()
+      if (first === undefined) continue
+      idle.splice(idle.indexOf(socket), 1)
+      agent.reuseSocket(socket, first.request)
+      socket.emit('agentRemove')
+      this.untrack(socket)
+      onHandedOver(this.address)
+      return pool.adopt(socket, first)
+    }
+  }
+
+  private adopt(socket: Socket, first: Waiting): void {
+    this.track(socket)
+    this.next = socket
+    this.assign(first)
+    this.next = null
+  }
+
+  private track(socket: Socket): void {
+    const onClose = (): void => {
+      this.untrack(socket)
+      this.serve()
+    }
+    this.open.set(socket, onClose)
+    socket.once('close', onClose)
+  }
+
+  private untrack(socket: Socket): void {
+    const onClose = this.open.get(socket)
+    if (onClose !== undefined) socket.off('close', onClose)
+    this.open.delete(socket)
   }
 
   private get hasIdleConnection(): boolean {
@@ -173,11 +255,7 @@ export class TlsPool {
   private onConnected(dial: Dial): void {
     const { socket } = dial
     this.connectedAt = performance.now()
-    this.open.add(socket)
-    socket.once('close', () => {
-      this.open.delete(socket)
-      this.serve()
-    })
+    this.track(socket)
     this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
     const first = this.waiting.shift()
     // The agent would give the probe an idle connection, and leave this one unused.

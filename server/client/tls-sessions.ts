@@ -30,6 +30,13 @@ const SESSIONS_MAX = 1_000
 /** `untilMs` is in ms since 1970. */
 type Session = { readonly ticket: Buffer; readonly untilMs: number }
 
+const settings = new WeakMap<object, SecureContextOptions>()
+
+/** Whether the connection was opened with these CAs and this certificate, and by no connector. */
+export function wasOpenedWith(socket: object, wanted: SecureContextOptions): boolean {
+  return isDeepStrictEqual(settings.get(socket), wanted)
+}
+
 export class TlsSessions {
   /** What the sessions were verified under. */
   private trust: object | null = null
@@ -56,6 +63,7 @@ export class TlsSessions {
       : connect({ ...given, ...source, ...(context && { secureContext: context }) }).setNoDelay(
           true,
         )
+    if (!isConnector) settings.set(socket, source)
     // A ticket from a resumed session would extend the first verification for ever.
     return socket.once('session', ticket => {
       if (!socket.authorized || socket.isSessionReused()) return

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { TLSSocket } from 'node:tls'
 import { parseArgs } from 'node:util'
 import { ManagedCluster } from '../support/cluster/managed.ts'
 import { callFromNewClerks } from '../support/cluster/new-clerks.ts'
@@ -58,12 +59,12 @@ try {
     )
   }
   const timeoutMs = values['timeout-ms'] === undefined ? undefined : Number(values['timeout-ms'])
-  const [clerks, trusted] = [Number(values.clerks), cluster.ca]
-  // A Clerk asks for the CAs twice when it is created, and then once for each connection.
-  let connections = -2 * clerks
-  const ca = (): string => {
+  const [clerks, ca] = [Number(values.clerks), cluster.ca]
+  let connections = 0
+  const { connect } = TLSSocket.prototype
+  TLSSocket.prototype.connect = function (...target) {
     connections += 1
-    return trusted
+    return connect.apply(this, target)
   }
   const [startedAt, cpuBefore] = [performance.now(), process.cpuUsage()]
   const failures = await callFromNewClerks(clerks, () => cluster.clerk({ timeoutMs, ca }))

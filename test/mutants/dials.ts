@@ -24,9 +24,16 @@ export const DIAL_MUTANTS: readonly Mutant[] = [
     ...slow('a late response keeps'),
   },
   {
+    name: 'connection-handed-over-across-cas',
+    file: 'server/client/tls-pool.ts',
+    find: ' || !wasOpenedWith(socket, settings)',
+    replace: '',
+    by: { file: 'test/server/tls/slow-nodes.test.ts', test: 'a connection is handed to no Clerk' },
+  },
+  {
     name: 'dials-without-budget',
     file: 'server/client/dial-budget.ts',
-    find: 'this.places > 0 && ',
+    find: 'this.places > unused && ',
     replace: '',
     ...slow('take turns'),
   },

@@ -266,7 +266,27 @@ test('the new Clerks of a process take turns at a node, and stay while it makes 
   const begun = connections()
   await gets
   assert.is(begun, HANDSHAKES_MAX)
-  assert.equal([proxies[0].connections, connections()], [clerks.length, clerks.length])
+  assert.is(connections(), proxies[0].connections)
+  assert.ok(connections() <= 2 * HANDSHAKES_MAX, `${connections()} connections`)
+})
+
+test('a connection is handed to no Clerk that trusts another CA, and outlives its first Clerk', async () => {
+  const { urls, proxies } = await group()
+  proxies[0].acceptMs = 300
+  const clerkWith = more => keep(new Clerk({ endpoints: [urls[0]], ...ACCESS, ...more }))
+  const get = clerk =>
+    clerk.get('k').then(
+      () => 'served',
+      error => /certificate/.exec(error.message)?.[0] ?? error.message,
+    )
+  const stranger = { ca: createCa().cert, timeoutMs: 5_000 }
+  const clerks = Array.from({ length: 8 * HANDSHAKES_MAX }, (_, index) =>
+    clerkWith(index % 4 === 3 ? stranger : {}),
+  )
+  assert.equal(
+    await Promise.all(clerks.map(clerk => get(clerk).finally(() => clerk.close()))),
+    clerks.map((_, index) => (index % 4 === 3 ? 'certificate' : 'served')),
+  )
 })
 
 test('replicas that stall for 0.8 s in every 2 s rarely dial each other', async () => {
