@@ -7,6 +7,7 @@ import { copyFile, readFile, realpath } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
+import { withoutDocComments } from './doc-comments.ts'
 import { withStableShapes } from './stable-shapes.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
@@ -58,7 +59,7 @@ function modules(dist: string): Plugin {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
         const relativePath = relative(dist, path)
         if (relativePath.startsWith('..')) return null
-        const text = withStableShapes(await readFile(path, 'utf8'))
+        const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
         const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
         return { contents: text.replaceAll('import.meta.url', originalUrl) }
       })
