@@ -22,6 +22,8 @@ export class CircuitBreaker {
   private readonly nowMs: () => number
   /** When a query last hung; null while the archive responds. */
   private hungAt: number | null = null
+  /** How that query failed. A refused connection is slow too on a busy machine. */
+  private failure = TIMED_OUT
   private isProbing = false
 
   constructor(nowMs: () => number = () => performance.now()) {
@@ -31,7 +33,7 @@ export class CircuitBreaker {
   /** Runs `request` unless the breaker is open. Rejects only if `request` does. */
   async call<T>(request: () => Promise<Found<T>>): Promise<Found<T>> {
     if (this.hungAt === null) return this.observe(request)
-    if (this.isProbing || this.nowMs() - this.hungAt < COOLDOWN_MS) return TIMED_OUT
+    if (this.isProbing || this.nowMs() - this.hungAt < COOLDOWN_MS) return this.failure
     this.isProbing = true
     const probe = this.observe(request).finally(() => {
       this.isProbing = false
@@ -46,6 +48,7 @@ export class CircuitBreaker {
       found.type === 'failed' && (found.code === 'timeout' || found.code === 'unreachable')
     const hasHung = isDown && performance.now() - startedAt >= HUNG_MS
     this.hungAt = hasHung ? this.nowMs() : null
+    if (hasHung) this.failure = found
     return found
   }
 }

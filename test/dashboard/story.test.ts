@@ -427,7 +427,12 @@ test('an archive that is away is reported, and blocks nothing', async () => {
     const startedAt = performance.now()
     await page.goto(site.url + path)
     benchmark(`${path} without an archive, ms`, performance.now() - startedAt, 2_000)
-    if (path !== '/') assert.match(await bodyText(), /The archive is unreachable/, path)
+    // After a query that timed out under load, pages say that instead for a few seconds.
+    await until(`${path} reports the archive`, async () => {
+      if (path === '/' || /The archive is unreachable/.test(await bodyText())) return true
+      assert.match(await bodyText(), /The archive did not respond in time/, path)
+      return page.reload().then(() => false)
+    })
   }
 })
 

@@ -149,7 +149,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-waited-for-again',
     file: 'ops/archive/circuit-breaker.ts',
-    find: 'return TIMED_OUT',
+    find: 'return this.failure',
     replace: 'return this.observe(request)',
     by: { file: SILENCE, test: 'the next fails without' },
   },

@@ -73,6 +73,11 @@ test('an archive that is not there costs no wait, and is asked every time', asyn
   assert.is(asked, 3)
 })
 
+test('an open breaker names the failure that opened it', async () => {
+  await ask(refused, 300)
+  assert.equal([await ask(found, 0), asked], [refused, 1])
+})
+
 test('a slow refusal counts as a response', async () => {
   const no: Found<number> = { type: 'failed', code: 'refused', reason: 'not yours' }
   assert.is(codeOf(await ask(no, 300)), 'refused')
