@@ -74,13 +74,21 @@ export async function writesOf({ cluster }: KeptCluster) {
 }
 
 async function tracesOf(archive: ArchiveClient): Promise<Pick<Facts, 'instance' | 'handoffs'>> {
-  const [instance, handoffs] = [await archive.instance(1, 20), await archive.handoffs()]
-  if (instance.type !== 'found' || handoffs.type !== 'found') {
-    throw new Error(JSON.stringify([instance, handoffs]).slice(0, 1_000))
+  const instance = foundIn(await archive.instance(1, 20))
+  const handoffs = []
+  // On a busy machine the archive runs out of time, and returns a short page.
+  for (let before: string | undefined; ; ) {
+    const page = foundIn(await archive.handoffs({ before }))
+    // How long a shard paused is worked out from the spans, and more closely in later releases.
+    handoffs.push(...page.handoffs.map(({ pauseMicros: _, ...rest }) => rest))
+    if (page.next === null) return { instance, handoffs }
+    before = page.next
   }
-  // How long a shard paused is worked out from the spans, and more closely in later releases.
-  const lasting = handoffs.value.handoffs.map(({ pauseMicros: _, ...rest }) => rest)
-  return { instance: instance.value, handoffs: lasting }
+}
+
+function foundIn(result) {
+  if (result.type !== 'found') throw new Error(JSON.stringify(result))
+  return result.value
 }
 
 async function repeated({ cluster }: KeptCluster, path: string, number: number): Promise<Repeat> {
