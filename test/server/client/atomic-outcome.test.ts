@@ -18,7 +18,8 @@ async function outcomeAfter(failure, operations): Promise<string> {
     connections: { exchange: async () => failure },
     numbering: new Numbering(),
     router: {
-      latest: async () => undefined,
+      ready: async () => undefined,
+      onRefused: () => undefined,
       coordinator: () => ({ base: 'node' }),
       headersFor: () => ({}),
       learn: () => control.abort(),
