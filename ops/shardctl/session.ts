@@ -103,7 +103,7 @@ export function openSession(options: GlobalOptions): Session {
   const given = listOf(options.shardmasters, '--shardmasters')
   const archives = listOf(options.archive, '--archive') ?? []
   const named = [...(given ?? []), ...(endpoints ?? [])]
-  // Whoever listens at a default address would be sent the token of the cluster that was named.
+  // A process at a default address would be sent the token of the cluster that was named.
   const isLocal = named.length === 0
   const shardmasters = given ?? (isLocal ? local.shardmasters : [])
   // The local cluster does not list its archive.

@@ -1,4 +1,4 @@
-// Who is out stays out, from cluster version 5 on. A machine's id is lost with its data, so the
+// A removed machine stays out from cluster version 5 on. Its id is lost with its data, so the
 // registry also bars the name and the host of a machine that is decommissioned or retired. The host
 // counts because its certificate is valid for any port. An admin's `admit` lifts the bar.
 //
