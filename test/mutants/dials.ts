@@ -39,10 +39,10 @@ export const DIAL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dials-without-patience',
-    file: 'server/network/channel.ts',
-    find: 'patience.waitMs(now)',
+    file: 'server/network/patience.ts',
+    find: 'MARGIN * secondLongest',
     replace: '0',
-    ...slow('rarely dial'),
+    by: { file: 'test/server/network/patience.test.ts', test: 'two late pongs' },
   },
   {
     name: 'dials-probe-closes-its-connection',
