@@ -36,7 +36,7 @@ fi
 next=dist.$$
 trap 'rm -rf "$next" "$next.old"' EXIT
 trap 'exit 1' HUP INT TERM
-$compiler -p tsconfig.build.json --outDir "$next" || exit 1
+$compiler -p tsconfig.build.json --outDir "$next" --noCheck || exit 1 # types: npm run check
 node "$next/ops/build/bundle.js" "$next" || exit 1
 chmod +x "$next/ops/shardctl.js"
 echo "$made_of" >"$next/.sources"
