@@ -14,8 +14,8 @@ import {
 import { flag, type OptionsOf, repeated, toggle } from '../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { MANAGED_GID_MAX } from '../../server/shardmaster/fleet/ports.ts'
-import { CA_DAYS } from './openssl.ts'
 import { isFolderName, parseHost, REPLICAS_MAX } from './plan.ts'
+import { CA_DAYS } from './x509.ts'
 
 /** `zone` is '' if none was given. */
 export type HostInZone = { readonly host: string; readonly zone: string }

@@ -22,9 +22,9 @@ import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
 import { isSupersededUnit, machineFile, SUPERVISOR_FILES } from './machine-files.ts'
-import { createCa, DAY_MS, issueCertificate } from './openssl.ts'
 import { groupUrls, type Machine, type ManagedPlan, machinesOf, PLAN, type Plan } from './plan.ts'
 import { unmanagedFiles } from './unmanaged/processes.ts'
+import { createCa, DAY_MS, issueCertificate } from './x509.ts'
 
 /** What to replace although it exists. */
 export type Renewal = 'nothing' | 'certificates' | 'keys'
@@ -120,7 +120,7 @@ export class DeploymentFolder {
     )
   }
 
-  /** Everything is prepared before the first write, so a failure of openssl changes nothing. */
+  /** Everything is prepared before the first write, so a failure to sign changes nothing. */
   update(previous: Plan, plan: Plan, options: UpdateOptions = {}): void {
     const { renewal = 'nothing', newMachines } = options
     const planText = jsonText(PLAN.parse(plan))

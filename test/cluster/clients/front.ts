@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer, type Server } from 'node:https'
 import { buffer } from 'node:stream/consumers'
-import { selfSigned } from '../../support/network/self-signed.ts'
+import { selfSigned } from '../../support/network/tls-files.ts'
 
 export type Exchange = {
   readonly request: IncomingMessage

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createCa } from '../../../ops/deploy/openssl.ts'
+import { createCa } from '../../../ops/deploy/x509.ts'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
@@ -132,7 +132,7 @@ test("a Go module takes the package by a replace, and the page's examples print 
 })
 
 test('both packages trust the CA of SSL_CERT_FILE, and keep their connection', async () => {
-  if (!['python3', 'go', 'openssl'].every(isInstalled)) return
+  if (!['python3', 'go'].every(isInstalled)) return
   const ca = createCa()
   const node = createServer(loopbackCertificate(ca), (request, response) => {
     const isGet = request.method === 'GET'

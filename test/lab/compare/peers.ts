@@ -4,7 +4,7 @@
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { createCa } from '../../../ops/deploy/openssl.ts'
+import { createCa } from '../../../ops/deploy/x509.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'

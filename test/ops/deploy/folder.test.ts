@@ -151,7 +151,7 @@ test('an invalid host name reaches no path, shell or certificate', () => {
 })
 
 test('init names a mistake and writes nothing', () => {
-  for (const [flags, cause, env] of [
+  for (const [flags, cause] of [
     ['a,A,b', 'different host names'],
     ['a,b:4100,c', 'the item "b:4100"'],
     ['a,,b,c', 'an empty item'],
@@ -160,15 +160,16 @@ test('init names a mistake and writes nothing', () => {
     ['a@x,a@y,b', 'different host names'],
     ['a@,b,c', 'the item "a@"'],
     ['a@x@y,b,c', 'the item "a@x@y"'],
-    ['a,b,c', 'openssl is not installed', { PATH: folder }],
   ]) {
-    assert.match(shardglass(`init --out prod --machines ${flags}`, 78, env), cause)
+    assert.match(shardglass(`init --out prod --machines ${flags}`, 78), cause)
     assert.not(existsSync(at()))
   }
 })
 
 test("machines get their own certificate, and neither the CA's key nor a client token", async () => {
-  shardglass(`init --out prod --machines LocalHost@a,127.0.0.2@b,[0::1]@c --base-port ${base}`)
+  shardglass(`init --out prod --machines LocalHost@a,127.0.0.2@b,[0::1]@c --base-port ${base}`, 0, {
+    PATH: '',
+  })
   for (const host of HOSTS) await assertUsable(host)
   for (const name of Object.keys(secrets())) assert.is(statSync(at(name)).mode & 0o077, 0, name)
   const onMachines = Object.values(contents(/^(?!admin)/)).join()

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { selfSigned } from '../../support/network/self-signed.ts'
+import { selfSigned } from '../../support/network/tls-files.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('every call of the client library')

@@ -8,7 +8,7 @@ import type { PeerTls } from '../../../server/network/dial.ts'
 import { Transport, type TransportMode } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { listen, until } from '../../support/network/peer-node.ts'
-import { selfSigned } from '../../support/network/self-signed.ts'
+import { selfSigned } from '../../support/network/tls-files.ts'
 
 const test = suite('transport over TLS')
 

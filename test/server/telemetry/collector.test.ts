@@ -15,7 +15,7 @@ import { openExports, receiversOf } from '../../../server/telemetry/traces/recei
 import { made } from '../../../server/telemetry/traces/span.ts'
 import type { SpanExport } from '../../../server/telemetry/traces/span-export.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { selfSigned } from '../../support/network/self-signed.ts'
+import { selfSigned } from '../../support/network/tls-files.ts'
 import { answers, closes, hangs, MockCollector } from '../../support/traces/mock-collector.ts'
 import { decodeRequest } from '../../support/traces/otlp-definitions.ts'
 

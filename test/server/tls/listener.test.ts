@@ -12,7 +12,16 @@ import { Duplex, pipeline } from 'node:stream'
 import { connect } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createCa, issueCertificate, sign } from '../../../ops/deploy/openssl.ts'
+import {
+  asn1,
+  basicConstraints,
+  createCa,
+  extendedKeyUsage,
+  extension,
+  issueCertificate,
+  sign,
+  subjectAltName,
+} from '../../../ops/deploy/x509.ts'
 import { callNode } from '../../../server/client/call-node.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { serverNameError, setTlsConnector } from '../../../server/client/connect.ts'
@@ -190,11 +199,18 @@ test('a path in place of the CA is rejected', () => {
 })
 
 /** A good certificate from an intermediate CA with this extension. */
-function below(extension, isCa = 'TRUE') {
-  const extensions = [`basicConstraints = critical,CA:${isCa}`, extension]
+function below(limit, isCa = true) {
+  const extensions = [basicConstraints(isCa), limit]
   const middle = sign(ca, { name: 'intermediate', days: 1, extensions })
   const { cert, key } = loopbackCertificate(middle)
   return { cert: cert + middle.cert, key }
+}
+
+function excluding(iPAddress) {
+  const x509 = asn1()
+  const subtree = new x509.GeneralSubtree({ base: new x509.GeneralName({ iPAddress }) })
+  const excludedSubtrees = new x509.GeneralSubtrees([subtree])
+  return extension(x509.id_ce_nameConstraints, new x509.NameConstraints({ excludedSubtrees }))
 }
 
 test('a name with a final dot, an IPv6 address and a foreign certificate for browsers are accepted', async () => {
@@ -218,7 +234,7 @@ test("an IPv6 address is matched even where Node's own check finds none", () => 
 })
 
 test('a bad file is named at startup, and a reload of it keeps the old certificate', async () => {
-  const extensions = ['extendedKeyUsage = serverAuth', 'subjectAltName = IP:127.0.0.1']
+  const extensions = [extendedKeyUsage('serverAuth'), subjectAltName('127.0.0.1')]
   const oldCa = createCa(null, -1)
   const { tls, files } = await context()
   await serving(tls, async port => {
@@ -230,10 +246,10 @@ test('a bad file is named at startup, and a reload of it keeps the old certifica
       [foreign, /is not signed by a root CA in/],
       [{ ...loopbackCertificate(oldCa), ca: oldCa.cert }, /the CA of .* expired at/],
       [sign(ca, { name: 'web', days: 1, extensions }), /lacks the extended key usage clientAuth/],
-      [below('extendedKeyUsage = serverAuth'), /not allowed for clientAuth .* a CA above it/],
-      [below('extendedKeyUsage = clientAuth'), /not allowed for serverAuth .* a CA above it/],
-      [below('nameConstraints = excluded;IP:127.0.0.0/255.0.0.0'), /is rejected in a handshake/],
-      [below('subjectAltName = DNS:no-ca', 'FALSE'), /rejected in a handshake|not allowed for/],
+      [below(extendedKeyUsage('serverAuth')), /not allowed for clientAuth .* a CA above it/],
+      [below(extendedKeyUsage('clientAuth')), /not allowed for serverAuth .* a CA above it/],
+      [below(excluding('127.0.0.0/8')), /is rejected in a handshake/],
+      [below(subjectAltName('no-ca'), false), /rejected in a handshake|not allowed for/],
       [{ ca: ca.cert + otherCa.cert.slice(0, 200) }, /certificate 2 in \S+ is damaged/],
       [{ ca: '' }, /contains no certificate/],
       [{ cert: new X509Certificate(own.cert).raw }, /is binary/],

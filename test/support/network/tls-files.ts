@@ -2,11 +2,23 @@
 
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Issued, issueCertificate } from '../../../ops/deploy/openssl.ts'
+import {
+  basicConstraints,
+  type Issued,
+  issueCertificate,
+  sign,
+  subjectAltName,
+} from '../../../ops/deploy/x509.ts'
 import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {
   return issueCertificate(ca, '127.0.0.1', { days })
+}
+
+/** A certificate for 127.0.0.1 that is its own CA. */
+export function selfSigned(): Issued {
+  const extensions = [subjectAltName('127.0.0.1'), basicConstraints(true)]
+  return sign(null, { name: 'peer', days: 30, extensions })
 }
 
 export function tlsFiles(parent: string, own: Issued, ca: string) {
