@@ -6,7 +6,12 @@ import { availableParallelism } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
-import { compile, compiledPath, filesBelow } from './support/runner/compile.ts'
+import {
+  compile,
+  filesBelow,
+  startArguments,
+  withSourcePositions,
+} from './support/runner/compile.ts'
 import {
   type Ending,
   inParallel,
@@ -33,6 +38,8 @@ const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 /** A line that a test prints for a part that it cannot run here. It may follow uvu's dots. */
 const SKIPPED = /\bSKIPPED: (.*)$/gm
 const MEASURED = /^MEASURED: (.*)$/gm
+/** Printed by start.ts. Child processes are not counted. */
+const CPU = /\bCPU: ([\d.]+)$/m
 
 type Result = {
   readonly passed: number
@@ -96,16 +103,17 @@ async function runFiles(files: readonly string[], jobs: number): Promise<Map<str
   const results = new Map<string, Result>()
   const runFile = async (file: string): Promise<void> => {
     const startedAt = performance.now()
-    const args = ['--enable-source-maps', compiledPath(file)]
+    const args = startArguments(file)
     const env = runsNpm(ROOT, file) ? {} : WITHOUT_EXTRA_CERTIFICATES
     const run = await runNode(args, { cwd: ROOT, env, timeoutMs: FILE_SECONDS_MAX * 1000 })
     const result = resultOf(file, run.output, run)
     results.set(file, result)
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
     const counts = `${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}`
-    const time = `${run.isTimedOut ? 'killed after ' : ''}${seconds} s`
+    const cpu = Number(CPU.exec(run.output)?.[1] ?? 0).toFixed(1)
+    const time = `${run.isTimedOut ? 'killed after ' : ''}${seconds} s, ${cpu} s of CPU`
     console.log(`[${results.size}/${files.length}] ${file}: ${counts} (${time})`)
-    if (result.failed > 0) console.log(run.output.replace(/^/gm, '    '))
+    if (result.failed > 0) console.log(withSourcePositions(ROOT, run.output).replace(/^/gm, '    '))
     else for (const [, line] of run.output.matchAll(MEASURED)) console.log(`    ${line}`)
   }
   await compile(ROOT)

@@ -1,5 +1,6 @@
-// Replaces uvu while a bug is planted. Once the test named by CATCHING_TEST has failed, the rest are
-// skipped; hooks still clean up. With CATCHING_SCOPE=alone no other test runs at all.
+// start.ts replaces uvu by this while a bug is planted. Once the test named by CATCHING_TEST has
+// failed, the rest are skipped; hooks still clean up.
+// With CATCHING_SCOPE=alone no other test runs at all.
 
 import type { Callback, Context, Test } from 'uvu'
 import * as uvu from 'uvu'

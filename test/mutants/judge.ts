@@ -12,8 +12,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
-import { dirname, join, relative } from 'node:path'
-import { compile, compileFile, filesBelow, SOURCE_FOLDERS } from '../support/runner/compile.ts'
+import { join } from 'node:path'
+import { compile, compileFile, OUTPUT, SOURCE_FOLDERS } from '../support/runner/compile.ts'
 import {
   inParallel,
   type Run,
@@ -31,7 +31,9 @@ import {
   verdictOf,
 } from './mutant.ts'
 
-const COPIED = [...SOURCE_FOLDERS, 'package.json', 'tsconfig.json', 'Procfile']
+const FOLDERS = SOURCE_FOLDERS.flatMap(folder => [folder, join(OUTPUT, folder)])
+const COPIED = [...FOLDERS, 'package.json', 'tsconfig.json', 'Procfile']
+const LINKED = ['node_modules', join(OUTPUT, 'cache')]
 /** Some catchers mostly wait: one per core leaves a third of the machine idle. */
 const JOBS = Math.ceil(1.5 * availableParallelism())
 const CATCHER_MS_MAX = 300_000
@@ -52,8 +54,9 @@ export async function judgeAll(
   const trees: string[] = []
   const controls: Controls = new Map()
   const counts = { passed: 0, failed: 0 }
+  await compile(root)
   await inParallel(mutants, JOBS, async (mutant, job) => {
-    trees[job] ??= await copySources(root)
+    trees[job] ??= copySources(root)
     const startedAt = performance.now()
     let verdict = await judge(trees[job], mutant, 'alone', controls)
     // The test may depend on what earlier tests of its file did.
@@ -68,24 +71,15 @@ export async function judgeAll(
   return counts
 }
 
-/** A compiled copy whose tests use hasty-uvu.ts. It is removed when this process exits. */
-async function copySources(root: string): Promise<string> {
+/** A compiled copy that shares the code cache. It is removed when this process exits. */
+function copySources(root: string): string {
   const tree = mkdtempSync(join(tmpdir(), 'shardglass-mutants-'))
   process.on('exit', () => rmSync(tree, { recursive: true, force: true }))
   chmodSync(tree, 0o755) // some tests start processes of other users
   for (const part of COPIED.filter(part => existsSync(join(root, part)))) {
     cpSync(join(root, part), join(tree, part), { recursive: true })
   }
-  symlinkSync(join(root, 'node_modules'), join(tree, 'node_modules'))
-  for (const file of filesBelow(tree, 'test', /\.tsx?$/)) {
-    const hasty = `./${relative(dirname(file), 'test/mutants/hasty-uvu.ts')}`
-    const source = readFileSync(join(tree, file), 'utf8')
-    writeFileSync(
-      join(tree, file),
-      source.replace(/^(import \{ suite \} from) 'uvu'/m, `$1 '${hasty}'`),
-    )
-  }
-  await compile(tree)
+  for (const part of LINKED) symlinkSync(join(root, part), join(tree, part))
   return tree
 }
 

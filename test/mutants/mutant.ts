@@ -1,7 +1,7 @@
 // A planted bug: one line of the code changed, and the test that must notice. The list shows what
 // the tests are worth: a mutant that survives is a test that is missing.
 
-import { compiledPath } from '../support/runner/compile.ts'
+import { startArguments } from '../support/runner/compile.ts'
 
 export type Mutant = {
   readonly name: string
@@ -37,8 +37,8 @@ export function plant(source: string, { find, replace }: Mutant): string | numbe
 
 /** Arguments for `node`. */
 export function commandOf(by: Catcher): readonly string[] {
-  if ('file' in by) return [compiledPath(by.file)]
-  return [compiledPath('test/simulation/run.ts'), ...by.simulation.split(' ')]
+  if ('file' in by) return startArguments(by.file)
+  return [...startArguments('test/simulation/run.ts'), ...by.simulation.split(' ')]
 }
 
 export function describe(by: Catcher): string {

@@ -12,17 +12,41 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { type TransformOptions, transform, version } from 'esbuild'
+import { SourceMap } from 'node:module'
+import { basename, dirname, join } from 'node:path'
+import { type TransformOptions, transform, transformSync, version } from 'esbuild'
 
 export const SOURCE_FOLDERS = ['server', 'ops', 'dashboard', 'docs', 'test']
-const OUTPUT = 'dist.test'
+export const OUTPUT = 'dist.test'
 /** As esbuild prints it. Scripts embedded in tests use single quotes and stay as they are. */
 const RELATIVE_IMPORT = /\b(from |import |import\()"(\.[^"]+)\.tsx?"/g
+const COMPILED_POSITION = /(?:file:\/\/)?\/[^\s()]*\/dist\.test\/([^\s():]+)\.js:(\d+):(\d+)/g
 
 export function compiledPath(file: string): string {
   return join(OUTPUT, file.replace(/\.tsx?$/, '.js'))
+}
+
+/** The arguments with which `node` runs a compiled file. */
+export function startArguments(file: string): string[] {
+  const flags = ['--experimental-vm-modules', '--disable-warning=ExperimentalWarning']
+  return [...flags, compiledPath('test/support/runner/start.ts'), compiledPath(file)]
+}
+
+/** Points stack traces to the sources. Source maps in every process would slow its start. */
+export function withSourcePositions(root: string, output: string): string {
+  const maps = new Map<string, SourceMap>()
+  return output.replace(COMPILED_POSITION, (position, name, line, column) => {
+    const file = [`${name}.ts`, `${name}.tsx`].find(file => existsSync(join(root, file)))
+    if (file === undefined) return position
+    if (!maps.has(file)) {
+      const options = { ...optionsFor(file), sourcemap: true }
+      const { map } = transformSync(readFileSync(join(root, file), 'utf8'), options)
+      maps.set(file, new SourceMap(JSON.parse(map)))
+    }
+    const entry = maps.get(file)?.findEntry(line - 1, column - 1)
+    if (entry?.originalLine === undefined) return position
+    return `${join(root, file)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`
+  })
 }
 
 /** Paths from `root` of the matching files below one of its folders. */
@@ -35,6 +59,7 @@ export function filesBelow(root: string, folder: string, pattern: RegExp): strin
 
 export async function compile(root: string): Promise<void> {
   const files = SOURCE_FOLDERS.flatMap(folder => filesBelow(root, folder, /\.tsx?$/))
+  mkdirSync(join(root, OUTPUT, 'cache'), { recursive: true }) // for start.ts
   await Promise.all(files.map(file => compileFile(root, file)))
   const current = new Set(files.map(compiledPath))
   for (const file of filesBelow(root, OUTPUT, /\.js$/)) {
@@ -44,7 +69,7 @@ export async function compile(root: string): Promise<void> {
 
 export async function compileFile(root: string, file: string): Promise<void> {
   const source = readFileSync(join(root, file), 'utf8')
-  const options = optionsFor(root, file)
+  const options = optionsFor(file)
   const hash = createHash('sha256').update(JSON.stringify([version, options, source]))
   const stamp = `// ${hash.digest('hex')}\n`
   const target = join(root, compiledPath(file))
@@ -56,19 +81,20 @@ export async function compileFile(root: string, file: string): Promise<void> {
   renameSync(draft, target)
 }
 
-function optionsFor(root: string, file: string): TransformOptions {
-  const filename = join(root, file)
+/** The output does not depend on where the project is, so planted bugs can use a copy of it. */
+function optionsFor(file: string): TransformOptions {
   // Tests look for fixtures and programs relative to their source.
-  const meta = { url: pathToFileURL(filename).href, filename, dirname: dirname(filename) }
+  const moved = `const tail = '/${OUTPUT}/${file.replace(/tsx?$/, 'js')}'; const meta = import.meta
+    const source = path => path.slice(0, -tail.length) + '/${file}'
+    meta.url = source(meta.url); meta.filename = source(meta.filename)
+    meta.dirname = meta.filename.slice(0, -${basename(file).length + 1})`
   return {
     loader: file.endsWith('x') ? 'tsx' : 'ts',
     target: 'node20',
     jsx: 'automatic',
     jsxImportSource: 'hono/jsx',
     tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
-    sourcefile: filename,
-    sourcemap: 'inline',
-    sourcesContent: false,
-    banner: file.startsWith('test/') ? `Object.assign(import.meta, ${JSON.stringify(meta)});` : '',
+    sourcefile: file,
+    banner: file.startsWith('test/') ? `{ ${moved} }` : '',
   }
 }

@@ -15,7 +15,7 @@ import { ALL_MUTANTS } from '../../mutants/all.ts'
 import { judgeAll } from '../../mutants/judge.ts'
 import { CHANGED_MAX, SAMPLE_SIZE, sampleOf } from '../../mutants/sample.ts'
 import { testFiles } from '../../run.ts'
-import { compile, compiledPath } from './compile.ts'
+import { compile, compiledPath, startArguments, withSourcePositions } from './compile.ts'
 import { runNode } from './processes.ts'
 import { LISTED, runsNpm, tierOf } from './tiers.ts'
 
@@ -30,9 +30,17 @@ function write(file, ...lines) {
 
 const importing = (names, path) => `import ${names} from '${path}'`
 
+const copy = file => write(file, readFileSync(join(ROOT, file), 'utf8'))
+
+async function outputOf(file) {
+  await compile(project)
+  return (await runNode(startArguments(file), { cwd: project, timeoutMs: 60_000 })).output
+}
+
 test.before.each(() => {
   project = mkdtempSync(join(tmpdir(), 'shardglass-runner-'))
   write('package.json', '{ "type": "module" }')
+  copy('test/support/runner/start.ts')
 })
 test.after.each(() => rmSync(project, { recursive: true }))
 
@@ -64,15 +72,31 @@ test('compiled code follows edits and deletions, and errors name the source line
   write('test/a.ts', importing('{ n }', '../server/n.ts'), '', '', "throw Error('n is ' + n)")
   for (const n of [1, 2]) {
     write('server/n.ts', `export const n: number = ${n}`)
-    await compile(project)
-    const args = ['--enable-source-maps', compiledPath('test/a.ts')]
-    const { output } = await runNode(args, { cwd: project, timeoutMs: 60_000 })
+    const output = await outputOf('test/a.ts')
     assert.match(output, `n is ${n}`)
-    assert.match(output, 'test/a.ts:4')
+    assert.match(withSourcePositions(project, output), 'test/a.ts:4')
   }
   rmSync(join(project, 'server/n.ts'))
   await compile(project)
   assert.not(existsSync(join(project, compiledPath('server/n.ts'))))
+})
+
+test('modules run once and in order, and see the functions of Node that a test replaced', async () => {
+  write(
+    'test/first.ts',
+    importing('os, { hostname }', 'node:os'),
+    importing('{ syncBuiltinESMExports }', 'node:module'),
+    "os.hostname = () => 'replaced'; syncBuiltinESMExports(); console.log('first', hostname())",
+  )
+  write('server/b.ts', "export const b = 'b'; console.log('second')")
+  for (const name of ['c', 'd']) write(`server/${name}.ts`, "export * from './b.ts'")
+  write(
+    'test/a.ts',
+    importing('{}', './first.ts'),
+    "const [c, d] = await Promise.all([import('../server/c.ts'), import('../server/d.ts')])",
+    'console.log(c.b, d.b, process.argv.length)',
+  )
+  assert.match(await outputOf('test/a.ts'), /^first replaced\nsecond\nb b 2\nCPU: /)
 })
 
 test('a process that hangs is killed', async () => {
@@ -81,9 +105,8 @@ test('a process that hangs is killed', async () => {
 })
 
 test('a test that fails when run alone catches only the bugs that it really detects', async () => {
-  const hasty = 'test/mutants/hasty-uvu.ts'
   symlinkSync(join(ROOT, 'node_modules'), join(project, 'node_modules'))
-  write(hasty, readFileSync(join(ROOT, hasty), 'utf8'))
+  copy('test/mutants/hasty-uvu.ts')
   write('server/n.ts', 'export const n = 1')
   write(
     'test/a.test.ts',
