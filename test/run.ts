@@ -1,6 +1,6 @@
-// Runs the test files of a tier (docs/internals/testing.md), each in its own process, and ends with the line
-// `N passed, N failed`. Exits with 1 on a failure, when no test ran and, with REQUIRE_ALL=1, when
-// anything was skipped.
+// Runs the test files of a tier (docs/internals/testing.md), each in its own process, and ends with
+// the line `N passed, N failed`. Exits with 1 on a failure, when no test ran and, with REQUIRE_ALL=1,
+// when anything was skipped.
 
 import { availableParallelism } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
@@ -12,6 +12,15 @@ import {
   startArguments,
   withSourcePositions,
 } from './support/runner/compile.ts'
+import { type Cost, costReport } from './support/runner/costs.ts'
+import {
+  LONG_PARTS,
+  planOf,
+  runsNpm,
+  type Selection,
+  type Stage,
+  tierOf,
+} from './support/runner/plan.ts'
 import {
   type Ending,
   inParallel,
@@ -19,19 +28,9 @@ import {
   runNode,
   WITHOUT_EXTRA_CERTIFICATES,
 } from './support/runner/processes.ts'
-import { hasBenchmarks, runsNpm, TIERS, type Tier, tierOf } from './support/runner/tiers.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-/** These need the machine to themselves. */
-const ALONE = [
-  // Twelve nodes that start at once, or talk through proxies.
-  '/course-real/shardkv',
-  '/local-cluster.test',
-  // Starved of CPU, a cluster raises true alarms, and its archive misses scrapes.
-  '/long-quiet.test',
-  '/real-prometheus.test',
-]
 /** Ends a file that hangs: several times what the longest takes. */
 const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
 
@@ -47,9 +46,7 @@ type Result = {
   readonly skipped: readonly string[]
 }
 
-type Flags = Partial<Record<'ci' | 'all' | 'extended' | 'bench' | 'list' | 'mutants', boolean>> & {
-  readonly jobs: number
-}
+type Flags = Selection & { readonly jobs: number; readonly list?: true; readonly update?: true }
 
 /** Counts what uvu printed. A file that ended badly without a failed test has failed once. */
 export function resultOf(file: string, output: string, ending: Ending): Result {
@@ -75,64 +72,79 @@ export function testFiles(folder: string, wanted: readonly string[]): readonly s
     .sort()
 }
 
-function parseCommandLine(): { readonly names: readonly string[]; readonly flags: Flags } {
+function parseCommandLine(): Flags {
   const command = new Command('npm test --')
     .argument('[names...]', 'parts of paths: run these files, whatever their tier')
-    .option('--ci', 'add the tests with real processes and a sample of the planted bugs')
-    .option('--all', 'run every test and every planted bug')
-    .option('--extended', 'run only what --all adds to --ci')
+    .option('--ci', 'add the ci tier, some planted bugs and the stories')
+    .option('--long [parts...]', 'run these parts of the long tier, or list the parts')
+    .option('--extended', 'run all parts of the long tier')
+    .option('--all', 'run every tier')
     .option('--bench', 'enforce the bounds on time and memory, one file at a time')
+    .option('--update', 'rewrite the golden files')
     .option('--no-mutants', 'leave out the planted bugs')
     .option('--jobs <count>', 'files at a time', Number, availableParallelism())
     .option('--list', 'print the files and their tiers, and run nothing')
     .parse()
-  const flags = command.opts<Flags>()
+  const { long = [], ...flags } = command.opts()
+  if (long === true) {
+    console.log(LONG_PARTS.join('\n'))
+    process.exit(0)
+  }
   if (!Number.isInteger(flags.jobs) || flags.jobs < 1) command.error('--jobs must be 1 or more')
+  const part = long.find(name => !LONG_PARTS.includes(name))
+  if (part !== undefined) command.error(`no part is called "${part}": ${LONG_PARTS.join(', ')}`)
   const unknown = command.args.find(name => testFiles(import.meta.dirname, [name]).length === 0)
   if (unknown !== undefined) command.error(`no test file has "${unknown}" in its path`)
-  return { names: command.args, flags }
+  return { ...flags, long, names: command.args }
 }
 
-function tiersOf({ all, ci, extended }: Flags): readonly Tier[] {
-  if (all || (ci && extended)) return TIERS
-  if (extended) return ['extended']
-  return ci ? ['quick', 'ci'] : ['quick']
-}
+const results = new Map<string, Result>()
+const costs: Cost[] = []
 
-async function runFiles(files: readonly string[], jobs: number): Promise<Map<string, Result>> {
-  const results = new Map<string, Result>()
-  const runFile = async (file: string): Promise<void> => {
-    const startedAt = performance.now()
-    const args = startArguments(file)
-    const env = runsNpm(ROOT, file) ? {} : WITHOUT_EXTRA_CERTIFICATES
-    const run = await runNode(args, { cwd: ROOT, env, timeoutMs: FILE_SECONDS_MAX * 1000 })
-    const result = resultOf(file, run.output, run)
-    results.set(file, result)
-    const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
-    const counts = `${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}`
-    const cpu = Number(CPU.exec(run.output)?.[1] ?? 0).toFixed(1)
-    const time = `${run.isTimedOut ? 'killed after ' : ''}${seconds} s, ${cpu} s of CPU`
-    console.log(`[${results.size}/${files.length}] ${file}: ${counts} (${time})`)
-    if (result.failed > 0) console.log(withSourcePositions(ROOT, run.output).replace(/^/gm, '    '))
-    else for (const [, line] of run.output.matchAll(MEASURED)) console.log(`    ${line}`)
+async function runFile(file: string, { isFullSize }: Stage, total: number): Promise<void> {
+  const startedAt = performance.now()
+  const env = {
+    ...(!runsNpm(ROOT, file) && WITHOUT_EXTRA_CERTIFICATES),
+    ...(isFullSize && { TEST_SIZE: 'full' }),
   }
-  await compile(ROOT)
-  const alone = files.filter(file => ALONE.some(part => file.includes(part)))
-  for (const file of alone) await runFile(file)
-  const others = files.filter(file => !alone.includes(file))
-  await inParallel(others, jobs, runFile)
-  return results
+  const timeoutMs = FILE_SECONDS_MAX * 1000
+  const run = await runNode(startArguments(file), { cwd: ROOT, env, timeoutMs })
+  const tier = isFullSize ? 'long' : tierOf(file)
+  const name = tier === tierOf(file) ? file : `${file} at full size`
+  const result = resultOf(name, run.output, run)
+  const seconds = (performance.now() - startedAt) / 1000
+  const cpuSeconds = Number(CPU.exec(run.output)?.[1] ?? 0)
+  results.set(name, result)
+  costs.push({ name, tier, seconds, cpuSeconds })
+  const counts = `${result.passed} passed${result.failed > 0 ? `, ${result.failed} FAILED` : ''}`
+  const time = `${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`
+  const progress = `[${costs.length}/${total}]`
+  console.log(`${progress} ${name}: ${counts} (${run.isTimedOut ? 'killed after ' : ''}${time})`)
+  if (result.failed > 0) console.log(withSourcePositions(ROOT, run.output).replace(/^/gm, '    '))
+  else for (const [, line] of run.output.matchAll(MEASURED)) console.log(`    ${line}`)
 }
 
-async function runPlantedBugs(isSample: boolean): Promise<Result> {
+async function runPlantedBugs(which: 'sample' | 'all'): Promise<void> {
   const { ALL_MUTANTS } = await import('./mutants/all.ts')
-  const { recentChanges, sampleOf } = await import('./mutants/sample.ts')
+  const { sampleOf } = await import('./mutants/sample.ts')
   const { judgeAll } = await import('./mutants/judge.ts')
-  const mutants = isSample ? sampleOf(ALL_MUTANTS, recentChanges(ROOT)) : ALL_MUTANTS
-  return { ...(await judgeAll(ROOT, mutants)), skipped: [] }
+  const mutants = which === 'sample' ? sampleOf(ALL_MUTANTS) : ALL_MUTANTS
+  results.set('planted bugs', { ...(await judgeAll(ROOT, mutants)), skipped: [] })
 }
 
-function summarize(results: ReadonlyMap<string, Result>): void {
+async function runStages(stages: readonly Stage[], jobs: number): Promise<void> {
+  const total = stages.flatMap(stage => stage.files).length
+  const times = []
+  for (const stage of stages) {
+    const startedAt = performance.now()
+    await inParallel(stage.files, stage.isSerial ? 1 : jobs, file => runFile(file, stage, total))
+    if (stage.mutants) await runPlantedBugs(stage.mutants)
+    times.push({ name: stage.name, seconds: (performance.now() - startedAt) / 1000 })
+  }
+  for (const line of costReport(costs, times)) console.log(line)
+}
+
+function summarize(): void {
   const all = [...results.values()]
   const skipped = all.flatMap(result => result.skipped)
   for (const line of skipped) console.log(`skipped: ${line}`)
@@ -146,23 +158,18 @@ function summarize(results: ReadonlyMap<string, Result>): void {
 }
 
 async function main(): Promise<void> {
-  const { names, flags } = parseCommandLine()
-  const isSelection = names.length > 0 || flags.bench
-  const tiers = isSelection ? TIERS : tiersOf(flags)
-  const chosen = testFiles(import.meta.dirname, names)
-    .filter(file => !flags.bench || hasBenchmarks(ROOT, file))
-    .map(file => ({ file, tier: tierOf(ROOT, file) }))
-    .filter(({ tier }) => tiers.includes(tier))
-    .sort((a, b) => TIERS.indexOf(b.tier) - TIERS.indexOf(a.tier)) // long files first
-  if (flags.list) return console.log(chosen.map(({ file, tier }) => `${tier}\t${file}`).join('\n'))
-  killRunsOnExit()
-  const files = chosen.map(({ file }) => file)
-  if (flags.bench) process.env.BENCHMARK = '1'
-  const results = await runFiles(files, flags.bench ? 1 : flags.jobs)
-  if (flags.mutants && !isSelection && tiers.some(tier => tier !== 'quick')) {
-    results.set('planted bugs', await runPlantedBugs(!tiers.includes('extended')))
+  const flags = parseCommandLine()
+  const stages = planOf(ROOT, testFiles(import.meta.dirname, flags.names), flags)
+  if (flags.list) {
+    for (const { name, files } of stages) for (const file of files) console.log(`${name}\t${file}`)
+    return
   }
-  summarize(results)
+  killRunsOnExit()
+  if (flags.bench) process.env.BENCHMARK = '1'
+  if (flags.update) process.env.UPDATE_GOLDEN = '1'
+  await compile(ROOT)
+  await runStages(stages, flags.jobs)
+  summarize()
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) await main()

@@ -5,6 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ALL_MUTANTS } from './all.ts'
 import { type Mutant, plant, verdictOf } from './mutant.ts'
+import { SAMPLE, sampleOf } from './sample.ts'
 
 const test = suite('the list of mutants')
 
@@ -13,6 +14,14 @@ const ROOT = resolve(import.meta.dirname, '../..')
 test('there are enough planted bugs, each with a unique name', () => {
   assert.ok(ALL_MUTANTS.length >= 60)
   assert.is(new Set(ALL_MUTANTS.map(({ name }) => name)).size, ALL_MUTANTS.length)
+})
+
+test('each bug that sample.ts names for CI exists', () => {
+  const found = sampleOf(ALL_MUTANTS).map(({ name }) => name)
+  assert.equal(
+    SAMPLE.filter(name => !found.includes(name)),
+    [],
+  )
 })
 
 test('each bug can be planted: its text occurs once in its file', () => {

@@ -1,35 +1,56 @@
-// Chooses the planted bugs that CI runs: those in changed files first, then others. The commit
-// decides the order, so a commit always gets the same sample and successive commits cover the list.
+// The planted bugs that CI runs: some of each subject, with catchers that take a few seconds.
+// `npm test -- --long mutants` runs all.
 
-import { spawnSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import type { Mutant } from './mutant.ts'
 
-/** Keeps CI within its time however many files changed. */
-export const SAMPLE_SIZE = 80
-export const CHANGED_MAX = 60
-const RECENT_COMMITS = 20
+export const SAMPLE: readonly string[] = [
+  // Paxos, reads and membership
+  'claim-before-durable',
+  'lower-ballot-accepted',
+  'lowest-ballot-adopted',
+  'leader-below-its-promise',
+  'accept-forgotten-as-promise',
+  'read-without-confirmation',
+  'lease-without-drift',
+  'snapshot-damaged-on-the-way',
+  'members-with-a-state-that-a-power-cut-takes',
+  'seat-learner-bootstraps',
+  'rules-before-their-slot',
+  'old-copy-votes',
+  // Storage
+  'log-not-synced',
+  'damage-in-the-middle-cut',
+  'half-a-slot-made-durable',
+  'copy-let-in',
+  // Sessions, moves and transactions
+  'session-skipped',
+  'forgotten-request-runs-again',
+  'part-taken-twice',
+  'copy-forgets-deletes',
+  'config-delta-unverified',
+  'gid-again-with-its-past',
+  'atomic-put-past-hold',
+  'atomic-decision-forgotten-early',
+  'prepare-decides-before-all-locks',
+  'list-ignores-locks',
+  'expiry-leader-behind-its-log',
+  'disk-refuses-committed-transaction',
+  // Recovery, machines and clients
+  'recovery-of-a-living-group',
+  'rebuild-resumes-a-shard-in-doubt',
+  'registry-admits-a-copied-folder',
+  'agent-deletes-lost-writes',
+  'restore-loads-live-shard',
+  'lost-call-called-definite',
+  // Access
+  'readers-may-write',
+  'monitor-reads-keys',
+  'replaced-token-goes-on',
+  'old-copy-undoes-a-revocation',
+  'channel-outlives-its-peer-token',
+  'tls-resumed-session-trusted',
+]
 
-export type Changes = { readonly commit: string; readonly files: ReadonlySet<string> }
-
-export function sampleOf(mutants: readonly Mutant[], { commit, files }: Changes): Mutant[] {
-  const rank = (name: string): number =>
-    createHash('sha256').update(commit).update(name).digest().readUInt32BE()
-  const shuffled = mutants.toSorted((a, b) => rank(a.name) - rank(b.name))
-  const changed = shuffled.filter(
-    ({ file, by }) => files.has(file) || ('file' in by && files.has(by.file)),
-  )
-  return [...new Set([...changed.slice(0, CHANGED_MAX), ...shuffled])].slice(0, SAMPLE_SIZE)
-}
-
-/** Since the commit CI_BASE, or in the last few. Outside a git checkout nothing has changed. */
-export function recentChanges(root: string): Changes {
-  const git = (...args: string[]): string | null => {
-    const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' })
-    return status === 0 ? stdout.trim() : null
-  }
-  const base = process.env.CI_BASE
-  const files = git('diff', '--name-only', base || `HEAD~${RECENT_COMMITS}`, '--')
-  if (files === null && base) throw new Error(`CI_BASE: git does not know the commit ${base}`)
-  return { commit: git('rev-parse', 'HEAD') ?? '', files: new Set(files?.split('\n')) }
+export function sampleOf(mutants: readonly Mutant[]): Mutant[] {
+  return mutants.filter(({ name }) => SAMPLE.includes(name))
 }

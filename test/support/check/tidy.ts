@@ -5,6 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { LISTED } from '../runner/plan.ts'
 import { ringFindings } from './import-cycles.ts'
 import { arrowFindings } from './import-rules.ts'
 
@@ -109,7 +110,11 @@ function main(): void {
   const folder = resolve(import.meta.dirname, '../../..')
   const sources = projectSources(folder)
   const testRun = sources.find(({ path }) => path === 'test/run.ts')?.text ?? ''
-  const found = findings(sources, testRun)
+  const gone = LISTED.filter(path => !existsSync(join(folder, path)))
+  const found = [
+    ...findings(sources, testRun),
+    ...gone.map(path => `${path}: does not exist, but test/support/runner/tiers.ts lists it`),
+  ]
   for (const line of found) console.log(line)
   console.log(`tidy: ${sources.length} files, ${found.length} findings`)
   process.exitCode = found.length === 0 ? 0 : 1

@@ -11,13 +11,13 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ALL_MUTANTS } from '../../mutants/all.ts'
 import { judgeAll } from '../../mutants/judge.ts'
-import { CHANGED_MAX, SAMPLE_SIZE, sampleOf } from '../../mutants/sample.ts'
 import { testFiles } from '../../run.ts'
 import { compile, compiledPath, startArguments, withSourcePositions } from './compile.ts'
+import { costReport } from './costs.ts'
+import { LONG_PARTS, planOf, runsNpm } from './plan.ts'
 import { runNode } from './processes.ts'
-import { LISTED, runsNpm, tierOf } from './tiers.ts'
+import { CI, LONG, STORIES } from './tiers.ts'
 
 const test = suite('test runner')
 const ROOT = resolve(import.meta.dirname, '../../..')
@@ -44,20 +44,50 @@ test.before.each(() => {
 })
 test.after.each(() => rmSync(project, { recursive: true }))
 
-test('every path listed for a tier matches a test file', () => {
-  const parts = Object.values(LISTED).flat()
-  assert.equal(
-    parts.filter(part => testFiles(join(ROOT, 'test'), [part]).length === 0),
-    [],
-  )
+const planned = (root, selection) =>
+  planOf(root, testFiles(join(root, 'test'), []), {
+    names: [],
+    long: [],
+    mutants: true,
+    ...selection,
+  })
+
+test('CI and the parts of the long tier together run every file once', () => {
+  const stages = [{ ci: true }, ...Object.keys(LONG).map(part => ({ long: [part] }))]
+  const files = stages.flatMap(selection => planned(ROOT, selection)).flatMap(({ files }) => files)
+  assert.equal(files.sort(), testFiles(join(ROOT, 'test'), []))
 })
 
-test('a new file is quick unless it or its support code starts processes', () => {
-  write('test/rig.ts', 'TestCluster.start()')
+test('stories run one at a time, after the other tiers and some planted bugs', () => {
+  for (const file of ['test/new.test.ts', CI[0], STORIES[0]]) write(file, '')
+  assert.equal(planned(project, {}), [{ name: 'quick', files: ['test/new.test.ts'] }])
+  assert.equal(planned(project, { ci: true }), [
+    { name: 'quick', files: ['test/new.test.ts'] },
+    { name: 'ci', files: [CI[0]] },
+    { name: 'planted bugs', files: [], mutants: 'sample' },
+    { name: 'story', files: [STORIES[0]], isSerial: true },
+  ])
+})
+
+test('the long tier runs a file again at full size if it or its support code has two sizes', () => {
+  write('test/rig.ts', importing('{ sized }', './support/size.ts'))
   write('test/a.test.ts', importing('{\n  rig,\n}', './rig.ts'))
   write('test/b.test.ts', importing('type { Rig }', './rig.ts'))
-  assert.is(tierOf(project, 'test/a.test.ts'), 'ci')
-  assert.is(tierOf(project, 'test/b.test.ts'), 'quick')
+  assert.equal(planned(project, { long: LONG_PARTS, mutants: false }), [
+    { name: 'full-quick', files: ['test/a.test.ts'], isFullSize: true },
+  ])
+})
+
+test('the report names a file too slow for its tier, and a part of more than half an hour', () => {
+  const files = ['quick', 'ci'].map(tier => ({ name: tier, tier, seconds: 30, cpuSeconds: 2 }))
+  const report = costReport(files, [
+    { name: 'chaos', seconds: 1_900 },
+    { name: 'seeds', seconds: 1_700 },
+  ])
+  assert.equal(
+    report.filter(line => line.startsWith('too ')),
+    ['too slow for the quick tier: quick (30 s, 2 s of CPU)', 'too long for one part: chaos'],
+  )
 })
 
 test('the tests that install packages are recognized, so they keep extra root certificates', () => {
@@ -120,17 +150,6 @@ test('a test that fails when run alone catches only the bugs that it really dete
   const bug = replace => ({ name: replace, file: 'server/n.ts', find: '1', replace, by })
   assert.equal(await judgeAll(project, [bug('0')]), { passed: 1, failed: 0 })
   assert.equal(await judgeAll(project, [bug('2')]), { passed: 0, failed: 1 })
-})
-
-test('the sample of planted bugs prefers changed files, is capped and depends on the commit', () => {
-  const sample = (commit, files) => sampleOf(ALL_MUTANTS, { commit, files: new Set(files) })
-  const files = ALL_MUTANTS.map(({ file }) => file)
-  const changed = ALL_MUTANTS.filter(({ file }) => file === files[0])
-  const chosen = sample('a', [files[0]])
-  assert.ok(changed.length <= CHANGED_MAX && changed.every(bug => chosen.includes(bug)))
-  assert.is(sample('a', files).length, SAMPLE_SIZE)
-  assert.equal(sample('a', []), sample('a', []))
-  assert.not.equal(sample('a', []), sample('b', []))
 })
 
 test.run()

@@ -5,7 +5,7 @@
 // are evaluated in the same order. Node itself loads the other packages, before the first of them.
 
 import { createHash } from 'node:crypto'
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import nodeModule from 'node:module'
 import { dirname, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -107,6 +107,10 @@ process.on('exit', () => {
   const { user, system } = process.cpuUsage()
   console.log(`CPU: ${(user + system) / 1e6}`)
 })
+
+// Through this loader: `node --import` would turn on the assertions of a second copy of the core.
+const strict = `${COMPILED}test/support/strict.js`
+if (existsSync(new URL(strict))) await importModule(strict)
 
 const main = resolve(process.argv[2] ?? '')
 process.argv.splice(1, 2, main)

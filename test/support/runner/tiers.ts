@@ -1,104 +1,206 @@
-// Assigns each test file to a tier (docs/internals/testing.md). A file that starts processes runs in CI and
-// any other in the quick tier, unless it is listed here.
+// The tier of each test file (docs/internals/testing.md). A file that is not listed is in the quick
+// tier. A path that ends with a slash stands for the files below it that are not listed themselves.
 
-import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+/** Real processes, one file at a time. */
+export const STORIES: readonly string[] = [
+  'test/cluster/chaos/kill-leader.test.ts',
+  'test/cluster/machines/healing.test.ts',
+  'test/cluster/recovery/lost-machines.test.ts',
+  'test/dashboard/story.test.ts',
+  'test/ops/deploy/eviction.test.ts',
+  'test/ops/local/local-cluster.test.ts',
+  'test/ops/package.test.ts',
+  'test/releases/directories.test.ts',
+  'test/releases/programs/compatibility.test.ts',
+  'test/releases/programs/side-by-side.test.ts',
+  'test/releases/upgrade-by-group.test.ts',
+]
 
-export const TIERS = ['quick', 'ci', 'extended'] as const
-export type Tier = (typeof TIERS)[number]
+/** In-process clusters, long randomized tests, and files that need other programs or root. */
+export const CI: readonly string[] = [
+  // Files start in this order. The longest come first, so that no core idles at the end.
+  'test/cluster/cluster.test.ts',
+  'test/cluster/clients/outages.test.ts',
+  'test/ops/observe/alert-cases.test.ts',
+  'test/cluster/members.test.ts',
+  'test/ops/shardctl/output.test.ts',
+  'test/cluster/maintenance.test.ts',
+  'test/releases/one-log.test.ts',
+  'test/ops/backup/backup-command.test.ts',
+  'test/ops/audit/planted.test.ts',
+  'test/ops/observe/rules.test.ts',
+  'test/cluster/recovery/recover-shards.test.ts',
+  'test/cluster/clients/packages.test.ts',
+  'test/cluster/locks.test.ts',
+  'test/server/telemetry/completeness.test.ts',
+  'test/dashboard/trace-pages.test.ts',
+  'test/dashboard/many-shards.test.ts',
+  // The others, by path.
+  'test/cluster/api/many-keys.test.ts',
+  'test/cluster/api/paths.test.ts',
+  'test/cluster/atomic.test.ts',
+  'test/cluster/course/restarts.test.ts',
+  'test/cluster/examples/examples.test.ts',
+  'test/cluster/expiry.test.ts',
+  'test/cluster/incidents/quorum.test.ts',
+  'test/cluster/key-history-crash.test.ts',
+  'test/cluster/key-history.test.ts',
+  'test/cluster/lagging-group.test.ts',
+  'test/cluster/links/leader-links.test.ts',
+  'test/cluster/links/vanished-clients.test.ts',
+  'test/cluster/list.test.ts',
+  'test/cluster/long-lived.test.ts',
+  'test/cluster/machines/new-clerks.test.ts',
+  'test/cluster/moves.test.ts',
+  'test/cluster/outcomes.test.ts',
+  'test/cluster/recovery/mistakes.test.ts',
+  'test/cluster/recovery/old-copies.test.ts',
+  'test/cluster/recovery/recover.test.ts',
+  'test/cluster/stable-shapes.test.ts',
+  'test/cluster/transaction-reads.test.ts',
+  'test/cluster/watch-outages.test.ts',
+  'test/cluster/watch.test.ts',
+  'test/dashboard/clients.test.ts',
+  'test/dashboard/head.test.ts',
+  'test/dashboard/network.test.ts',
+  'test/dashboard/overview-browser.test.ts',
+  'test/dashboard/routine.test.ts',
+  'test/dashboard/slow-requests.test.ts',
+  'test/lab/load/steady-moves.test.ts',
+  'test/ops/agent/start.test.ts',
+  'test/ops/archive/shardctl-trace.test.ts',
+  'test/ops/archive/trace-export.test.ts',
+  'test/ops/backup/destinations.test.ts',
+  'test/ops/backup/encryption.test.ts',
+  'test/ops/build.test.ts',
+  'test/ops/client-package.test.ts',
+  'test/ops/deploy/folder.test.ts',
+  'test/ops/deploy/x509.test.ts',
+  'test/ops/dev/command.test.ts',
+  'test/ops/flags.test.ts',
+  'test/ops/health/promql.test.ts',
+  'test/ops/health/rules.test.ts',
+  'test/ops/local/supervise.test.ts',
+  'test/ops/observe/alertmanager.test.ts',
+  'test/ops/observe/every-rule.test.ts',
+  'test/ops/observe/start-prometheus.test.ts',
+  'test/ops/observe/tiles.test.ts',
+  'test/ops/restore/disaster.test.ts',
+  'test/ops/restore/restore.test.ts',
+  'test/ops/restore/round-trip.test.ts',
+  'test/ops/shardctl/calls.test.ts',
+  'test/ops/shardctl/named-files.test.ts',
+  'test/ops/shardctl/offline.test.ts',
+  'test/ops/shardctl/report.test.ts',
+  'test/ops/shardctl/shardctl.test.ts',
+  'test/ops/shardctl/top.test.ts',
+  'test/releases/archives.test.ts',
+  'test/releases/backups.test.ts',
+  'test/releases/deployments.test.ts',
+  'test/releases/newer-data.test.ts',
+  'test/releases/programs/inputs.test.ts',
+  'test/releases/programs/metrics.test.ts',
+  'test/releases/programs/post-transport.test.ts',
+  'test/server/client/lagging-groups.test.ts',
+  'test/server/client/slow-line.test.ts',
+  'test/server/credentials/cluster-tokens.test.ts',
+  'test/server/credentials/peer-tokens.test.ts',
+  'test/server/credentials/roles.test.ts',
+  'test/server/http/programs.test.ts',
+  'test/server/http/routes/openapi.test.ts',
+  'test/server/http/watch/cluster-feed.test.ts',
+  'test/server/network/cuts.test.ts',
+  'test/server/network/wire.test.ts',
+  'test/server/node/identity.test.ts',
+  'test/server/paxos/agreement-chance.test.ts',
+  'test/server/process/crash-streak.test.ts',
+  'test/server/runtime/options.test.ts',
+  'test/server/runtime/quarantine.test.ts',
+  'test/server/runtime/store-copy/cluster.test.ts',
+  'test/server/runtime/store-copy/startup-server.test.ts',
+  'test/server/shardkv/atomic/hot-accounts.test.ts',
+  'test/server/shardkv/handoff/handoff-chance.test.ts',
+  'test/server/storage/lmdb/crash.test.ts',
+  'test/server/storage/lmdb/full-disk.test.ts',
+  'test/server/storage/lmdb/stretches.test.ts',
+  'test/server/telemetry/clients.test.ts',
+  'test/server/telemetry/logs/node-lines.test.ts',
+  'test/server/telemetry/metrics/metrics.test.ts',
+  'test/server/tls/learnt-addresses.test.ts',
+  'test/server/tls/listener.test.ts',
+  'test/simulation/growth-small.test.ts',
+  'test/simulation/machines/scale.test.ts',
+]
 
-/** Parts of paths. The first tier with a match wins. */
-export const LISTED: Readonly<Record<Tier, readonly string[]>> = {
-  // One small real cluster, and files whose only child processes are short runs of Node.
-  quick: [
-    '/cluster/smoke.test',
-    '/mutants/',
-    '/runner/',
-    '/tidy.test',
-    '/lmdb-store.test',
-    '/simulation/harness.test',
-    '/machines/machines.test',
+/** Not in CI. One file at a time, and about 20 minutes for each part. */
+export const LONG: Readonly<Record<string, readonly string[]>> = {
+  chaos: [
+    'test/cluster/chaos/bad-networks.test.ts',
+    'test/cluster/chaos/partitions.test.ts',
+    'test/cluster/chaos/processes.test.ts',
+    'test/cluster/chaos/resources.test.ts',
   ],
-  // One chaos run, and the longest randomized tests.
-  ci: [
-    '-chance.test',
-    '/hot-accounts.test',
-    '/course/restarts.test',
-    '/lmdb/stretches.test',
-    '/chaos/kill-leader.test',
-    '/machines/scale.test',
-    '/growth-small.test',
-    '/links/leader-links.test',
+  disks: [
+    'test/cluster/chaos/crash-points.test.ts',
+    'test/cluster/chaos/disks.test.ts',
+    'test/cluster/chaos/power-cuts.test.ts',
+    'test/cluster/chaos/soak.test.ts',
+    'test/cluster/recovery/bad-disks.test.ts',
+    'test/cluster/recovery/lost-disks.test.ts',
   ],
-  // Long runs, downloads of other runtimes, and tests of the benchmark tools.
-  extended: [
-    '/chaos/',
-    '/course-real/',
-    '/incidents/long-',
-    '/node-versions/',
-    '/client/runtimes.test',
-    '/client/runners.test',
-    '/package-from-git.test',
-    '/compare/',
-    '/load/generator.test',
-    '/archive-process.test',
-    '/links/every-link.test',
-    '/links/processes.test',
-    '/both-moved.test',
-    '/real-prometheus.test',
-    '/real-job.test',
-    '/cluster/idle.test',
-    '/deploy/manual.test',
-    // Drills of about a minute or more. CI has a shorter test of each subject.
-    '/releases/upgrade.test',
-    '/releases/years-ahead.test',
-    '/releases/machines.test',
-    '/recovery/refound.test',
-    '/releases/conversion.test',
-    '/machines/identity.test',
-    '/machines/retired.test',
-    '/deploy/credentials.test',
-    '/local-machines.test',
-    '/recovery/stuck-release.test',
-    '/tls/migration.test',
-    '/recovery/bad-disks.test',
-    '/recovery/lost-disks.test',
-    '/cluster/new-machines.test',
-    '/cluster/old-machines.test',
-    '/recovery/recover-shardmasters.test',
-    '/simulation/', // .ci/run simulates 120 seeds itself
+  course: [
+    'test/cluster/course-real/',
+    'test/cluster/links/every-link.test.ts',
+    'test/cluster/links/processes.test.ts',
   ],
-}
-
-const STARTS_PROCESSES = /'node:child_process'|'playwright-core'|\bTestCluster\.start\b/
-const VALUE_IMPORT = /^(?:import|export) (?!type\b)[^'=]*'(\.[^']+)'/gm
-/** In-process tests import `until` and the tokens from it, so importing it says nothing. */
-const CLUSTER_RIG = 'test/support/cluster/cluster.ts'
-
-export function tierOf(root: string, file: string): Tier {
-  const listed = TIERS.find(tier => LISTED[tier].some(part => file.includes(part)))
-  return listed ?? (mentions(root, file, STARTS_PROCESSES) ? 'ci' : 'quick')
-}
-
-/** Whether the file may reach the npm registry. No other test leaves the machine. */
-export function runsNpm(root: string, file: string): boolean {
-  return mentions(root, file, /'npm'|\bnpm (?:ci|exec|install|pack|view)\b/)
-}
-
-export function hasBenchmarks(root: string, file: string): boolean {
-  return mentions(root, file, /\/benchmark\.ts'/)
-}
-
-/** Looks at the file and at the test code that it imports, directly or not. */
-function mentions(root: string, file: string, pattern: RegExp): boolean {
-  const reached = new Set([file])
-  for (const path of reached) {
-    if (!path.startsWith('test/') || path === CLUSTER_RIG || !existsSync(join(root, path))) continue
-    const source = readFileSync(join(root, path), 'utf8')
-    if (pattern.test(source)) return true
-    for (const [, target = ''] of source.matchAll(VALUE_IMPORT)) {
-      reached.add(join(dirname(path), target))
-    }
-  }
-  return false
+  incidents: [
+    'test/cluster/incidents/long-data.test.ts',
+    'test/cluster/incidents/long-processes.test.ts',
+    'test/cluster/incidents/long-quiet.test.ts',
+  ],
+  deployments: [
+    'test/cluster/incidents/long-clients.test.ts',
+    'test/cluster/incidents/long-machines.test.ts',
+    'test/cluster/incidents/long-network.test.ts',
+  ],
+  machines: [
+    'test/cluster/both-moved.test.ts',
+    'test/cluster/machines/identity.test.ts',
+    'test/cluster/machines/retired.test.ts',
+    'test/cluster/new-machines.test.ts',
+    'test/cluster/old-machines.test.ts',
+    'test/cluster/recovery/recover-shardmasters.test.ts',
+    'test/cluster/recovery/refound.test.ts',
+    'test/ops/deploy/credentials.test.ts',
+    'test/ops/local-machines.test.ts',
+    'test/server/tls/migration.test.ts',
+  ],
+  releases: [
+    'test/cluster/recovery/stuck-release.test.ts',
+    'test/releases/builds.test.ts',
+    'test/releases/conversion.test.ts',
+    'test/releases/machines.test.ts',
+    'test/releases/upgrade.test.ts',
+    'test/releases/years-ahead.test.ts',
+  ],
+  node: ['test/cluster/node-versions/'],
+  packages: [
+    'test/ops/deploy/manual.test.ts',
+    'test/ops/package-from-git.test.ts',
+    'test/server/client/runners.test.ts',
+    'test/server/client/runtimes.test.ts',
+  ],
+  tools: [
+    'test/cluster/idle.test.ts',
+    'test/cluster/real-job.test.ts',
+    'test/lab/compare/',
+    'test/lab/load/generator.test.ts',
+    'test/ops/archive/archive-process.test.ts',
+    'test/ops/observe/real-prometheus.test.ts',
+  ],
+  seeds: [
+    'test/simulation/growth-large.test.ts',
+    'test/simulation/many-seeds.test.ts',
+    'test/simulation/simulation.test.ts',
+  ],
 }
