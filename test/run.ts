@@ -31,8 +31,8 @@ import {
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
-/** Ends a file that hangs: several times what the longest takes. */
-const FILE_SECONDS_MAX = Number(process.env.TEST_FILE_SECONDS ?? 1_200)
+/** Ends a file that hangs. */
+const FILE_SECONDS_MAX = { small: 1_200, full: 1_800 }
 
 /** A line that a test prints for a part that it cannot run here. It may follow uvu's dots. */
 const SKIPPED = /\bSKIPPED: (.*)$/gm
@@ -107,7 +107,8 @@ async function runFile(file: string, { isFullSize }: Stage, total: number): Prom
     ...(!runsNpm(ROOT, file) && WITHOUT_EXTRA_CERTIFICATES),
     ...(isFullSize && { TEST_SIZE: 'full' }),
   }
-  const timeoutMs = FILE_SECONDS_MAX * 1000
+  const secondsMax = FILE_SECONDS_MAX[isFullSize ? 'full' : 'small']
+  const timeoutMs = Number(process.env.TEST_FILE_SECONDS ?? secondsMax) * 1000
   const run = await runNode(startArguments(file), { cwd: ROOT, env, timeoutMs })
   const tier = isFullSize ? 'long' : tierOf(file)
   const name = tier === tierOf(file) ? file : `${file} at full size`

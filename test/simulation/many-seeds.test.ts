@@ -8,6 +8,9 @@ const test = suite('simulation, many seeds')
 for (const flags of [
   '--seeds 120 --jobs 2 --quiet',
   '--single --seeds 240 --jobs 2 --quiet',
+  '--backups --seeds 36 --jobs 2 --quiet',
+  '--operator --seeds 48 --jobs 2 --quiet',
+  '--machines --seeds 40 --jobs 2 --quiet',
   '--twice --seeds 10',
   '--twice --seeds 10 --single',
 ]) {

@@ -28,7 +28,8 @@ export async function chaosProgram(name: string, args: readonly string[]): Promi
 
 /** A short run of one kind of fault. */
 export async function shortChaos(fault: string, seconds = 10): Promise<void> {
-  const args = ['--runs', '1', '--seconds', String(seconds), '--fault', fault]
+  const seed = process.env.SEED ?? '1'
+  const args = ['--runs', '1', '--seed', seed, '--seconds', String(seconds), '--fault', fault]
   const output = await chaosProgram('run-chaos', args)
   if (output === null) return
   const figures = /(\d+) operations .* (\d+) faults, .* (\d+) moves/.exec(output)
