@@ -56,10 +56,6 @@ export class SteadyLoad {
     return Math.max(...marks.slice(1).map((at, index) => at - (marks[index] ?? at)))
   }
 
-  countSince(from: number): number {
-    return this.answers.length - this.answers.findIndex(at => at >= from)
-  }
-
   async stop(): Promise<void> {
     this.isStopped = true
     await this.working

@@ -45,10 +45,6 @@ export class Pages {
     return events.filter(({ at }) => at >= since).sort((one, other) => one.at - other.at)
   }
 
-  async recordedFindings(since = 0): Promise<readonly TimelineEvent[]> {
-    return (await this.events(since)).filter(({ kind }) => kind === 'finding')
-  }
-
   /** Opens a confirmation page, and submits its form. */
   async submit(path: string) {
     const main = (await this.get(path)).split('<main')[1]

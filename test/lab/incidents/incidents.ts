@@ -177,7 +177,7 @@ async function contend(site: Site): Promise<Fault> {
   return { subject: await shardNamed(site, key), repair: () => buyers.stop() }
 }
 
-/** Measurable once the group's comparison has reached the value; `npm run lab -- found` times that. */
+/** Measurable once the group's comparison has reached the value. */
 async function corruptFollower(site: Site): Promise<Fault> {
   const key = 'accounts/ada'
   await site.clerk().put(key, '100')

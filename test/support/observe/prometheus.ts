@@ -127,16 +127,6 @@ export class Prometheus {
     return rules.filter(({ lastError }) => lastError).map(r => `${r.name}: ${r.lastError}`)
   }
 
-  /** The three groups of rules that take longest, in ms. */
-  async slowestRules(): Promise<string> {
-    const { groups } = (await this.get('/api/v1/rules', {})) as {
-      readonly groups: readonly { readonly name: string; readonly evaluationTime: number }[]
-    }
-    const sorted = [...groups].sort((one, other) => other.evaluationTime - one.evaluationTime)
-    const texts = sorted.map(one => `${one.name} ${(one.evaluationTime * 1000).toFixed(1)} ms`)
-    return texts.slice(0, 3).join(', ')
-  }
-
   stop(): Promise<void> {
     return new Promise(done => {
       if (this.child.exitCode !== null) return done()

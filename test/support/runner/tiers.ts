@@ -66,7 +66,6 @@ export const CI: readonly string[] = [
   'test/dashboard/overview-browser.test.ts',
   'test/dashboard/routine.test.ts',
   'test/dashboard/slow-requests.test.ts',
-  'test/lab/load/steady-moves.test.ts',
   'test/ops/agent/start.test.ts',
   'test/ops/archive/shardctl-trace.test.ts',
   'test/ops/archive/trace-export.test.ts',
