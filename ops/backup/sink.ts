@@ -9,6 +9,7 @@ import { dirname } from 'node:path'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { syncOutput } from '../../server/process/standard-output.ts'
 import type { Cut } from './records.ts'
 
@@ -100,7 +101,8 @@ export function streamSink(stream: Writable, signal?: AbortSignal): Sink {
         else resolve()
       })
     })
-  const commit = async (): Promise<void> => (stream === process.stdout ? syncOutput() : undefined)
+  const commit = async (): Promise<void> =>
+    stream === invocation().stdout ? syncOutput() : undefined
   return { write, commit, discard: () => Promise.resolve() }
 }
 

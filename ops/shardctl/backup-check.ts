@@ -2,6 +2,7 @@
 // Needs no cluster.
 
 import { statSync } from 'node:fs'
+import { givenPath } from '../../server/process/invocation.ts'
 import type { Reading } from '../backup/file-reader.ts'
 import {
   type BackupFile,
@@ -35,9 +36,10 @@ export async function check(output: Output, path: string, flags: CheckFlags): Pr
   return code
 }
 
-async function chainsAt(path: string): Promise<readonly (readonly BackupFile[])[]> {
-  const pipe = pipeAt(path)
+async function chainsAt(given: string): Promise<readonly (readonly BackupFile[])[]> {
+  const pipe = pipeAt(given)
   if (pipe !== null) return [[pipe]]
+  const path = givenPath(given)
   return statSync(path).isFile() ? [[fileAt(path)]] : (await usableChains(path)).map(filesOf)
 }
 

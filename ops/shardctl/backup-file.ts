@@ -1,5 +1,6 @@
 // `shardctl backup FILE`: one backup into a file or a pipe.
 
+import { invocation } from '../../server/process/invocation.ts'
 import { Capture } from '../backup/capture/capture.ts'
 import { ClusterReplaced } from '../backup/capture/port.ts'
 import { extentOfFile } from '../backup/extent.ts'
@@ -21,7 +22,7 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
   const isPiped = path === '-'
   const writing = { ...source, signal }
   const file = isPiped
-    ? BackupWriter.toStream(process.stdout, origin, writing)
+    ? BackupWriter.toStream(invocation().stdout, origin, writing)
     : await BackupWriter.toFile(path, origin, writing)
   const capture: Capture = new Capture({
     ...source,

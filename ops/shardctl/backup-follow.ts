@@ -1,11 +1,11 @@
 // `shardctl backup --follow`: runs a continuous backup, and prints what it writes and deletes.
 
+import { exitCodeOfSignal } from '../../server/process/invocation.ts'
 import { backUpContinuously, type ContinuousOptions } from '../backup/continuous.ts'
 import { FolderExtent } from '../backup/extent.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { durationText, plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
-import { exitCodeOfSignal } from './job.ts'
 import { CODE, say, sayFailure, show } from './session.ts'
 
 export type Folder = Pick<ContinuousOptions, 'folder' | 'cutEveryMs' | 'fullEveryMs' | 'keepMs'>

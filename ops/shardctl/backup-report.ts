@@ -3,6 +3,7 @@
 
 import { durationOf } from '../../server/base/duration.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { type BackupExtent, JOB_NAME, JOB_NAME_RULE } from '../../server/shardmaster/last-backup.ts'
 import { AdminCalls, jsonPost } from '../restore/admin-calls.ts'
 import { type Session, sayFailure, UsageError } from './session.ts'
@@ -85,7 +86,7 @@ export class BackupReporter {
  * Derives the job's name and deadline from the flags. A backup typed at a terminal is not expected
  * to be repeated, so by default it gets no deadline.
  */
-export function jobOf(flags: JobFlags, isAtTerminal = process.stdin.isTTY === true): Job {
+export function jobOf(flags: JobFlags, isAtTerminal = invocation().stdin.isTTY === true): Job {
   const isFollowing = flags.follow !== undefined
   const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags
   const unnamedAfterMs =

@@ -1,7 +1,8 @@
 // Opens the backup that a command names: a file, a folder, or a pipe.
 
-import { fstatSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { givenPath, invocation, isInputDirectory } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { identitiesOf } from '../backup/encryption/keys.ts'
 import type { Reading } from '../backup/file-reader.ts'
@@ -15,16 +16,17 @@ import type { Progress } from './progress.ts'
 import { CODE, type Output, say, sayFailure, UsageError } from './session.ts'
 
 /** Standard input or a named pipe, which can be read only once; null for a file or a folder. */
-export function pipeAt(path: string): BackupFile | null {
+export function pipeAt(given: string): BackupFile | null {
+  const path = givenPath(given)
   if (path === '-') {
-    if (process.stdin.isTTY || fstatSync(0).isDirectory()) {
+    if (invocation().stdin.isTTY || isInputDirectory()) {
       throw new UsageError('standard input must be a pipe or a backup file')
     }
-    return { name: 'standard input', read: () => process.stdin }
+    return { name: 'standard input', read: () => invocation().stdin }
   }
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats === undefined) {
-    refuseRemote(path, 'source')
+    refuseRemote(given, 'source')
     throw new BackupError('no-backup', `${path} does not exist`)
   }
   return stats.isFile() || stats.isDirectory() ? null : fileAt(path)

@@ -4,6 +4,7 @@ import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { durationOf } from '../../server/base/duration.ts'
 import { Connections } from '../../server/client/connections.ts'
+import { exitCodeOfSignal, givenPath, invocation } from '../../server/process/invocation.ts'
 import { isOutOfRoom } from '../../server/storage/log/files.ts'
 import { httpPort } from '../backup/capture/http-port.ts'
 import { CaptureError } from '../backup/capture/port.ts'
@@ -18,7 +19,6 @@ import { type Folder, toFolder } from './backup-follow.ts'
 import { type BackupJob, skewText } from './backup-job.ts'
 import { BackupReporter, type JobFlags } from './backup-report.ts'
 import { sayWarning } from './backup-source.ts'
-import { exitCodeOfSignal } from './job.ts'
 import { refuseRemote } from './local-path.ts'
 import { Progress } from './progress.ts'
 import { type Session, sayFailure, UsageError } from './session.ts'
@@ -125,7 +125,7 @@ function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
     firstAt = Math.min(firstAt, performance.now())
     first.abort(name)
   }
-  for (const name of SIGNALS) process.on(name, onSignal)
+  for (const name of SIGNALS) invocation().signals.on(name, onSignal)
   return { interrupted: first.signal, interruptedAgain: second.signal }
 }
 
@@ -134,17 +134,18 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
   if ((every ?? fullEvery ?? keep) !== undefined) {
     throw new UsageError('--every, --full-every and --keep need --follow DIR')
   }
-  if (file === '-' && process.stdout.isTTY) {
+  if (file === '-' && invocation().stdout.isTTY) {
     throw new UsageError('a backup is binary: redirect standard output, or give a file')
   }
   if (file === '-') return file
   refuseRemote(file, 'backup')
   refuseMistypedCommand(file)
-  if (isDirectory(file) || file.endsWith('/')) {
+  const path = givenPath(file)
+  if (isDirectory(path) || file.endsWith('/')) {
     throw new UsageError(`${file} is a directory: give a file, or use --follow ${file}`)
   }
-  if (!isDirectory(dirname(file))) throw new UsageError(`there is no directory ${dirname(file)}`)
-  return file
+  if (!isDirectory(dirname(path))) throw new UsageError(`there is no directory ${dirname(file)}`)
+  return path
 }
 
 /**
@@ -152,7 +153,7 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
  * a file of that name, and reset a job's deadline.
  */
 function refuseMistypedCommand(word: string): void {
-  if (existsSync(word)) return
+  if (existsSync(givenPath(word))) return
   const lower = word.toLowerCase()
   const isTypo = SUBCOMMANDS.some(name => differsByOneLetter(lower, name))
   if (!isTypo && !GUESSED_COMMANDS.includes(lower)) return
@@ -173,12 +174,12 @@ function differsByOneLetter(word: string, name: string): boolean {
 function folderOf(file: string | undefined, flags: BackupFlags): Folder {
   const { follow: folder = '', every = '5s', fullEvery = '24h', keep = '7d' } = flags
   if (file !== undefined) throw new UsageError('give either a file or --follow DIR')
-  if (folder === '' || folder.startsWith('-') || isDirectory(folder) === false) {
+  if (folder === '' || folder.startsWith('-') || isDirectory(givenPath(folder)) === false) {
     throw new UsageError(`--follow needs a directory, not "${folder}"`)
   }
   refuseRemote(folder, '--follow')
   return {
-    folder,
+    folder: givenPath(folder),
     cutEveryMs: msOf(every, '--every'),
     fullEveryMs: msOf(fullEvery, '--full-every'),
     keepMs: msOf(keep, '--keep'),

@@ -3,6 +3,7 @@
 
 import { Command, Option } from 'commander'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { type Call, invocation } from '../../server/process/invocation.ts'
 import { versionText } from '../../server/process/version.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
@@ -51,6 +52,8 @@ Exit codes:
   4  refused: token, conflict, unknown group, a value that is too large
   5  the result could not be written to standard output`
 
+const HELP_COLUMNS = 80
+
 const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
 
 /**
@@ -80,7 +83,14 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     .addOption(flag('--timeout <seconds>', 'request timeout').default('10'))
     .option('--json', 'print results and errors as JSON')
     .addHelpText('after', HELP)
-    .configureOutput({ outputError: onUsageError })
+    .configureOutput({
+      outputError: onUsageError,
+      writeOut: text => invocation().stdout.write(text),
+      writeErr: text => invocation().stderr.write(text),
+      getOutHelpWidth: () => helpWidth(invocation().stdout),
+      getErrHelpWidth: () => helpWidth(invocation().stderr),
+    })
+    .hook('preAction', readVariables)
     .exitOverride()
 
   addKeyCommands(program, run)
@@ -231,6 +241,21 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   addTraceCommands(program, run)
   addAuditCommands(program, run)
   return program
+}
+
+function helpWidth({ isTTY, columns }: Call['stdout']): number {
+  return (isTTY ? columns : undefined) ?? HELP_COLUMNS
+}
+
+/** Sets the flags that were not given from the invocation's variables. Commander reads the process's. */
+function readVariables(program: Command): void {
+  for (const option of program.options) {
+    const name = option.attributeName()
+    if (option.envVar === undefined || program.getOptionValueSource(name) === 'cli') continue
+    const value = invocation().env[option.envVar]
+    const source = value === undefined ? 'default' : 'env'
+    program.setOptionValueWithSource(name, value ?? option.defaultValue, source)
+  }
 }
 
 function flag(flags: string, text: string): Option {

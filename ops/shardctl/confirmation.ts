@@ -2,6 +2,7 @@
 // proceed without one.
 
 import { createInterface } from 'node:readline'
+import { invocation } from '../../server/process/invocation.ts'
 import { type Output, say, UsageError } from './session.ts'
 
 export function warn({ isJson }: Output, detail: string): void {
@@ -10,8 +11,8 @@ export function warn({ isJson }: Output, detail: string): void {
 
 /** Throws unless `word` is typed, `--yes` was given, or there is no terminal to ask on. */
 export async function confirm(word: string, { yes }: { readonly yes?: boolean }): Promise<void> {
-  if (yes === true || !process.stdin.isTTY || !process.stderr.isTTY) return
-  const lines = createInterface({ input: process.stdin, output: process.stderr })
+  if (yes === true || !invocation().stdin.isTTY || !invocation().stderr.isTTY) return
+  const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
   const answer = await new Promise<string>(resolve => {
     lines.once('close', () => resolve('')) // Ctrl-C or Ctrl-D
     lines.question(`Type "${word}" to continue: `, resolve)

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { isRecord } from '../../server/base/json.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { givenPath } from '../../server/process/invocation.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
 import { type GlobalOptions, UsageError } from './session.ts'
 
@@ -20,9 +21,15 @@ export function optionsInContext(program: Command): GlobalOptions {
   if (options.context === undefined) return options
   const isFlag = (name: string): boolean => program.getOptionValueSource(name) === 'cli'
   const kept = Object.entries(options).filter(
-    ([name]) => !isFlag('context') || isFlag(name) || ![...FIELDS, 'token'].includes(name),
+    ([name, value]) =>
+      value !== undefined &&
+      (!isFlag('context') || isFlag(name) || ![...FIELDS, 'token'].includes(name)),
   )
-  return { ...readContext(options.context), ...Object.fromEntries(kept), timeout: options.timeout }
+  return {
+    ...readContext(givenPath(options.context)),
+    ...Object.fromEntries(kept),
+    timeout: options.timeout,
+  }
 }
 
 function readContext(folder: string): Readonly<Record<string, string>> {

@@ -2,6 +2,7 @@
 
 import { createInterface } from 'node:readline/promises'
 import { PartialDeleteError } from '../../server/client/clerk.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { plural } from '../views/format.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from './session.ts'
@@ -36,11 +37,11 @@ export async function deleteKeys(
 }
 
 async function confirmed(session: Session, selection: Selection): Promise<boolean> {
-  if (!process.stdin.isTTY) {
+  if (!invocation().stdin.isTTY) {
     throw new UsageError('--prefix deletes many keys: pass --yes when not running in a terminal')
   }
   const count = await session.clerk.count(selection)
-  const lines = createInterface({ input: process.stdin, output: process.stderr })
+  const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
   const answer = await lines.question(
     `Delete ${plural(count, 'key')} with the prefix ${escaped(selection.prefix)}? [y/N] `,
   )

@@ -1,6 +1,7 @@
 // `shardctl export --dir`: the keys of a stopped or quarantined data directory, without a cluster.
 
 import { type ByteString, textOf } from '../../server/base/bytes.ts'
+import { givenPath } from '../../server/process/invocation.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { OfflineState } from '../../server/runtime/disk/offline-state.ts'
 import { type ExportedKey, printExport, type RangeFlags } from './lists.ts'
@@ -11,7 +12,7 @@ type Selection = RangeFlags & { readonly prefix: string }
 export async function exportDirectory(dir: string, selection: Selection): Promise<number> {
   // Imported on demand, because no other command needs LMDB or the state machine.
   const { OfflineState } = await import('../../server/runtime/disk/offline-state.ts')
-  const state = await OfflineState.open(dir).catch(error => {
+  const state = await OfflineState.open(givenPath(dir)).catch(error => {
     throw new UsageError(`${dir} cannot be exported: ${describe(error)}`)
   })
   try {

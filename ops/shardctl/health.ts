@@ -1,5 +1,6 @@
 // `shardctl health`: runs the dashboard's health check directly against the nodes.
 
+import { invocation } from '../../server/process/invocation.ts'
 import type { Verdict } from '../health/verdict.ts'
 import { verdictText } from '../health/verdict-text.ts'
 import { localCluster } from '../local/defaults.ts'
@@ -24,7 +25,7 @@ export async function healthOf(session: Session): Promise<Verdict> {
   const { checkHealth } = await import('../health/check.ts')
   const { isKnown, givenMasters, knownNodes, archiveUrl, token } = session
   const shardmasters = isKnown.shardmasters ? givenMasters : []
-  const local = localCluster().nodes
+  const local = localCluster(invocation().env).nodes
   const nodes = [...knownNodes, ...shardmasters].map(
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )

@@ -1,12 +1,13 @@
 // `shardctl import`: writes the keys of a file, or with --dry-run only checks it.
 
-import { createReadStream, fstatSync } from 'node:fs'
+import { createReadStream } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { NO_OPTIONS } from '../../server/client/arguments.ts'
 import { Batches } from '../../server/client/batches.ts'
 import { operationOf } from '../../server/client/build-operation.ts'
 import { ArgumentError, type Operation, ShardglassError } from '../../server/client/clerk.ts'
 import { keyBytes } from '../../server/client/operation.ts'
+import { givenPath, invocation, isInputDirectory } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { excerpt, type Pair } from './import-fields.ts'
 import { type FileOptions, FORMATS, pairsIn } from './import-files.ts'
@@ -113,11 +114,12 @@ async function dryRun(output: Output, file: string, flags: ImportFlags): Promise
 }
 
 function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
-  // Node reads a directory on standard input as an empty file.
-  if (file === '-' && fstatSync(0).isDirectory())
-    throw new UsageError('standard input is a directory')
+  if (file === '-' && isInputDirectory()) throw new UsageError('standard input is a directory')
   const onNote = (text: string): void => say(`shardctl: note: ${escaped(text)}`)
-  return pairsIn(file === '-' ? process.stdin : createReadStream(file), { ...flags, onNote })
+  return pairsIn(file === '-' ? invocation().stdin : createReadStream(givenPath(file)), {
+    ...flags,
+    onNote,
+  })
 }
 
 /**

@@ -35,18 +35,15 @@ const SINGLE: Readonly<Record<string, readonly string[]>> = {
   'token create': ['--role', '--prefix'],
 }
 
-/**
- * Installs the checks. Call it once all commands are declared. `argv` returns the arguments that
- * are being parsed.
- */
+/** Installs the checks. Call it once all commands are declared, with the arguments to be parsed. */
 export function checkInput(
   program: Command,
-  { argv, warn }: { readonly argv: () => readonly string[]; readonly warn: (text: string) => void },
+  { args, warn }: { readonly args: readonly string[]; readonly warn: (text: string) => void },
 ): void {
   const takeGiven = recordOptions(program)
   program.hook('preAction', (_, command) => {
     const given = takeGiven()
-    const { mistakes, warnings } = reviewOptions(given, argv(), repetitionOf)
+    const { mistakes, warnings } = reviewOptions(given, args, repetitionOf)
     for (const one of given) {
       const { flags, long = '' } = one.option
       const kind = /<(\w+)/.exec(flags)?.[1] ?? ''

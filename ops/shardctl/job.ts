@@ -3,11 +3,10 @@
 // away from programs such as sudo and ssh; so at a terminal the command stays in our group, and
 // `ps` finds its descendants.
 
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn, spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
-import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { EXIT_SIGNALLED } from '../../server/process/standard-output.ts'
+import { exitCodeOfSignal, invocation } from '../../server/process/invocation.ts'
 import { say } from './session.ts'
 
 /** The exit code of shells for a command that did not start. */
@@ -34,7 +33,7 @@ export class Job {
     // Ignore watchdog errors, so that the job also runs on a system without a shell.
     this.watchdog.on('error', () => undefined).stdin?.on('error', () => undefined)
     try {
-      const child = spawn(command, args, { stdio: 'inherit', env, detached: this.isGroup })
+      const child = start(command, args, { env, detached: this.isGroup })
       this.exited = exitCodeOf(child)
       if (child.pid !== undefined) this.targets = [this.isGroup ? -child.pid : child.pid]
     } catch (error) {
@@ -64,14 +63,21 @@ export class Job {
   }
 }
 
-export function exitCodeOfSignal(signal: NodeJS.Signals): number {
-  return EXIT_SIGNALLED + constants.signals[signal]
+/** Starts the command in shardctl's folder and with its standard streams. */
+function start(command: string, args: readonly string[], options: SpawnOptions): ChildProcess {
+  if (invocation().isProcess) return spawn(command, args, { ...options, stdio: 'inherit' })
+  const { cwd, stdin, stdout, stderr } = invocation()
+  const child = spawn(command, args, { ...options, cwd, stdio: 'pipe' })
+  stdin.pipe(child.stdin).on('error', () => undefined) // the command need not read its input
+  child.stdout.pipe(stdout, { end: false })
+  child.stderr.pipe(stderr, { end: false })
+  return child
 }
 
 function exitCodeOf(child: ChildProcess): Promise<number> {
   return new Promise(resolve => {
     child.on('error', error => resolve(notStarted(error)))
-    child.on('exit', (code, signal) =>
+    child.on('close', (code, signal) =>
       resolve(signal === null ? (code ?? 0) : exitCodeOfSignal(signal)),
     )
   })
@@ -84,7 +90,7 @@ function notStarted(error: unknown): number {
 }
 
 function hasTerminal(): boolean {
-  if (!process.stdin.isTTY && !process.stderr.isTTY) return false
+  if (!invocation().stdin.isTTY && !invocation().stderr.isTTY) return false
   try {
     closeSync(openSync('/dev/tty', 'r'))
     return true

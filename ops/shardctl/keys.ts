@@ -1,7 +1,6 @@
 // shardctl's commands on single keys.
 
 import { isUtf8 } from 'node:buffer'
-import { fstatSync } from 'node:fs'
 import { SECOND } from '../../server/base/duration.ts'
 import { VALUE_BYTES_MAX } from '../../server/base/limits.ts'
 import {
@@ -10,6 +9,7 @@ import {
   ShardglassError,
   type WriteCondition,
 } from '../../server/client/clerk.ts'
+import { invocation, isInputDirectory } from '../../server/process/invocation.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from './session.ts'
 
 export type ConditionFlags = {
@@ -126,8 +126,8 @@ export async function del(session: Session, key: string, flags: ConditionFlags):
 }
 
 function printRaw(value: Buffer): void {
-  process.stdout.write(value)
-  if (process.stdout.isTTY) process.stdout.write('\n')
+  invocation().stdout.write(value)
+  if (invocation().stdout.isTTY) invocation().stdout.write('\n')
 }
 
 function absent(session: Session, key: string): number {
@@ -146,12 +146,11 @@ async function readValue(argument: string): Promise<Buffer> {
 
 /** Reads standard input, but stops once it exceeds `bytesMax`, which the caller must check. */
 export async function readInput(bytesMax: number): Promise<Buffer> {
-  // Node reads a directory as an empty file.
-  if (fstatSync(0).isDirectory()) throw new UsageError('standard input is a folder, not a file')
+  if (isInputDirectory()) throw new UsageError('standard input is a folder, not a file')
   const chunks: Buffer[] = []
   let length = 0
   try {
-    for await (const chunk of process.stdin) {
+    for await (const chunk of invocation().stdin) {
       chunks.push(Buffer.from(chunk))
       length += chunk.length
       if (length > bytesMax) break

@@ -1,6 +1,7 @@
 // shardctl's commands that read many keys: list and export.
 
 import type { ListedKey, ListOptions } from '../../server/client/clerk.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { reserveOutput, syncOutput, writeOutput } from '../../server/process/standard-output.ts'
 import { jsonValue } from './keys.ts'
@@ -40,7 +41,7 @@ export async function list(
   await print(session.clerk.list({ ...options, ...limited }), ({ key, version, isFolder }) => {
     if (session.isJson) return JSON.stringify({ key, version, isFolder })
     // A key must not inject control sequences into a terminal.
-    return process.stdout.isTTY ? escaped(key) : key
+    return invocation().stdout.isTTY ? escaped(key) : key
   })
   return CODE.ok
 }
@@ -93,7 +94,7 @@ async function print<Key>(
       await writeOutput(batch)
     }
   } catch (error) {
-    process.stdout.write(text)
+    invocation().stdout.write(text)
     throw error
   }
   await writeOutput(text)

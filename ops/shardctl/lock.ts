@@ -5,12 +5,12 @@
 import { hostname } from 'node:os'
 import type { Clerk, Lock, LockClient } from '../../server/client/clerk.ts'
 import { NOT_A_LOCK } from '../../server/client/lock.ts'
+import { exitCodeOfSignal, invocation, STOP_SIGNALS } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
-import { exitCodeOfSignal, Job } from './job.ts'
+import { Job } from './job.ts'
 import { ttlMsOf } from './keys.ts'
 import { CODE, type Session, say, show, UsageError } from './session.ts'
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 /**
  * The time from SIGTERM to SIGKILL once the lock is lost. It is short, because the next holder may
  * already be running.
@@ -34,7 +34,7 @@ export async function lock(
   if (flags.wait === undefined) await reachCluster(clerk, name)
   const interrupt = new AbortController()
   const { signal } = interrupt
-  for (const name of SIGNALS) process.once(name, () => interrupt.abort(name))
+  for (const name of STOP_SIGNALS) invocation().signals.once(name, () => interrupt.abort(name))
   let held: Lock | null = null
   try {
     const value = `${hostname()} ${process.pid}`
@@ -42,7 +42,7 @@ export async function lock(
     held = await clerk
       .lock(name, { ttlMs, value, signal, ...wait })
       .finally(() => clearTimeout(notice))
-    const env = { ...process.env, SHARDGLASS_LOCK_VERSION: String(held.version) }
+    const env = { ...invocation().env, SHARDGLASS_LOCK_VERSION: String(held.version) }
     return await supervise(new Job(command, args, env), held, signal)
   } catch (error) {
     if (signal.aborted) return exitCodeOfSignal(signal.reason)
@@ -63,7 +63,7 @@ async function warnUnlessLock(clerk: Clerk, name: string, signal: AbortSignal): 
 }
 
 async function supervise(job: Job, held: Lock, interrupt: AbortSignal): Promise<number> {
-  for (const signal of SIGNALS) process.on(signal, () => job.signal(signal))
+  for (const signal of STOP_SIGNALS) invocation().signals.on(signal, () => job.signal(signal))
   const lost = new Promise(resolve => held.signal.addEventListener('abort', resolve))
   const finished = job.exited.then(() => (interrupt.aborted ? job.drain(STOP_GRACE_MS) : null))
   if (held.isHeld) await Promise.race([finished, lost])

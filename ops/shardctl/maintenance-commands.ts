@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { Argument, type Command } from 'commander'
+import { givenPath, invocation } from '../../server/process/invocation.ts'
 import { followTargets, NO_TARGETS, updateTargets } from '../observe/target-file.ts'
 import { completionScript, SHELLS, type Shell } from './completion.ts'
 import { drain } from './drain.ts'
@@ -41,7 +42,7 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
     .command('completion')
     .description('print a completion script, for example: source <(shardctl completion bash)')
     .addArgument(new Argument('<shell>').choices(SHELLS))
-    .action((shell: Shell) => void process.stdout.write(completionScript(program, shell)))
+    .action((shell: Shell) => void invocation().stdout.write(completionScript(program, shell)))
 }
 
 async function targets(
@@ -51,7 +52,7 @@ async function targets(
 ): Promise<number> {
   refuseRemote(path, 'output')
   const shardmasters = [...session.givenMasters, ...session.knownNodes]
-  const file = { path, shardmasters, token: () => session.token }
+  const file = { path: givenPath(path), shardmasters, token: () => session.token }
   const count = await updateTargets(file)
   if (count === null) throw new Error(NO_TARGETS)
   show(session, { targets: count }, `wrote ${count} targets to ${path}`)
@@ -61,7 +62,8 @@ async function targets(
     else sayFailure({ code: 'retrying', detail: `${cause}; retrying` }, session.isJson)
   }
   const following = followTargets({ ...file, onProblem, intervalMs: TARGETS_INTERVAL_MS })
-  await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+  const { signals } = invocation()
+  await Promise.race([once(signals, 'SIGINT'), once(signals, 'SIGTERM')])
   following.stop()
   return CODE.ok
 }

@@ -1,6 +1,7 @@
 // Finds the names of nodes and machines for a command's output.
 
 import { ShardglassError } from '../../server/client/problem.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { localCluster } from '../local/defaults.ts'
 import { type NamedMachine, Names } from '../views/names.ts'
 import type { NodeStatus } from '../views/node-status.ts'
@@ -18,7 +19,7 @@ export async function namesIn(session: Session, nodes: readonly Polled[]): Promi
 
 /** Like `namesIn`, without a request. It cannot name dead nodes of machines that share a host. */
 export function namesOf(nodes: readonly Polled[], machines: readonly NamedMachine[] = []): Names {
-  const local = localCluster().nodes
+  const local = localCluster(invocation().env).nodes
   const named = nodes.map(({ url, gid, status }) => ({
     url,
     gid: gid ?? status?.gid,

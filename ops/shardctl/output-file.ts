@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { lstat, mkdtemp, open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
+import { givenPath, invocation } from '../../server/process/invocation.ts'
 import { exitBySignal } from '../../server/process/standard-output.ts'
 import { syncDirectory } from '../backup/sink.ts'
 import { refuseRemote } from './local-path.ts'
@@ -12,24 +13,26 @@ import { UsageError } from './session.ts'
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /**
- * Calls `build` to write the file `draft`, then renames it to `path`. `build` may put temporary
+ * Calls `build` to write the file `draft`, then renames it to `given`. `build` may put temporary
  * files beside the draft. Returns the result of `build`, plus the file's size.
  */
 export async function buildFile<T extends object>(
-  path: string,
+  given: string,
   { force = false }: { readonly force?: boolean },
   build: (draft: string) => Promise<T>,
 ): Promise<T & { readonly bytes: number }> {
+  refuseRemote(given, 'output')
+  const path = givenPath(given)
   const scratch = await scratchFor(path, force)
   const cleanUp = (): void => {
-    for (const signal of SIGNALS) process.off(signal, onSignal)
+    for (const signal of SIGNALS) invocation().signals.off(signal, onSignal)
     rmSync(scratch, { recursive: true, force: true })
   }
   const onSignal = (signal: NodeJS.Signals): void => {
     cleanUp()
     exitBySignal(signal)
   }
-  for (const signal of SIGNALS) process.on(signal, onSignal)
+  for (const signal of SIGNALS) invocation().signals.on(signal, onSignal)
   try {
     const draft = join(scratch, 'draft')
     const result = await build(draft)
@@ -43,7 +46,6 @@ export async function buildFile<T extends object>(
 }
 
 async function scratchFor(path: string, force: boolean): Promise<string> {
-  refuseRemote(path, 'output')
   const existing = await lstat(path).catch(() => null)
   if (/^-?$|\/$/.test(path) || existing?.isFile() === false) {
     throw new UsageError(`the output must be a regular file, not "${path}"`)

@@ -1,5 +1,6 @@
 // A progress line on standard error for long commands. Only terminals get it, so logs stay clean.
 
+import { invocation } from '../../server/process/invocation.ts'
 import type { Output } from './session.ts'
 
 const REDRAW_MS = 200
@@ -10,7 +11,7 @@ export class Progress {
   private drawnAt: number | null = null
 
   constructor({ isJson }: Output) {
-    this.isShown = process.stderr.isTTY === true && !isJson && process.env.TERM !== 'dumb'
+    this.isShown = invocation().stderr.isTTY === true && !isJson && invocation().env.TERM !== 'dumb'
   }
 
   show(text: string): void {
@@ -18,12 +19,12 @@ export class Progress {
     if (!this.isShown || (this.drawnAt !== null && now < this.drawnAt + REDRAW_MS)) return
     this.drawnAt = now
     // A line that wraps could not be erased.
-    process.stderr.write(ERASE_LINE + text.slice(0, (process.stderr.columns || 80) - 1))
+    invocation().stderr.write(ERASE_LINE + text.slice(0, (invocation().stderr.columns || 80) - 1))
   }
 
   /** Erases the progress line. Call it before anything else is printed. */
   clear(): void {
-    if (this.drawnAt !== null) process.stderr.write(ERASE_LINE)
+    if (this.drawnAt !== null) invocation().stderr.write(ERASE_LINE)
     this.drawnAt = null
   }
 }

@@ -4,6 +4,7 @@
 import { createInterface } from 'node:readline/promises'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { probe } from '../../server/shardkv/restore/batch.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../server/shardmaster/restore.ts'
@@ -176,8 +177,8 @@ function appliedText({ written, deleted, skipped }: Applied): string {
 }
 
 async function isConfirmed({ isJson }: Session): Promise<boolean> {
-  if (isJson || !process.stdin.isTTY || !process.stdout.isTTY) return false
-  const lines = createInterface({ input: process.stdin, output: process.stderr })
+  if (isJson || !invocation().stdin.isTTY || !invocation().stdout.isTTY) return false
+  const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
   const closed = new Promise<string>(resolve => lines.once('close', () => resolve('')))
   const answer = await Promise.race([lines.question('Apply these changes? [y/N] '), closed])
   lines.close()

@@ -2,6 +2,7 @@
 // into a live one.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { exitCodeOfSignal, givenPath, invocation } from '../../server/process/invocation.ts'
 import { isRestoring } from '../../server/shardmaster/restore.ts'
 import { isNamedBy } from '../backup/lineage.ts'
 import { clusterText } from '../backup/origin.ts'
@@ -31,7 +32,6 @@ import {
   rereadable,
   sayWarning,
 } from './backup-source.ts'
-import { exitCodeOfSignal } from './job.ts'
 import { Progress } from './progress.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './restore-part.ts'
 import { importTokens, tokenPlanOf, tokensJson, tokensText } from './restore-tokens.ts'
@@ -103,10 +103,10 @@ async function restoreFrom(
     const onRead = meter(progress, 'verifying')
     const snapshot = pipe
       ? notAfter(at, await verify([{ ...rereadable(pipe, copy), reading }], onRead))
-      : await openSnapshot(path, { at, fromCluster: flags.fromCluster, onRead, reading })
+      : await openSnapshot(givenPath(path), { at, fromCluster: flags.fromCluster, onRead, reading })
     progress.clear()
     refuseOtherCluster(snapshot, flags.fromCluster)
-    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : keptFilesOf(path))
+    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : keptFilesOf(givenPath(path)))
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
     if (selection !== null) {
@@ -178,9 +178,9 @@ async function restoreAll(
     progress.clear()
     const detail = `interrupted; the cluster may refuse clients ${wayOut(snapshot)}`
     sayFailure({ code: 'not-restored', outcome: 'unknown', detail }, session.isJson)
-    process.exit(exitCodeOfSignal(signal))
+    invocation().exit(exitCodeOfSignal(signal))
   }
-  process.once('SIGINT', onSignal).once('SIGTERM', onSignal)
+  invocation().signals.once('SIGINT', onSignal).once('SIGTERM', onSignal)
   const onRead = meter(progress, 'restoring', snapshot.bytes)
   const counts = { records: 0, expired: 0 }
   const onRecord = (isExpired: boolean): void => {

@@ -13,6 +13,7 @@ import { setProcessToken } from '../../server/client/connections.ts'
 import { reloadedFile } from '../../server/credentials/reloaded-file.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { splitList } from '../../server/process/arguments.ts'
+import { givenPath, invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { EXIT_UNWRITTEN } from '../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
@@ -97,8 +98,8 @@ export type Run = <Parts extends readonly unknown[]>(
 
 /** Creates the clients. Connections are made only when a command needs them. */
 export function openSession(options: GlobalOptions): Session {
-  if (options.tlsCa !== undefined) trustCa(options.tlsCa, options.json === true)
-  const local = localCluster()
+  if (options.tlsCa !== undefined) trustCa(givenPath(options.tlsCa), options.json === true)
+  const local = localCluster(invocation().env)
   const endpoints = listOf(options.endpoints, '--endpoints')
   const given = listOf(options.shardmasters, '--shardmasters')
   const archives = listOf(options.archive, '--archive') ?? []
@@ -158,12 +159,12 @@ function isLocalNode(url: string, { nodes }: LocalCluster): boolean {
 
 /** Prints the result: `text`, or `value` as JSON under `--json`. */
 export function show(session: Output, value: unknown, text: string): void {
-  process.stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
+  invocation().stdout.write(`${session.isJson ? JSON.stringify(value) : text}\n`)
 }
 
 /** Prints to standard error: standard output is reserved for the result. */
 export function say(text: string): void {
-  process.stderr.write(`${text}\n`)
+  invocation().stderr.write(`${text}\n`)
 }
 
 /** Prints what went wrong and gives the exit code for it. */
@@ -283,7 +284,7 @@ function tokenOf(options: GlobalOptions, local: LocalCluster): () => string {
     const token = sendable(options.token, '--token (or SHARDGLASS_TOKEN)')
     return () => token
   }
-  const path = options.tokenFile ?? local.files.adminToken
+  const path = givenPath(options.tokenFile ?? local.files.adminToken)
   try {
     const read = () => sendable(readSecret(path), path)
     return reloadedFile(path, read, keepingPrevious('token', options.json === true))

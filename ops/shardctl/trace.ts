@@ -2,6 +2,7 @@
 // instances and the cluster's timeline.
 
 import { nodesOf } from '../../server/client/clerk.ts'
+import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import type {
   HandoffLine,
@@ -62,7 +63,7 @@ export async function handoff(
   const config = flags.config === undefined ? undefined : wholeNumber(flags.config, '--config')
   const limit = wholeNumber(flags.limit, '--limit', 1)
   const now = (await movesNow(session)).filter(move => shard === undefined || move.shard === shard)
-  if (!session.isJson && now.length > 0) process.stdout.write(`${activeMovesText(now)}\n`)
+  if (!session.isJson && now.length > 0) invocation().stdout.write(`${activeMovesText(now)}\n`)
   return withArchive(session, async archive => {
     const query = {
       ...(shard === undefined ? {} : { shard }),
@@ -313,5 +314,5 @@ function reportAbsent(session: Session, detail: string): number {
 
 /** The terminal's width; undefined if the output is not a terminal. */
 function width(): number | undefined {
-  return process.stdout.isTTY ? process.stdout.columns : undefined
+  return invocation().stdout.isTTY ? invocation().stdout.columns : undefined
 }

@@ -1,5 +1,6 @@
 // Sends one request without a body to one particular node, with no routing and no retry.
 
+import { type ConnectionDefaults, connectionDefaults } from './connection-defaults.ts'
 import { type Answer, Connections } from './connections.ts'
 
 export type NodeCall = {
@@ -12,17 +13,24 @@ export type NodeCall = {
   readonly connections?: Connections
 }
 
+const keptPools = new WeakMap<ConnectionDefaults, Connections>()
+
 /**
  * The shared pool for GET requests over TLS. Callers repeat their requests, and a TLS handshake
  * costs a node far more than a request does. Idle connections do not keep the process alive. They
  * outlast the 30 s between a node's address polls, and end before a node closes them at 65 s.
  */
-const keptTls = new Connections({ perNode: 64, keepAliveMs: 55_000 })
+function keptTls(): Connections {
+  const defaults = connectionDefaults()
+  const pool = keptPools.get(defaults) ?? new Connections({ perNode: 64, keepAliveMs: 55_000 })
+  keptPools.set(defaults, pool)
+  return pool
+}
 
 /** Resolves to the node's response, or to the failure to get one. Never rejects. */
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
-  const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls : null)
+  const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls() : null)
   const connections = pool ?? new Connections({ perNode: 1 })
   const headers = {
     ...call.headers,

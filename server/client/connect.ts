@@ -13,10 +13,15 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls'
+import {
+  type ConnectionDefaults,
+  connectionDefaults,
+  type PlainRule,
+} from './connection-defaults.ts'
 import { lookupHost, needsLookup } from './host-lookup.ts'
 import { type TlsConnector, TlsSessions } from './tls-sessions.ts'
 
-export type { TlsConnector }
+export type { PlainRule, TlsConnector }
 
 type Scheme = Pick<URL, 'protocol'>
 type Address = Pick<URL, 'protocol' | 'host'>
@@ -27,9 +32,6 @@ type Pool = Pick<AgentOptions, 'keepAlive' | 'maxSockets' | 'timeout'> & {
 
 /** The CAs to trust and this side's certificate. A function is called for each new connection. */
 export type ClientTls = SecureContextOptions | (() => SecureContextOptions)
-
-/** Whether an http:// address may be reached without TLS. If not, TLS is used on the same port. */
-export type PlainRule = (address: Address) => boolean
 
 export const ANY_PLAIN: PlainRule = () => true
 
@@ -47,21 +49,18 @@ export const CONNECT_OPTIONS = { lookup: lookupHost, checkServerIdentity: server
 /** The agents of Bun and Deno open their connections themselves. */
 export const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
 
-let connector: TlsConnector | null = null
-let processRule: PlainRule | null = null
-
 /** Sets the connector for all agents created from now on that have no TLS settings of their own. */
 export function setTlsConnector(given: TlsConnector | null): void {
-  connector = given
+  connectionDefaults().connector = given
 }
 
 /** Sets a process-wide rule, which overrides the own rule of every agent created from now on. */
 export function setPlainRule(rule: PlainRule | null): void {
-  processRule = rule
+  connectionDefaults().plainRule = rule
 }
 
 export function isPlainAllowed(address: Address): boolean {
-  return (processRule ?? ANY_PLAIN)(address)
+  return (connectionDefaults().plainRule ?? ANY_PLAIN)(address)
 }
 
 /**
@@ -80,13 +79,21 @@ export function plainRuleFor(
 }
 
 /** Whether an agent that is created now reaches the address over TLS. */
-export function usesTls(address: Address, tls: ClientTls | null, mayBePlain = ANY_PLAIN): boolean {
+export function usesTls(
+  address: Address,
+  tls: ClientTls | null,
+  mayBePlain = ANY_PLAIN,
+  { connector, plainRule: processRule } = connectionDefaults(),
+): boolean {
   const isEnforced = tls === null && connector?.isEnforced === true
   return address.protocol === 'https:' || isEnforced || !(processRule ?? mayBePlain)(address)
 }
 
 /** The settings with which a connection would be opened now. Null: the process's connector has them. */
-export function currentSettings(tls: ClientTls | null): SecureContextOptions | null {
+export function currentSettings(
+  tls: ClientTls | null,
+  { connector }: ConnectionDefaults,
+): SecureContextOptions | null {
   if (tls === null) return connector === null ? {} : null
   return typeof tls === 'function' ? tls() : tls
 }
@@ -100,11 +107,12 @@ export function createAgent(
   { sessions = new TlsSessions(), ...pool }: Pool,
   tls: ClientTls | null,
   mayBePlain: PlainRule = ANY_PLAIN,
+  defaults = connectionDefaults(),
 ): Agent {
   const options = { ...pool, ...CONNECT_OPTIONS }
-  if (!usesTls(address, tls, mayBePlain)) return new Agent(options)
+  if (!usesTls(address, tls, mayBePlain, defaults)) return new Agent(options)
   const isHttps = address.protocol === 'https:'
-  const shared = tls === null ? connector : null
+  const shared = tls === null ? defaults.connector : null
   if (!IS_NODE && isHttps && shared === null && typeof tls !== 'function') {
     return new HttpsAgent({ ...options, ...tls })
   }

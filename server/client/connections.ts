@@ -11,6 +11,7 @@ import {
   requestFor,
   usesTls,
 } from './connect.ts'
+import { type ConnectionDefaults, connectionDefaults } from './connection-defaults.ts'
 import { RunningExchange } from './exchange.ts'
 import { watchLiveness } from './liveness.ts'
 import { ShardglassError } from './problem.ts'
@@ -96,16 +97,15 @@ export type ConnectionsOptions = {
   readonly token?: () => string
 }
 
-let processToken: (() => string) | null = null
-
 /** Sets the default for the option `token` of all connections, in a process with a single token. */
 export function setProcessToken(current: (() => string) | null): void {
-  processToken = current
+  connectionDefaults().token = current
 }
 
 /** One connection pool per base URL. */
 export class Connections {
-  isClosed = false
+  private readonly defaults = connectionDefaults()
+  isClosed = this.defaults.hasEnded
   private readonly pools = new Map<string, ConnectionPool>()
   private readonly streamPools = new Map<string, ConnectionPool>()
   /**
@@ -119,6 +119,7 @@ export class Connections {
 
   constructor(options: ConnectionsOptions) {
     this.options = options
+    this.defaults.opened?.add(this)
   }
 
   /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
@@ -207,6 +208,7 @@ export class Connections {
   /** Ends all connections; exchanges under way fail. */
   async close(): Promise<void> {
     this.isClosed = true
+    this.defaults.opened?.delete(this)
     for (const running of this.running.splice(0)) running.fail('aborted', closed())
     for (const pools of [this.pools, this.streamPools]) {
       for (const pool of pools.values()) pool.close()
@@ -229,7 +231,8 @@ export class Connections {
     connectionsMax: number,
   ): ConnectionPool {
     const pool =
-      pools.get(base) ?? new ConnectionPool(base, connectionsMax, this.options, this.sessions)
+      pools.get(base) ??
+      new ConnectionPool(base, connectionsMax, this.options, this.sessions, this.defaults)
     pools.set(base, pool)
     return pool
   }
@@ -272,6 +275,7 @@ export class ConnectionPool {
   private readonly target: RequestOptions
   private readonly pathPrefix: string
   private readonly token: ConnectionsOptions['token']
+  private readonly defaults: ConnectionDefaults
 
   /** `base` is an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
   constructor(
@@ -279,23 +283,26 @@ export class ConnectionPool {
     connectionsMax: number,
     options: Omit<ConnectionsOptions, 'perNode'>,
     sessions = new TlsSessions(),
+    defaults = connectionDefaults(),
   ) {
     const url = new URL(base)
     const { protocol, hostname, port, pathname } = url
     const { keepAliveMs: timeout = KEEP_ALIVE_MS, tls = null, mayBePlain } = options
-    const hasTlsPool = IS_NODE && usesTls(url, tls, mayBePlain)
+    const hasTlsPool = IS_NODE && usesTls(url, tls, mayBePlain, defaults)
     const maxSockets = hasTlsPool ? Number.POSITIVE_INFINITY : connectionsMax
     const agent = createAgent(
       url,
       { keepAlive: true, maxSockets, timeout, sessions },
       tls,
       mayBePlain,
+      defaults,
     )
     const probe = () => this.request(PROBE)
     this.url = url
     this.agent = agent
-    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe, tls }) : null
+    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe, tls, defaults }) : null
     this.token = options.token
+    this.defaults = defaults
     this.send = requestFor(url)
     this.pathPrefix = pathname.replace(/\/+$/, '')
     const host = hostname.replace(/^\[|\]$/g, '')
@@ -305,7 +312,8 @@ export class ConnectionPool {
   /** Starts a request; the caller writes the body. Throws on an invalid header. */
   request({ method, path, headers }: Omit<Exchange, 'body'>): ClientRequest {
     const { send, target, pathPrefix } = this
-    const token = headers.authorization === undefined ? undefined : (this.token ?? processToken)?.()
+    const token =
+      headers.authorization === undefined ? undefined : (this.token ?? this.defaults.token)?.()
     const current = token ? { ...headers, authorization: `Bearer ${token.trim()}` } : headers
     return send({ ...target, method, path: pathPrefix + path, headers: current })
   }

@@ -16,6 +16,7 @@ import {
   HANDSHAKE_TIMEOUT_MS,
   whenConnected,
 } from './connect.ts'
+import type { ConnectionDefaults } from './connection-defaults.ts'
 import { dialInTurn, lastHandshakeAt, onHandedOver } from './dial-budget.ts'
 import { wasOpenedWith } from './tls-sessions.ts'
 
@@ -47,6 +48,7 @@ export type TlsPoolOptions = {
   readonly probe: () => ClientRequest
   /** The settings that the agent was created with. */
   readonly tls: ClientTls | null
+  readonly defaults: ConnectionDefaults
 }
 
 /** Origin → the pools that wait for their turn to dial, in order, with the settings that they need. */
@@ -140,11 +142,11 @@ export class TlsPool {
   }
 
   private joinQueue(): void {
-    const { url, tls } = this.options
+    const { url, tls, defaults } = this.options
     const pools = queued.get(url.origin) ?? new Map()
     if (pools.has(this)) return
     try {
-      const settings = currentSettings(tls)
+      const settings = currentSettings(tls, defaults)
       if (settings !== null) queued.set(url.origin, pools.set(this, settings))
     } catch {
       // The dial reports it.

@@ -1,6 +1,7 @@
 // Detects arguments that would be taken for a local path although the user means something else.
 
 import { existsSync } from 'node:fs'
+import { givenPath } from './invocation.ts'
 
 /** Matches remote locations, such as s3://bucket, https://host/file or user@host:folder. */
 const REMOTE = /^(?:[a-z][a-z\d+.-]*:\/\/|[\w.-]+@[\w.-]+:)/i
@@ -15,13 +16,15 @@ const UNEXPANDED = /^~(?:\/|$)|^\$\{?\w/
  * passes.
  */
 export function expectedPath(text: string): string | null {
-  return REMOTE.test(text) && !existsSync(text) ? 'a path on this machine' : expectedSpelling(text)
+  return REMOTE.test(text) && !existsSync(givenPath(text))
+    ? 'a path on this machine'
+    : expectedSpelling(text)
 }
 
 /** Like `expectedPath`, for callers that have their own advice on remote locations. */
 export function expectedSpelling(text: string): string | null {
   if (text.trim() === '') return 'a path'
-  return UNEXPANDED.test(text) && !existsSync(text)
+  return UNEXPANDED.test(text) && !existsSync(givenPath(text))
     ? 'a path with ~ and variables written out'
     : null
 }

@@ -3,17 +3,15 @@
 // of a container. `guardOutput` fixes both. It works on `process.stdout` itself, so it covers every
 // way in which a command prints.
 
+import { AsyncResource } from 'node:async_hooks'
 import { fstatSync, fsyncSync, type Stats, statSync, writeFileSync } from 'node:fs'
 import { Socket } from 'node:net'
-import { constants } from 'node:os'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { exitCodeOfSignal, type Invocation, invocation, STOP_SIGNALS } from './invocation.ts'
 
 export const EXIT_UNWRITTEN = 5
-/** Shells report death by a signal as this plus its number. */
-export const EXIT_SIGNALLED = 128
 
 const [STDOUT, STDERR] = [1, 2]
-const FATAL_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 const HELD_CHARS_MAX = 64 * 1024
 
 /**
@@ -24,9 +22,9 @@ export class OutputClosed extends Error {
   override readonly name = 'OutputClosed'
 }
 
-let report: (detail: string) => void = () => undefined
-let hasFailed = false
-let mustBeWhole = false
+type OutputState = { report: (detail: string) => void; hasFailed: boolean; mustBeWhole: boolean }
+
+const states = new WeakMap<Invocation, OutputState>()
 /** Messages held back from standard error, because they would have been mixed into the data. */
 let heldMessages = ''
 
@@ -36,17 +34,28 @@ let heldMessages = ''
  * with its own code, or with EXIT_UNWRITTEN instead of 0.
  */
 export function guardOutput(onFailure: (detail: string) => void): void {
-  report = onFailure
+  watchOutput(onFailure)
   const stdout: NodeJS.WritableStream = process.stdout
   // Pipes and terminals are sockets, which complete their short writes.
   if (!(stdout instanceof Socket)) process.stdout._write = writeFully
-  stdout.on('error', noteFailure)
-  process.stderr.on('error', () => undefined) // the exit code still reports it
   process.on('exit', onExit)
   if (process.pid !== 1) return
-  for (const signal of FATAL_SIGNALS) {
+  for (const signal of STOP_SIGNALS) {
     process.on(signal, () => process.listenerCount(signal) === 1 && exitBySignal(signal))
   }
+}
+
+/** The part of `guardOutput` that does not concern the process. Goes with `codeAfterOutput`. */
+export function watchOutput(onFailure: (detail: string) => void): void {
+  const { stdout, stderr } = invocation()
+  const state = outputState()
+  state.report = AsyncResource.bind(onFailure)
+  stdout.on('error', error => noteFailure(error, state))
+  stderr.on('error', () => undefined) // the exit code still reports it
+}
+
+export function codeAfterOutput(code: number): number {
+  return code === 0 && outputState().hasFailed ? EXIT_UNWRITTEN : code
 }
 
 /**
@@ -54,7 +63,7 @@ export function guardOutput(onFailure: (detail: string) => void): void {
  * complete. By default that is no failure, so that `| head` works.
  */
 export function requireWholeOutput(): void {
-  mustBeWhole = true
+  outputState().mustBeWhole = true
 }
 
 /**
@@ -63,6 +72,7 @@ export function requireWholeOutput(): void {
  */
 export function reserveOutput(): void {
   requireWholeOutput()
+  if (!invocation().isProcess) return
   if (process.stdout.isTTY || !isSameFile(fstatSync(STDOUT), fstatSync(STDERR))) return
   process.stderr.write = text => {
     heldMessages = `${heldMessages}${text}`.slice(-HELD_CHARS_MAX)
@@ -76,7 +86,7 @@ export function reserveOutput(): void {
  */
 export async function writeOutput(text: string): Promise<void> {
   const error = await new Promise<Error | null | undefined>(done =>
-    process.stdout.write(text, done),
+    invocation().stdout.write(text, done),
   )
   if (error) throw closedBy(error)
   // Yield to the event loop: writes to a file are synchronous, so no signal handler would run.
@@ -88,6 +98,7 @@ export async function writeOutput(text: string): Promise<void> {
  * then. Throws OutputClosed on failure.
  */
 export function syncOutput(): void {
+  if (!invocation().isProcess) return
   try {
     if (fstatSync(STDOUT).isFile()) fsyncSync(STDOUT)
   } catch (error) {
@@ -101,16 +112,17 @@ export function syncOutput(): void {
  */
 export function streamAt(path: string): 'stdout' | 'stderr' | null {
   const stats = statSync(path, { throwIfNoEntry: false })
-  if (stats === undefined) return null
+  if (stats === undefined || !invocation().isProcess) return null
   if (isSameFile(stats, fstatSync(STDOUT))) return 'stdout'
   return isSameFile(stats, fstatSync(STDERR)) ? 'stderr' : null
 }
 
-/** Ends the process as the signal would have without a handler. */
-export function exitBySignal(signal: NodeJS.Signals): never {
-  process.removeAllListeners(signal).kill(process.pid, signal)
-  // Only PID 1 gets here: the kernel discards the signals that it does not handle.
-  process.exit(EXIT_SIGNALLED + constants.signals[signal])
+/** Ends the program as the signal would have without a handler. */
+export function exitBySignal(signal: NodeJS.Signals): void {
+  const { isProcess, exit } = invocation()
+  if (isProcess) process.removeAllListeners(signal).kill(process.pid, signal)
+  // Of processes, only PID 1 gets here: the kernel discards the signals that it does not handle.
+  exit(exitCodeOfSignal(signal))
 }
 
 function writeFully(chunk: Uint8Array, _: string, done: (error?: Error) => void): void {
@@ -131,14 +143,22 @@ function closedBy(error: Error): OutputClosed {
   return new OutputClosed(error.message)
 }
 
-function noteFailure(error: Error): void {
+function outputState(): OutputState {
+  const own = invocation()
+  const state = states.get(own) ?? { report: () => undefined, hasFailed: false, mustBeWhole: false }
+  states.set(own, state)
+  return state
+}
+
+function noteFailure(error: Error, state = outputState()): void {
   const hasReaderLeft = ['EPIPE', 'ECONNRESET'].includes(codeOf(error))
-  if (hasFailed || (hasReaderLeft && !mustBeWhole)) return
-  hasFailed = true
-  report(`the result was not written: ${error.message}`)
+  if (state.hasFailed || (hasReaderLeft && !state.mustBeWhole)) return
+  state.hasFailed = true
+  state.report(`the result was not written: ${error.message}`)
 }
 
 function onExit(code: number): void {
+  const { hasFailed } = outputState()
   if (code === 0 && hasFailed) process.exitCode = EXIT_UNWRITTEN
   if (heldMessages === '' || (code === 0 && !hasFailed)) return
   try {

@@ -14,7 +14,7 @@ import { setTlsConnector } from '../../server/client/connect.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { PEER_TOKEN, TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
-import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
+import { ShardctlProcess } from '../support/cluster/shardctl-process.ts'
 import { loopbackCertificate, tlsFiles } from '../support/network/tls-files.ts'
 
 const test = suite('long-lived processes and calls')
@@ -31,7 +31,7 @@ let archive: string
 let dashboard: string
 let clerk: Clerk
 let masters: ShardmasterClient
-let jobs: Record<string, RunningShardctl>
+let jobs: Record<string, ShardctlProcess>
 const watched = { keys: new Set<string>(), config: 0, errors: [] }
 const stopWatches = new AbortController()
 
@@ -72,7 +72,7 @@ const accepted = (url: string, token: string) =>
 
 function startJobs(): void {
   const run = (...args: string[]) =>
-    new RunningShardctl(['--timeout', '120', ...args], {
+    new ShardctlProcess(['--timeout', '120', ...args], {
       SHARDGLASS_SHARDMASTERS: cluster.shardmasterUrls.join(),
       SHARDGLASS_TOKEN_FILE: tokenFile,
       SHARDGLASS_TLS_CA: files.options.tlsCa,

@@ -1,7 +1,6 @@
 // Watches on real nodes: frozen replicas, a group that is down, shardctl, and a Clerk of the previous release.
 // How long a failover takes is measured by `npm run lab -- watchers --measure failover`.
 
-import { spawn } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { settings } from '../../docs/examples/settings.ts'
@@ -9,6 +8,7 @@ import type { Clerk, ConfigView } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
+import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
 
@@ -53,11 +53,8 @@ function watch(client, options) {
 }
 
 function shardctl(...args) {
-  const env = { ...process.env, ...cluster.shardctlEnv }
-  const child = spawn(process.execPath, ['dist/ops/shardctl.js', 'watch', ...args], { env })
-  const said = { stdout: '', stderr: '' }
-  for (const name in said) child[name].on('data', chunk => (said[name] += chunk))
-  cleanups.push(() => child.kill('SIGKILL'))
+  const said = new RunningShardctl(['watch', ...args], cluster.shardctlEnv)
+  cleanups.push(() => said.kill('SIGTERM'))
   return { said, has: (name, text) => until(text, () => said[name].includes(text)) }
 }
 
@@ -159,13 +156,13 @@ test('a group that is down stalls only its own keys, and shardctl reports stalls
   await heard.has('current')
   await clerk.put(healthy, 'goes on')
   await heard.has('goes on')
-  await command.has('stderr', 'reset (other-cluster)')
-  await command.has('stderr', 'stalled')
+  await command.has('err', 'reset (other-cluster)')
+  await command.has('err', 'stalled')
   cluster.restart('kv2-0')
-  await command.has('stderr', 'caught up')
+  await command.has('err', 'caught up')
   const { version } = await clerk.put(down, 'after')
-  await command.has('stdout', '\n')
-  assert.is(command.said.stdout, `${down} ${version} after\n`)
+  await command.has('out', '\n')
+  assert.is(command.said.out, `${down} ${version} after\n`)
 })
 
 test.run()

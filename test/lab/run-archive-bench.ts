@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import type { Found } from '../../ops/archive/client.ts'
-import { runShardctl } from '../support/cluster/shardctl.ts'
+import { spawnShardctl } from '../support/cluster/shardctl-process.ts'
 import { INSTANCE_EVENTS, LeadersBatches } from '../support/traces/archive-load.ts'
 import { ArchiveProcess, READER } from '../support/traces/archive-process.ts'
 
@@ -147,7 +147,7 @@ async function exportSpans(): Promise<void> {
   for (const flags of [['--group', '1'], []]) {
     const words = ['trace', 'export', join(folder, 'export.db'), '--force', '--json', ...flags]
     const startedAt = performance.now()
-    const { code, out, err } = await runShardctl(words, env)
+    const { code, out, err } = await spawnShardctl(words, env)
     if (code !== 0) throw new Error(err)
     const { spans, bytes } = JSON.parse(out.toString())
     const rate = Math.round((spans * 1000) / (performance.now() - startedAt))

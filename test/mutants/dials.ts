@@ -12,7 +12,7 @@ export const DIAL_MUTANTS: readonly Mutant[] = [
   {
     name: 'dials-handshake-ends-with-its-request',
     file: 'server/client/connections.ts',
-    find: 'IS_NODE && usesTls(url, tls, mayBePlain)',
+    find: 'IS_NODE && usesTls(url, tls, mayBePlain, defaults)',
     replace: 'false',
     ...slow('each handshake begins 2.6 s late'),
   },

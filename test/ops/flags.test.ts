@@ -4,12 +4,13 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { Command } from 'commander'
 import { suite } from 'uvu'
 import { DASHBOARD_FLAGS } from '../../dashboard/options.ts'
 import { ARCHIVE_FLAGS } from '../../ops/archive/archive-options.ts'
 import * as deploy from '../../ops/deploy/deploy-flags.ts'
 import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../ops/local/flags.ts'
+import { declareCommands } from '../../ops/shardctl/commands.ts'
+import { checkInput } from '../../ops/shardctl/input-check.ts'
 import { checkFlags, readFlags } from '../../server/process/flags.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../server/runtime/options.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
@@ -106,41 +107,29 @@ function attempt(work) {
 }
 
 /** The real command tree, with actions that do nothing. */
-async function loadShardctl() {
-  const { parseAsync } = Command.prototype
-  let program = null
-  Command.prototype.parseAsync = async function () {
-    program = this
-  }
-  await import('../../ops/shardctl.ts')
-  Command.prototype.parseAsync = parseAsync
+function loadShardctl() {
+  const [args, messages] = [[], []]
+  const program = declareCommands(
+    () => () => {},
+    text => messages.push(text),
+  )
+  checkInput(program, { args, warn: text => messages.push(`warning: ${text}`) })
   const walk = (command, path) => [
     { command, path },
     ...command.commands.flatMap(child => walk(child, [...path, child.name()])),
   ]
   const all = walk(program, [])
   for (const { command } of all) command.action(() => {})
-  return { program, all }
+  return { program, all, args, messages }
 }
 
-let shardctl = null
-test.before(async () => {
-  shardctl = await loadShardctl()
-})
+const shardctl = loadShardctl()
 
-/** What it says on standard error, and whether the command would run. */
+/** Its errors and warnings, and whether the command would run. */
 function call(...words) {
-  const [{ write }, { argv }] = [process.stderr, process]
-  let said = ''
-  process.stderr.write = text => {
-    said += text
-    return true
-  }
-  process.argv = words
+  shardctl.args.splice(0, Number.POSITIVE_INFINITY, ...words)
   const error = attempt(() => shardctl.program.parse(words, { from: 'user' }))
-  process.stderr.write = write
-  process.argv = argv
-  return { said, isRun: error === null }
+  return { said: shardctl.messages.splice(0).join('\n'), isRun: error === null }
 }
 
 function* shardctlFlags() {

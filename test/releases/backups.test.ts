@@ -7,6 +7,7 @@ import { RULES } from '../../server/base/rules.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
+import { spawnShardctl } from '../support/cluster/shardctl-process.ts'
 import { backupPaths, contentsOf } from '../support/releases/kept-backups.ts'
 import { setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
 import { CLUSTER_VERSION, releasesSince } from '../support/releases/releases.ts'
@@ -19,7 +20,7 @@ test.after(() => cluster?.stop())
 for (const release of releasesSince(3)) {
   const { folder, facts } = unpackData(release)
   const { file, followed } = backupPaths(folder, false)
-  const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv)
+  const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv, spawnShardctl)
 
   const deleteAll = async () => {
     const clerk = cluster.clerk(60_000)

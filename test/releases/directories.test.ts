@@ -8,6 +8,7 @@ import * as library from '../../server/client/clerk.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
+import { spawnShardctl } from '../support/cluster/shardctl-process.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
 import { recordedEvents, setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
 import { addToSums, type Facts, factsOf, writesOf } from '../support/releases/kept-facts.ts'
@@ -115,7 +116,11 @@ for (const release of RELEASES) {
       const { cluster } = kept
       assert.ok((await cluster.shardmasters(60_000).query()).identity.id)
       const lasting = before.jobs.jobs.map(({ isOverdue: _, ...job }) => job)
-      const jobs = await shardctlSays(['backup', 'jobs', '--json'], cluster.shardctlEnv)
+      const jobs = await shardctlSays(
+        ['backup', 'jobs', '--json'],
+        cluster.shardctlEnv,
+        spawnShardctl,
+      )
       assert.equal(differences(lasting, JSON.parse(jobs).jobs, 'values'), [])
       const { url } = cluster.node('kv1-0')
       for (const token of Object.values(before.jobTokens)) {

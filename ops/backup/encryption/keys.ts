@@ -4,6 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { isCode } from '../../../server/credentials/secrets.ts'
+import { givenPath } from '../../../server/process/invocation.ts'
 import { decodeText } from '../../../server/process/text-file.ts'
 import { AGE_SIGNATURE } from './envelope.ts'
 
@@ -55,7 +56,7 @@ function publicKeysIn(value: string): readonly Key[] {
 function keysInFile(flag: string, path: string): readonly Key[] {
   let text: string
   try {
-    const bytes = readFileSync(path)
+    const bytes = readFileSync(givenPath(path))
     text = bytes.includes(AGE_SIGNATURE) ? AGE_SIGNATURE : decodeText(bytes, path)
   } catch (error) {
     const cause = error instanceof Error ? error.message : String(error)

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { ShardglassError } from '../../../server/client/clerk.ts'
-import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { ShardctlProcess } from '../../support/cluster/shardctl-process.ts'
 import { cutsInFiles, cutsInFolder } from '../history/backup-files.ts'
 import { type BackupRead, findBackupAnomaly, LEASE, LEASE_UNIT_MS } from '../history/backups.ts'
 import { expiryOf, type Operation } from '../history/history.ts'
@@ -69,10 +69,10 @@ export class Backups {
     return findBackupAnomaly(this.taken, { operations, transactions, accounts })
   }
 
-  private start(args: readonly string[]): RunningShardctl {
+  private start(args: readonly string[]): ShardctlProcess {
     const { cluster } = this
     const env = { SHARDGLASS_TOKEN: cluster.token, SHARDGLASS_SHARDMASTERS: cluster.urls(0).join() }
-    return new RunningShardctl(['backup', ...args], env)
+    return new ShardctlProcess(['backup', ...args], env)
   }
 
   private async follow(isOver: () => boolean): Promise<void> {

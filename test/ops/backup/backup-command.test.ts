@@ -16,8 +16,7 @@ import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/recovered.ts'
-import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
-import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { ShardctlProcess, spawnShardctl } from '../../support/cluster/shardctl-process.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
@@ -30,8 +29,8 @@ let cluster: TestCluster
 let folder: string
 
 const env = () => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' })
-const backup = (...args: string[]) => runShardctl(['backup', ...args], env())
-const start = (...args: string[]) => new RunningShardctl(['backup', '--json', ...args], env())
+const backup = (...args: string[]) => spawnShardctl(['backup', ...args], env())
+const start = (...args: string[]) => new ShardctlProcess(['backup', '--json', ...args], env())
 const sumOf = ({ contents }) =>
   ACCOUNTS.reduce((sum, key) => sum + Number(contents.get(key)?.value ?? 0), 0)
 
@@ -102,7 +101,7 @@ test("a cut's trace has the fence and the release of each group", async () => {
     'all spans have arrived',
     async () => (await archive.client.request(trace)).value?.spans.length === 4,
   )
-  const { out } = await runShardctl(['trace', 'request', trace, '--archive', archive.url], env())
+  const { out } = await spawnShardctl(['trace', 'request', trace, '--archive', archive.url], env())
   assert.match(`${out}`, /^backup fence: fenced/)
 })
 
@@ -154,7 +153,7 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
   try {
     await until('the first chain', () => fullBackups().length === 1)
     rmSync(join(folder, fullBackups()[0]))
-    await runShardctl(['put', 'after-the-deletion', '1'], env())
+    await spawnShardctl(['put', 'after-the-deletion', '1'], env())
     await until('the second chain', () => fullBackups().length === 1)
   } finally {
     await encrypted.kill('SIGKILL')

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -9,6 +9,7 @@ import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { panelsOf } from '../../../ops/observe/board.ts'
 import { BOARDS } from '../../../ops/observe/boards/all.ts'
 import { RECORDINGS } from '../../../ops/observe/recording-rules.ts'
+import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { unknownIn } from '../../support/observe/known-series.ts'
 import { parsed } from '../../support/observe/promql.ts'
 
@@ -104,7 +105,7 @@ test('alerts that the runbook names elsewhere exist', () => {
   )
 })
 
-test('commands that the runbook names exist, with their flags', () => {
+test('commands that the runbook names exist, with their flags', async () => {
   const commands = [...runbook.matchAll(/npx shardctl ([^`\n#]*)/g)].map(match => match[1]?.trim())
   const shapes = new Map<string, Set<string>>()
   for (const command of commands) {
@@ -118,16 +119,11 @@ test('commands that the runbook names exist, with their flags', () => {
   assert.ok(shapes.size >= 6, [...shapes.keys()].join(', '))
   for (const [name, flags] of shapes) {
     const words = name.split(' ')
-    const help = helpOf(words)
+    const help = await shardctlSays([...words, '--help'], {})
     assert.match(help, `Usage: shardctl ${name}`, `there is no shardctl ${name}`)
     for (const flag of flags) assert.match(help, flag, `shardctl ${name} has no ${flag}`)
   }
 })
-
-function helpOf(words: readonly string[]): string {
-  const args = ['--import', 'tsx', 'ops/shardctl.ts', ...words, '--help']
-  return execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' })
-}
 
 test('Procfile.observe is the Procfile with Prometheus beside it', () => {
   const [plain, observed] = ['Procfile', 'Procfile.observe'].map(file =>

@@ -11,8 +11,7 @@ import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
-import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { ShardctlProcess, spawnShardctl } from '../../support/cluster/shardctl-process.ts'
 
 const test = suite('a disaster')
 const HOUR = 3_600_000
@@ -22,7 +21,7 @@ const KEYS = Object.fromEntries(
 )
 const secrets = {}
 let cluster: TestCluster
-let follower: RunningShardctl
+let follower: ShardctlProcess
 let [folder, nightly, cursor, beforeRevocations] = ['', '', '', '']
 
 const env = (token = TOKEN) => ({
@@ -35,7 +34,7 @@ const clockAhead = ms => ({
 })
 function follow(path, flags = [], more = {}) {
   follower?.child.kill('SIGKILL')
-  return new RunningShardctl(['backup', '--json', '--follow', path, ...flags], {
+  return new ShardctlProcess(['backup', '--json', '--follow', path, ...flags], {
     ...env(JOB),
     ...more,
   })
@@ -43,7 +42,7 @@ function follow(path, flags = [], more = {}) {
 const stateIn = async path => stateOf(await openSnapshot(path))
 
 async function ctl(args, more = {}, code = 0) {
-  const said = await runShardctl(args, { ...env(), ...more })
+  const said = await spawnShardctl(args, { ...env(), ...more })
   assert.equal(said.code, code, said.err)
   return { out: `${said.out}`, err: said.err }
 }

@@ -11,7 +11,7 @@ import { shardOf } from '../../../server/shardmaster/config.ts'
 import { del, fill, ORIGIN, put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { spawnShardctl } from '../../support/cluster/shardctl-process.ts'
 
 // The cases build on each other: the cluster is empty, then closed, then restored.
 const test = suite('shardctl restore')
@@ -40,7 +40,7 @@ test.after(() => cluster?.stop())
 const latest = () => cluster.shardmasters().query()
 
 async function ctl(args, code = 0, input = null) {
-  const said = await runShardctl(args, env, input)
+  const said = await spawnShardctl(args, env, input)
   assert.equal(said.code, code, said.err)
   return said.out + said.err
 }

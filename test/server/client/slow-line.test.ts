@@ -2,10 +2,10 @@
 // silent node is given. By the Clerk, by shardctl, and by curl where it is installed.
 
 import { spawn } from 'node:child_process'
-import { resolve } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk } from '../../../server/client/clerk.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { type SlowLine, slowLine } from '../../support/network/slow-line.ts'
 import { configOf, scriptedNode } from './scripted-node.ts'
@@ -58,11 +58,10 @@ async function byClerk(): Promise<void> {
 
 async function byShardctl(): Promise<void> {
   await withLine(async line => {
-    const shardctl = ['--import', 'tsx', resolve('ops/shardctl.ts'), '--endpoints', line.url]
-    const terms = ['--token', TOKENS.admin, '--timeout', '60']
-    await run(process.execPath, [...shardctl, ...terms, 'put', 'big', '-'], VALUE)
-    const got = await run(process.execPath, [...shardctl, ...terms, 'get', 'big'])
-    assert.ok(got.equals(VALUE))
+    const terms = ['--endpoints', line.url, '--token', TOKENS.admin, '--timeout', '60']
+    const put = await runShardctl([...terms, 'put', 'big', '-'], {}, VALUE)
+    assert.equal(put.code, 0, put.err)
+    assert.ok((await runShardctl([...terms, 'get', 'big'])).out.equals(VALUE))
   })
 }
 

@@ -1,30 +1,55 @@
-// A shardctl command that a test watches and signals while it runs.
+// A shardctl command that runs in the test's process, and that the test watches and signals.
+// shardctl-process.ts has the same as a real process.
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { EventEmitter } from 'node:events'
+import { PassThrough, Writable } from 'node:stream'
+import { shardctl } from '../../../ops/shardctl/main.ts'
+import type { STOP_SIGNALS } from '../../../server/process/invocation.ts'
 
-const SCRIPT = resolve(fileURLToPath(import.meta.url), '../../../../dist/ops/shardctl.js')
+export type Variables = Readonly<Record<string, string>>
+export type Surroundings = {
+  readonly cwd?: string
+  /** Makes all three streams a terminal of this width. */
+  readonly columns?: number
+}
 
 export class RunningShardctl {
-  out = ''
   err = ''
-  readonly child: ChildProcessWithoutNullStreams
-  /** Null if a signal ended it. */
-  readonly code: Promise<number | null>
+  readonly stdin = new PassThrough()
+  /** 128 plus the number of a signal that the command does not handle. */
+  readonly code: Promise<number>
+  private readonly chunks: Buffer[] = []
+  private readonly signals = new EventEmitter()
 
-  constructor(args: readonly string[], env: Readonly<Record<string, string>>) {
-    this.child = spawn(process.execPath, [SCRIPT, ...args], { env: { ...process.env, ...env } })
-    this.child.stdout.on('data', chunk => {
-      this.out += chunk
+  /** `env`: what is added to the environment. */
+  constructor(args: readonly string[], env: Variables = {}, { cwd, columns }: Surroundings = {}) {
+    const terminal = columns === undefined ? {} : { isTTY: true, columns }
+    const sink = (take: (chunk: Buffer) => unknown) => {
+      const write = (chunk: Buffer, _: string, done: () => void): void => {
+        take(Buffer.from(chunk))
+        done()
+      }
+      return Object.assign(new Writable({ write }), terminal)
+    }
+    this.code = shardctl({
+      args,
+      cwd,
+      env: { ...process.env, ...env },
+      stdin: Object.assign(this.stdin, terminal),
+      stdout: sink(chunk => this.chunks.push(chunk)),
+      stderr: sink(chunk => {
+        this.err += chunk
+      }),
+      signals: this.signals,
     })
-    this.child.stderr.on('data', chunk => {
-      this.err += chunk
-    })
-    const kill = () => this.child.kill('SIGKILL')
-    process.once('exit', kill)
-    this.child.on('close', () => process.off('exit', kill))
-    this.code = new Promise(done => this.child.on('close', done))
+  }
+
+  get bytes(): Buffer {
+    return Buffer.concat(this.chunks)
+  }
+
+  get out(): string {
+    return this.bytes.toString()
   }
 
   /** The complete lines of its output under --json. */
@@ -35,8 +60,8 @@ export class RunningShardctl {
       .map(line => JSON.parse(line))
   }
 
-  kill(signal: NodeJS.Signals): Promise<number | null> {
-    this.child.kill(signal)
+  kill(signal: (typeof STOP_SIGNALS)[number]): Promise<number> {
+    this.signals.emit(signal)
     return this.code
   }
 }

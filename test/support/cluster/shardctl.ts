@@ -1,38 +1,28 @@
-// shardctl as people run it: a process of its own.
+// Runs shardctl in the test's process. shardctl-process.ts has the same as a real process.
 
-import { spawn } from 'node:child_process'
-import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
-
-const SCRIPT = resolve(fileURLToPath(import.meta.url), '../../../../dist/ops/shardctl.js')
+import { RunningShardctl, type Surroundings, type Variables } from './running-shardctl.ts'
 
 export type Said = { readonly code: number | null; readonly out: Buffer; readonly err: string }
 
 /** `env`: what is added to the environment. */
-export function runShardctl(
+export async function runShardctl(
   args: readonly string[],
-  env: Readonly<Record<string, string>>,
+  env: Variables = {},
   input: Uint8Array | null = null,
+  surroundings: Surroundings = {},
 ): Promise<Said> {
-  return new Promise(done => {
-    const child = spawn(process.execPath, [SCRIPT, ...args], { env: { ...process.env, ...env } })
-    const out: Buffer[] = []
-    let err = ''
-    child.stdout.on('data', chunk => out.push(chunk))
-    child.stderr.on('data', chunk => {
-      err += chunk
-    })
-    child.stdin.end(input)
-    child.on('close', code => done({ code, out: Buffer.concat(out), err }))
-  })
+  const running = new RunningShardctl(args, env, surroundings)
+  running.stdin.end(input)
+  return { code: await running.code, out: running.bytes, err: running.err }
 }
 
 /** All that a successful run prints. Its requests may take long on a slow machine. */
 export async function shardctlSays(
   args: readonly string[],
-  env: Readonly<Record<string, string>>,
+  env: Variables,
+  run: typeof runShardctl = runShardctl,
 ): Promise<string> {
-  const { code, out, err } = await runShardctl(['--timeout', '60', ...args], env)
+  const { code, out, err } = await run(['--timeout', '60', ...args], env)
   if (code !== 0) throw new Error(`shardctl ${args.join(' ')} exited with ${code}: ${err}`)
   return `${err}${out}`
 }

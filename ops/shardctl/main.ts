@@ -1,0 +1,110 @@
+// One run of shardctl: parses the arguments, runs the command, and gives the exit code.
+
+import { type Command, CommanderError } from 'commander'
+import { withOwnDefaults } from '../../server/client/connection-defaults.ts'
+import { type Call, invocation, invoke } from '../../server/process/invocation.ts'
+import { codeAfterOutput, OutputClosed, watchOutput } from '../../server/process/standard-output.ts'
+import { declareCommands } from './commands.ts'
+import { optionsInContext } from './context.ts'
+import { checkInput } from './input-check.ts'
+import {
+  CODE,
+  type GlobalOptions,
+  openSession,
+  type Run,
+  reportAfterChange,
+  reportFailure,
+  type Session,
+  say,
+  sayFailure,
+} from './session.ts'
+
+/** Runs shardctl within this process and resolves to its exit code. Calls may overlap. */
+export function shardctl(call: Call): Promise<number> {
+  return withOwnDefaults(() =>
+    invoke(call, async () => {
+      watchOutput(sayUnwritten)
+      return codeAfterOutput(await main())
+    }),
+  )
+}
+
+export function isJsonWanted(): boolean {
+  return invocation().args.includes('--json')
+}
+
+export function sayUnwritten(detail: string): void {
+  sayFailure({ code: 'unwritten', outcome: 'unknown', detail }, isJsonWanted())
+}
+
+/** Runs the command of the current invocation. */
+export async function main(): Promise<number> {
+  const { args, env } = invocation()
+  const isJson = isJsonWanted()
+  // An empty variable counts as unset.
+  for (const [name, value] of Object.entries(env)) {
+    if (name.startsWith('SHARDGLASS_') && value === '') delete env[name]
+  }
+  let exitCode: number = CODE.ok
+  const run: Run =
+    (work, offline) =>
+    async (...parts) => {
+      exitCode = await runCommand(
+        program,
+        session => work(session, ...parts),
+        isJson => offline?.({ isJson }, ...parts) ?? null,
+      )
+    }
+  const program = declareCommands(run, text =>
+    sayFailure({ code: 'usage', detail: usageMessage(text) }, isJson),
+  )
+  // With --json a warning is printed only on success: a failure must be the only line on standard
+  // error.
+  const heldWarnings: string[] = []
+  const warn = (text: string): void => say(`shardctl: warning: ${text}`)
+  checkInput(program, { args, warn: isJson ? text => void heldWarnings.push(text) : warn })
+  try {
+    await program.parseAsync(args, { from: 'user' })
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error
+    exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
+  }
+  if (exitCode === CODE.ok) heldWarnings.forEach(warn)
+  return exitCode
+}
+
+/**
+ * Runs `work` with its connections (`Session`), unless `offline` handles the command without a
+ * cluster. Reports a failure, and resolves to the exit code.
+ */
+async function runCommand(
+  program: Command,
+  work: (session: Session) => Promise<number>,
+  offline: (isJson: boolean) => Promise<number> | null,
+): Promise<number> {
+  const isJson = program.opts<GlobalOptions>().json === true
+  let session: Session | null = null
+  try {
+    const running = offline(isJson)
+    if (running !== null) return await running
+    session = openSession(optionsInContext(program))
+    return await work(session)
+  } catch (error) {
+    if (error instanceof OutputClosed) return CODE.ok
+    return (session?.hasChanged ? reportAfterChange : reportFailure)(error, isJson)
+  } finally {
+    await session?.close()
+  }
+}
+
+/** Commander's error message in one line, with a hint on how to proceed. */
+function usageMessage(text: string): string {
+  const words = text
+    .trim()
+    .replace(/^error: /, '')
+    .replace(/\s+/g, ' ')
+  if (words.startsWith("too many arguments for 'history'"))
+    return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
+  if (!words.startsWith('unknown option')) return `${words}; see shardctl --help for usage`
+  return `${words}; a key or value that begins with - comes after --`
+}
