@@ -2,7 +2,8 @@
 // --help.
 
 import { trackCrashes } from '../server/process/crash-streak.ts'
-import { runProcess } from '../server/process/lifecycle.ts'
+import { type Running, runProcess } from '../server/process/lifecycle.ts'
+import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf, shardkvOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardkv } from '../server/runtime/shardkv-node.ts'
@@ -10,10 +11,12 @@ import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
-await runProcess(nameOf(argv, 'shardkv'), async lifecycle => {
-  const setup = await setUpProcess('shardkv', shardkvOptions, expandLocal(argv), lifecycle)
-  const node = await startShardkv(setup, lifecycle)
+async function start(run: NodeRun): Promise<Running> {
+  const setup = await setUpProcess('shardkv', shardkvOptions, expandLocal(argv), run)
+  const node = await startShardkv(setup, run)
   const { storage, data } = setup.options
-  if (storage === 'disk' && data !== undefined) trackCrashes(data, lifecycle.log)
+  if (storage === 'disk' && data !== undefined) trackCrashes(data, run.log)
   return node
-})
+}
+
+await runProcess(nameOf(argv, 'shardkv'), lifecycle => new NodeRun(lifecycle).start(start))

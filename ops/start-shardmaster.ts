@@ -1,7 +1,8 @@
 // One shardmaster. Everything is configured by flags or environment variables: see --help.
 
 import { trackCrashes } from '../server/process/crash-streak.ts'
-import { runProcess } from '../server/process/lifecycle.ts'
+import { type Running, runProcess } from '../server/process/lifecycle.ts'
+import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf, shardmasterOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardmaster } from '../server/runtime/shardmaster-node.ts'
@@ -9,10 +10,12 @@ import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
 
-await runProcess(nameOf(argv, 'shardmaster'), async lifecycle => {
-  const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), lifecycle)
-  const node = await startShardmaster(setup, lifecycle)
+async function start(run: NodeRun): Promise<Running> {
+  const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), run)
+  const node = await startShardmaster(setup, run)
   const { storage, data } = setup.options
-  if (storage === 'disk' && data !== undefined) trackCrashes(data, lifecycle.log)
+  if (storage === 'disk' && data !== undefined) trackCrashes(data, run.log)
   return node
-})
+}
+
+await runProcess(nameOf(argv, 'shardmaster'), lifecycle => new NodeRun(lifecycle).start(start))

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { checkFlags, type FlagTable, flagName } from '../../server/process/flags.ts'
 import { type Lifecycle, Refusal, type Running } from '../../server/process/lifecycle.ts'
+import { NodeRun } from '../../server/runtime/node-run.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../server/runtime/options.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
 import { startShardmaster } from '../../server/runtime/shardmaster-node.ts'
@@ -98,10 +99,11 @@ export class DevCluster implements Running {
         options: { ...checkFlags(table, new Map(flags)), name, advertise: url },
         found: null,
       })
-      const node =
+      const node = await new NodeRun(this.lifecycleOf(name)).start(run =>
         gid === 0
-          ? await startShardmaster(setup(SHARDMASTER_FLAGS), this.lifecycleOf(name))
-          : await startShardkv(setup(SHARDKV_FLAGS), this.lifecycleOf(name))
+          ? startShardmaster(setup(SHARDMASTER_FLAGS), run)
+          : startShardkv(setup(SHARDKV_FLAGS), run),
+      )
       this.nodes.set(url, node)
     }
   }

@@ -76,7 +76,7 @@ export type HttpServer = {
   readonly port: number
   /**
    * Stops accepting connections, ends event streams and lets requests in flight finish. Destroys
-   * the connections that remain after the grace period.
+   * the connections that remain after the grace period; with none, before it returns.
    */
   close(options: { readonly graceMs: number }): Promise<void>
 }
@@ -348,6 +348,7 @@ function closed(
       for (const socket of upgraded) socket.destroy()
       resolve()
     })
+    if (graceMs === 0) destroy()
     app.endStreams()
     server.closeIdleConnections()
     plain?.closeIdle()

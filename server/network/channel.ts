@@ -335,7 +335,9 @@ export class PeerChannel {
     relay: string | null,
   ): boolean {
     const { context, handlers, link: old } = this
-    if (peer.from.gid === context.identity.self.gid && !admits(context.startCounts, peer)) {
+    const isOwnGroup = peer.from.gid === context.identity.self.gid
+    // What the handshake reveals may abort this replica, and so close the channel.
+    if ((isOwnGroup && !admits(context.startCounts, peer)) || this.isClosed) {
       socket.destroy()
       return false
     }

@@ -170,12 +170,14 @@ export class PeerChannels<Request, Reply> {
     return [...this.dialled.values()].flatMap(channel => channel.state ?? [])
   }
 
-  close(): void {
+  /** Without a grace period, queued frames are dropped. */
+  close(graceMs = END_GRACE_MS): void {
     this.isClosed = true
-    this.flush()
+    if (graceMs > 0) this.flush()
+    else this.dirty.clear()
     clearInterval(this.sweeper)
-    for (const channel of this.dialled.values()) channel.close(END_GRACE_MS)
-    for (const link of [...this.accepted.values()].flat()) link.end(END_GRACE_MS)
+    for (const channel of this.dialled.values()) channel.close(graceMs)
+    for (const link of [...this.accepted.values()].flat()) link.end(graceMs)
     this.relay.close()
     this.monitor.close()
   }

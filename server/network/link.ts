@@ -204,9 +204,10 @@ export class PeerLink {
     if (!this.isPingWaiting && mayWrite) this.flush()
   }
 
-  /** Writes the queued frames and closes, by force after `graceMs`. */
+  /** Writes the queued frames and closes, by force after `graceMs`. With 0 it writes nothing. */
   end(graceMs: number): void {
     if (!this.isOpen) return
+    if (graceMs === 0) return this.destroy(null)
     this.flush()
     this.finishSending(graceMs)
   }

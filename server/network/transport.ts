@@ -48,7 +48,7 @@ export type Stray = { readonly from: string; readonly url: string }
 
 export type TransportOptions<Request, Reply> = {
   readonly self: Sender
-  /** Overrides the random id of this process, for tests with several transports in one process. */
+  /** The random id of the node's run; default one for the whole process. */
   readonly start?: string
   /** The cluster's name. Peers that send another name are rejected. */
   readonly cluster: string
@@ -344,11 +344,14 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     return this.context.reachability.rulesOf(peer)
   }
 
-  /** Sends the queued frames, then closes all connections. Pending calls end as unreachable. */
-  close(): void {
+  /**
+   * Sends the queued frames, unless `isAbrupt`, then closes all connections. Pending calls end as
+   * unreachable.
+   */
+  close({ isAbrupt = false } = {}): void {
     if (this.isClosed) return
     this.isClosed = true
-    this.channels.close()
+    this.channels.close(isAbrupt ? 0 : undefined)
     this.posts.close()
     this.receiver.close()
     this.calls.close()

@@ -61,6 +61,6 @@ export type HostOptions<Request, Reply> = {
   /** The slot that a record belongs to, 0 for none. */
   slotOf(record: LogRecord): Slot
   onEvents(events: readonly Event[], now: Now): void
-  /** Reports an error after which the process must stop at once. Called once; no step follows. */
+  /** Reports an error after which the replica must stop at once. Called once; no step follows. */
   onFatal(error: unknown): void
 }

@@ -207,13 +207,18 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     await nextTurn()
   }
 
-  /** Stops the replica after a fatal error, such as a failure of the log. */
+  /** Stops the replica after a fatal error, such as a broken invariant. */
   fail(error: unknown): void {
     if (this.lifecycle === 'failed') return
+    this.abort()
+    this.options.onFatal(error)
+  }
+
+  /** Takes no further step, and answers no pending request. */
+  abort(): void {
     this.lifecycle = 'failed'
     this.halt()
     this.onQuiet?.()
-    this.options.onFatal(error)
   }
 
   /**

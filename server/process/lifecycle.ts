@@ -44,21 +44,6 @@ export type Running = {
   stop(): Promise<void>
 }
 
-/** Work that a node does in the background while it serves. */
-export type BackgroundTask = { stop(): void }
-
-/** Returns the node with a `stop` that stops the tasks first. */
-export function withTasks<Node extends Running>(
-  node: Node,
-  tasks: readonly BackgroundTask[],
-): Node {
-  const stop = async (): Promise<void> => {
-    for (const task of tasks) task.stop()
-    await node.stop()
-  }
-  return { ...node, stop }
-}
-
 /**
  * The time limit for stopping. It is shorter than the time after which supervisors send SIGKILL: 5
  * s under foreman, 4 s under the local supervisor.

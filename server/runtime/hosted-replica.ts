@@ -99,6 +99,8 @@ export class HostedReplica<Request, Reply> {
     )
     this.donor =
       onDisk === null ? null : new Donor({ cluster, store: onDisk, core, host: this.host })
+    process.run.onAbort(() => this.silence())
+    process.run.defer(() => this.release())
   }
 
   /** The records with which a new log segment starts. */
@@ -130,20 +132,31 @@ export class HostedReplica<Request, Reply> {
     this.transport.meet(idsIn(addresses.of(gid)).map(replica => ({ gid, replica })))
   }
 
-  /** Transfers leadership and closes the log and the store. Forwarding works until `close`. */
+  /** Transfers leadership and closes the log and the store. Forwarding goes on meanwhile. */
   async stop(): Promise<void> {
-    clearInterval(this.placementTimer)
-    this.disk?.monitor.stop()
+    this.stopTimers()
     await this.host.stop({ graceMs: TRANSFER_MS })
   }
 
-  /** Disconnects from the peers and unlocks the data directory. */
-  async close(): Promise<void> {
-    this.transport.close()
+  private stopTimers(): void {
+    clearInterval(this.placementTimer)
+    this.disk?.monitor.stop()
+  }
+
+  private silence(): void {
+    this.host.abort()
+    this.transport.close({ isAbrupt: true })
+    this.stopTimers()
+    this.disk?.witness.stop()
+  }
+
+  /** Comes before the store is closed, whose file the donor may hold. */
+  private async release(): Promise<void> {
     // A request that merely lost its deadline would be retried forever.
     this.deadlines.expireAll()
+    this.deadlines.close()
     this.disk?.close()
-    await this.storage.release()
+    await this.donor?.close()
   }
 
   /** Runs before the log is replayed, which may hold writes that a crash kept from the archive. */
@@ -160,7 +173,7 @@ export class HostedReplica<Request, Reply> {
     const { onDisk: store, wal, incarnation, startCounts } = this.storage
     if (store === null || wal === null || dir === undefined) return null
     return new ReplicaDisk({
-      ...{ dir, store, wal, reserveMib, log: this.process.lifecycle.log },
+      ...{ dir, store, wal, reserveMib, log: this.process.run.log },
       self: { replica, incarnation },
       count: startCounts.count,
       status: () => this.host.status(),
@@ -190,11 +203,12 @@ export class HostedReplica<Request, Reply> {
     const strays = new StrayLearners({
       strayOf: peer => this.transport.strayOf(peer),
       voters: () => this.host.status().members,
-      log: this.process.lifecycle.log,
+      log: this.process.run.log,
     })
     return new Transport<Request, Reply | GroupReply>({
       ...peerLines,
       self: { gid, replica: options.replica, incarnation },
+      start: this.process.run.startId,
       cluster: options.cluster,
       peerTokens,
       leastRules: () => this.core.marked,
@@ -224,7 +238,7 @@ export class HostedReplica<Request, Reply> {
   private createHost(): Host<Request, Reply | GroupReply> {
     const { core, transport } = this
     const { kind, options, overloaded, admission } = this.parts
-    const { telemetry, lifecycle } = this.process
+    const { telemetry, run } = this.process
     const { store, wal } = this.storage
     return new Host<Request, Reply | GroupReply>({
       replica: core,
@@ -248,7 +262,7 @@ export class HostedReplica<Request, Reply> {
       tailOf,
       slotOf,
       onEvents: fanOut([...this.sinks(), this.directoryEvents()]),
-      onFatal: lifecycle.onFatal,
+      onFatal: run.onFatal,
     })
   }
 
@@ -257,10 +271,7 @@ export class HostedReplica<Request, Reply> {
     const claimFrom = (leader: number): void => {
       const url = this.resolve({ gid, replica: leader })
       if (url === null) return
-      this.process.lifecycle.log(
-        'info',
-        'asking for leadership, to spread leaders over the machines',
-      )
+      this.process.run.log('info', 'asking for leadership, to spread leaders over the machines')
       const path = `/v1/leader/transfer?to=${options.replica}`
       const [token] = this.process.peerTokens()
       void callNode(url, { method: 'POST', path, token, timeoutMs: TRANSFER_MS })
@@ -357,6 +368,7 @@ export class HostedReplica<Request, Reply> {
         openShardmasters({
           options: { ...options, gid },
           incarnation: this.storage.incarnation,
+          startId: this.process.run.startId,
           peerTokens: this.process.peerTokens,
           peerLines: this.process.peerLines,
           urlOf: replica => this.resolve({ gid: 0, replica }),
@@ -368,17 +380,17 @@ export class HostedReplica<Request, Reply> {
   }
 
   private sinks(): readonly EventSink[] {
-    const { lifecycle, telemetry, tracing } = this.process
+    const { run, telemetry, tracing } = this.process
     const { incarnation } = this.storage
     const { gid, options, onEvents } = this.parts
-    const lines = eventLines({ log: lifecycle.log, gid, replica: options.replica, incarnation })
+    const lines = eventLines({ log: run.log, gid, replica: options.replica, incarnation })
     const sinks = [telemetry.events.sink, onEvents, this.disk?.onEvents, tracing?.onEvents, lines]
     return sinks.filter(sink => sink !== undefined)
   }
 
   /**
    * Acts on the events that concern the data directory. A state that differs from the group's must
-   * not be served, led with or copied, so it is quarantined and the process ends.
+   * not be served, led with or copied, so it is quarantined and the run ends.
    */
   private directoryEvents(): EventSink {
     const { storage } = this
@@ -412,11 +424,11 @@ export class HostedReplica<Request, Reply> {
     return this.core.urlOf(address)
   }
 
-  /** A broken invariant in a handler ends the process. Other errors affect only their request. */
+  /** A broken invariant in a handler ends the run. Other errors affect only their request. */
   private onFault(error: unknown): void {
     if (error instanceof InvariantError) this.host.fail(error)
     else
-      this.process.lifecycle.log('error', 'a request failed unexpectedly', {
+      this.process.run.log('error', 'a request failed unexpectedly', {
         error: describe(error),
       })
   }

@@ -8,7 +8,6 @@ import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../http/tokens/token-follower.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
-import type { Lifecycle } from '../process/lifecycle.ts'
 import { version } from '../process/version.ts'
 import { refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
@@ -18,6 +17,7 @@ import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
 import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
+import type { NodeRun } from './node-run.ts'
 
 /** The handlers behind the process's ports. */
 export type Service = Pick<HttpServerOptions, 'app' | 'onPeerPost' | 'onUpgrade'> & {
@@ -32,7 +32,7 @@ const REQUESTS_MS = 500
 const SPANS_MS = 600
 
 export class NodeProcess {
-  readonly lifecycle: Lifecycle
+  readonly run: NodeRun
   readonly auth: AppOptions['auth']
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
@@ -42,24 +42,24 @@ export class NodeProcess {
   tracing: Tracing | null = null
   private readonly parts: ProcessParts
   private readonly tokens: AcceptedTokens
-  private readonly stopped = new AbortController()
   private tokenFollower: TokenFollower | null = null
   private server: HttpServer | null = null
-  /** The server behind --metrics-listen, if any. */
-  private scrapes: { close(): Promise<void> } | null = null
+  private tracingStopped: Promise<void> | undefined
 
   /** Throws a Refusal if the credentials cannot be read. */
-  constructor(parts: ProcessParts, lifecycle: Lifecycle) {
+  constructor(parts: ProcessParts, run: NodeRun) {
     const { tokensFile, peerTokenFile } = parts.options
     this.parts = parts
-    this.lifecycle = lifecycle
-    this.peerTokens = followPeerTokens(peerTokenFile, lifecycle, this.stopped.signal)
-    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, lifecycle)
+    this.run = run
+    this.peerTokens = followPeerTokens(peerTokenFile, run, run.signal)
+    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, run)
+    run.onAbort(() => this.tokens.stop())
     this.auth = this.tokens.auth
-    this.peerLines = peerLines(lifecycle.log)
+    this.peerLines = peerLines(run.log)
     this.telemetry = new NodeTelemetry(parts.gid)
     this.telemetry.traffic.clients.tokens = this.tokens
-    this.telemetry.traffic.clients.onRefusal = refusalLines(lifecycle.log)
+    this.telemetry.traffic.clients.onRefusal = refusalLines(run.log)
+    run.onAbort(() => this.telemetry.stop())
   }
 
   /**
@@ -76,15 +76,16 @@ export class NodeProcess {
       tokens: this.tokens,
       shardmasters: () => addresses.of(0) ?? [],
       credential: () => this.peerTokens()[0],
-      log: this.lifecycle.log,
+      log: this.run.log,
     })
+    this.run.onAbort(() => this.tokenFollower?.stop())
     return this.tokenFollower.start()
   }
 
   /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
   async listen({ registry, ...handlers }: Service): Promise<number> {
     const { options } = this.parts
-    this.server = await listen({
+    const server = await listen({
       ...handlers,
       ...options.listen,
       onPeerRejected: ({ headers, socket }, { detail }) => {
@@ -92,28 +93,38 @@ export class NodeProcess {
         this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
       },
     })
-    this.scrapes = await openScrapes(registry, options.metricsListen, this.lifecycle.log)
-    return this.server.port
+    this.server = server
+    let closing: Promise<void> | undefined
+    this.run.onAbort(() => {
+      closing = server.close({ graceMs: 0 })
+    })
+    this.run.defer(() => closing)
+    const scrapes = await openScrapes(registry, options.metricsListen, this.run.log)
+    this.run.defer(() => scrapes?.close())
+    return server.port
   }
 
+  /** Lets the requests in flight finish, and exports the last spans. */
   async stop(): Promise<void> {
     this.tokenFollower?.stop()
-    this.tokens.stop()
-    this.stopped.abort()
     await this.server?.close({ graceMs: REQUESTS_MS })
-    await this.tracing?.stop(SPANS_MS)
-    this.telemetry.stop()
-    await this.scrapes?.close()
+    await this.stopTracing()
+  }
+
+  /** An aborted run exports its spans too: they show why it failed. */
+  private stopTracing(): Promise<void> | undefined {
+    this.tracingStopped ??= this.tracing?.stop(SPANS_MS)
+    return this.tracingStopped
   }
 
   async startTracing(): Promise<void> {
     const { kind, gid, options } = this.parts
-    const { log, onReload } = this.lifecycle
+    const { log, onReload, signal } = this.run
     const { name, cluster, replica, traces, reads } = options
     if (traces === 'off') return
     const archive =
       options.servicesFile === undefined ? (options.archive ?? null) : followArchive(options, log)
-    this.tracing = await startTracing({
+    const starting = startTracing({
       resource: { cluster, kind, name, gid, replica, version },
       peerTokens: this.peerTokens,
       retiredTokens: followRetiredTokens(options.peerTokenFile, log),
@@ -124,6 +135,10 @@ export class NodeProcess {
       isDeep: options.deepTrace,
       log,
       onReload,
+      signal,
+    }).then(tracing => {
+      this.tracing = tracing
     })
+    await this.run.own(starting, () => this.stopTracing())
   }
 }

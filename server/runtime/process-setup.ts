@@ -1,9 +1,9 @@
 // What a node's entry point does once for its process, before it starts the node: it parses the
 // flags (and exits after --help), sets up TLS for all connections, and resolves --join.
 
-import type { Lifecycle } from '../process/lifecycle.ts'
 import { startTls } from '../tls/process-tls.ts'
 import { findGroup, type JoinResult } from './discovery/join.ts'
+import type { NodeRun } from './node-run.ts'
 import { joinOptions, type ShardkvOptions, type ShardmasterOptions, tlsRoleOf } from './options.ts'
 
 export type NodeSetup<Options> = {
@@ -17,12 +17,12 @@ export async function setUpProcess<Options extends ShardmasterOptions | ShardkvO
   kind: 'shardmaster' | 'shardkv',
   parseOptions: (flags: readonly string[]) => Options,
   flags: readonly string[],
-  lifecycle: Lifecycle,
+  run: NodeRun,
 ): Promise<NodeSetup<Options>> {
-  const joining = joinOptions(kind, flags, text => lifecycle.log('warn', text))
+  const joining = joinOptions(kind, flags, text => run.log('warn', text))
   const given = joining ?? parseOptions(flags)
-  await startTls(given, tlsRoleOf(given), lifecycle)
+  await startTls(given, tlsRoleOf(given), run)
   const found =
-    joining && (await lifecycle.unlessStopped(findGroup(joining.gid, joining, lifecycle.log)))
+    joining && (await run.unlessStopped(findGroup(joining.gid, joining, run.log, run.signal)))
   return { options: parseOptions([...flags, ...(found?.flags ?? [])]), found }
 }

@@ -5,12 +5,7 @@ import { followServices } from '../credentials/services-file.ts'
 import { createShardkvApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
-import {
-  type BackgroundTask,
-  type Lifecycle,
-  type Running,
-  withTasks,
-} from '../process/lifecycle.ts'
+import type { Running } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
@@ -31,6 +26,7 @@ import { startAddressRegistration } from './discovery/register-address.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
 import { type StartedNode, startNode } from './node.ts'
+import type { BackgroundTask, NodeRun } from './node-run.ts'
 import type { ShardkvOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
 
@@ -39,10 +35,10 @@ export type ShardkvNode = Running & {
   isSettledAt(num: number): boolean
 }
 
-/** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
+/** Resolves once the node listens. Call it through `NodeRun.start`. */
 export async function startShardkv(
   { options, found }: NodeSetup<ShardkvOptions>,
-  lifecycle: Lifecycle,
+  run: NodeRun,
 ): Promise<ShardkvNode> {
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
@@ -120,14 +116,14 @@ export async function startShardkv(
         })
       },
     },
-    lifecycle,
+    run,
   )
-  lifecycle.log('info', 'serving', { url: options.advertise, gid, replica })
+  run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const known = { node, options, addresses, found, hasJoined, log: lifecycle.log }
+  const known = { node, options, addresses, found, hasJoined, log: run.log }
   const isSettledAt = (num: number): boolean =>
     node.status().isReady && config()?.num === num && !machine.hasMoves()
-  return withTasks(
+  return run.withTasks(
     { ...node, isSettledAt },
     startTasks({ ...known, hasMoves: () => machine.hasMoves() }),
   )

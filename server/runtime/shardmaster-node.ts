@@ -8,7 +8,7 @@ import { hasDeparted } from '../http/tokens/departures.ts'
 import { Roster } from '../http/tokens/roster.ts'
 import { tokenRoutes } from '../http/tokens/token-routes.ts'
 import { systemClock } from '../process/clock.ts'
-import { type Lifecycle, type Running, withTasks } from '../process/lifecycle.ts'
+import type { Running } from '../process/lifecycle.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
 import type { Config } from '../shardmaster/config.ts'
 import { urlAt } from '../shardmaster/fleet/ports.ts'
@@ -23,16 +23,17 @@ import { followHosts } from './discovery/join-hosts.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
 import { startNode } from './node.ts'
+import type { NodeRun } from './node-run.ts'
 import type { ShardmasterOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
 
 /** The default number of shards of a new cluster. */
 const SHARDS = 64
 
-/** Resolves once the node listens. See `startNode` for what a failed start leaves behind. */
+/** Resolves once the node listens. Call it through `NodeRun.start`. */
 export async function startShardmaster(
   { options, found }: NodeSetup<ShardmasterOptions>,
-  lifecycle: Lifecycle,
+  run: NodeRun,
 ): Promise<Running> {
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
   const machine = createShardmasterMachine({
@@ -54,12 +55,11 @@ export async function startShardmaster(
   const masters = () => addresses.of(0) ?? []
   const agents = () =>
     machine.registry().machines.flatMap(one => (one.state === 'retired' ? [] : urlAt(one, 'agent')))
-  const allowedHosts = followHosts({ given: joinHosts, masters, config, agents }, lifecycle)
+  const allowedHosts = followHosts({ given: joinHosts, masters, config, agents }, run)
   const flagConflict = () => flagConflictOf(config(), options)
   const warnOfFlagConflict = untilKnown(config, () => {
     const reason = flagConflict()
-    if (reason !== null)
-      lifecycle.log('error', 'the next start with these flags will fail', { reason })
+    if (reason !== null) run.log('error', 'the next start with these flags will fail', { reason })
   })
   const members = () => ({ ...leavers(), ...addresses.all().groups })
   const roster = new Roster(machine.tokens, members, process =>
@@ -118,14 +118,14 @@ export async function startShardmaster(
         })
       },
     },
-    lifecycle,
+    run,
   )
-  lifecycle.log('info', 'serving', { url: options.advertise, replica: options.replica })
+  run.log('info', 'serving', { url: options.advertise, replica: options.replica })
   const tasks = [
     startAddressPolling({ caller: options, addresses, status: node.status }),
     startIntroductions(options, () => silentAgents(machine.fleetView(systemClock.now()))),
   ]
-  if (found === null) return withTasks(node, tasks)
+  if (found === null) return run.withTasks(node, tasks)
   const registration = {
     gid: 0,
     options,
@@ -133,9 +133,9 @@ export async function startShardmaster(
     addresses,
     masters: node.peers,
     found,
-    log: lifecycle.log,
+    log: run.log,
   }
-  return withTasks(node, [...tasks, startAddressRegistration(registration)])
+  return run.withTasks(node, [...tasks, startAddressRegistration(registration)])
 }
 
 /** Why the flags contradict what was fixed when the cluster was created; null if they do not. */

@@ -14,6 +14,7 @@ import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
 import { hasAmpleSpace } from './disk/disk-monitor.ts'
 import { isRecoveryPending } from './forced-recovery.ts'
+import type { NodeRun } from './node-run.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import {
   type QuarantineCause,
@@ -40,8 +41,6 @@ export type Storage = {
   readonly isForcedRecovery: boolean
   /** Empties the directory, and returns where its data is kept; null with storage in memory. */
   quarantine(cause: QuarantineCause): string | null
-  /** Unlocks the directory. The host must have closed the store and the log. */
-  release(): void | Promise<void>
 }
 
 /** The node that the storage belongs to. */
@@ -57,8 +56,6 @@ export type StorageOptions = {
   readonly onDurable: (upTo: number) => void
   readonly metrics: StorageMetrics
   readonly lines: StorageLines
-  /** The log or the store has failed, and the process must stop. */
-  readonly onFailure: (error: Error) => void
 }
 
 /**
@@ -76,10 +73,11 @@ export async function openDirectory({
   return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isNewIncarnation })
 }
 
-/** Opens the log and the store. Rejects if either is damaged. */
+/** Opens the log and the store. Rejects if either is damaged. The run closes them. */
 export async function openStorage(
   directory: DataDirectory | null,
-  { header, onDurable, onFailure, metrics, lines }: StorageOptions,
+  run: NodeRun,
+  { header, onDurable, metrics, lines }: StorageOptions,
 ): Promise<Storage> {
   if (directory === null) return inMemory()
   const { identity, logDir, storeDir, startCounts } = directory
@@ -88,39 +86,44 @@ export async function openStorage(
   metrics.quarantinedAt = watchQuarantine(storeDir)
   refuseIfDivergedTwice(storeDir)
   // The store comes first: its own thread opens it while this thread reads the log.
+  const openingStore = openLmdbStore(storeDir, {
+    onFailure: run.onDiskFailure,
+    onFlush: flush => {
+      metrics.onRound(flush)
+      lines.onRound()
+    },
+    onFull: () => {
+      metrics.onFull()
+      lines.onFull('store')
+    },
+  })
+  const openingLog = openWal({
+    dir: logDir,
+    // On a nearly full disk the log allocates its full size while there is still space.
+    startsSmall: hasAmpleSpace(dir),
+    header,
+    onDurable,
+    onFailure: run.onDiskFailure,
+    onWrite: write => {
+      metrics.onWrite(write)
+      lines.onWrite(write)
+    },
+    onFull: () => lines.onFull('log'),
+  })
   const [store, { wal, recovered }] = await Promise.all([
-    openLmdbStore(storeDir, {
-      onFailure,
-      onFlush: flush => {
-        metrics.onRound(flush)
-        lines.onRound()
-      },
-      onFull: () => {
-        metrics.onFull()
-        lines.onFull('store')
-      },
-    }),
-    openWal({
-      dir: logDir,
-      // On a nearly full disk the log allocates its full size while there is still space.
-      startsSmall: hasAmpleSpace(dir),
-      header,
-      onDurable,
-      onFailure,
-      onWrite: write => {
-        metrics.onWrite(write)
-        lines.onWrite(write)
-      },
-      onFull: () => lines.onFull('log'),
-    }),
+    run.own(openingStore, opened => opened.close()),
+    run.own(openingLog, opened => opened.wal.close()),
   ])
+  run.onAbort(() => {
+    store.halt()
+    wal.halt()
+  })
   return {
     ...{ incarnation: identity.incarnation, store, onDisk: store, wal, startCounts },
     records: recovered.map(decodeRecord),
     isForcedRecovery: isRecoveryPending(dir),
     quarantineStore: () => quarantineStore(storeDir),
     quarantine: cause => quarantineDirectory(dir, cause),
-    release: () => directory.release(),
   }
 }
 
@@ -129,6 +132,6 @@ function inMemory(): Storage {
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
     ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isForcedRecovery: false },
-    ...{ quarantineStore: nothing, quarantine: () => null, release: nothing },
+    ...{ quarantineStore: nothing, quarantine: () => null },
   }
 }

@@ -10,7 +10,7 @@
 // Otherwise an idle cluster's traffic would grow with the square of its size.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
-import type { BackgroundTask } from '../../process/lifecycle.ts'
+import type { BackgroundTask } from '../node-run.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
 import { type Caller, fetchMembers } from './fetch-members.ts'

@@ -13,6 +13,7 @@ export type Claim = {
   readonly url: string
   readonly token: () => string
   readonly log: Log
+  readonly signal: AbortSignal
   /** Called once, if the node has to wait. */
   readonly onConflict: (problem: string) => Promise<void>
 }
@@ -42,7 +43,7 @@ export async function untilIdIsFree(claim: Claim): Promise<void> {
   log('error', problem, { event: 'duplicateReplica' })
   await claim.onConflict(problem)
   for (let missed = 0; missed < MISSED_PROBES; ) {
-    await sleep(PAUSE_MS)
+    await sleep(PAUSE_MS, null, { signal: claim.signal })
     missed = (await isTaken(claim)) ? 0 : missed + 1
   }
   log('info', 'the other replica has stopped: taking its place', { url })

@@ -42,7 +42,12 @@ export type JoinResult = {
 }
 
 /** Polls until a node lists this replica, or the timeout passes. Throws a Refusal. */
-export async function findGroup(gid: number, options: JoinOptions, log: Log): Promise<JoinResult> {
+export async function findGroup(
+  gid: number,
+  options: JoinOptions,
+  log: Log,
+  signal?: AbortSignal,
+): Promise<JoinResult> {
   const { data } = options
   const url = advertised(options)
   const saved = data === undefined ? null : readSaved(data)
@@ -53,7 +58,12 @@ export async function findGroup(gid: number, options: JoinOptions, log: Log): Pr
   const fetchGroups = async () => (await fetchMembers(urls, options, reasons))?.groups ?? null
   const timeoutMs = saved === null ? TIMEOUT_MS : 0
   const replicaIn = (groups: Groups) => replicaIdOf(groups[String(gid)], url, options.replica)
-  const wait = { fetchGroups, timeoutMs, isEnough: (groups: Groups) => replicaIn(groups) !== null }
+  const wait = {
+    fetchGroups,
+    timeoutMs,
+    signal,
+    isEnough: (groups: Groups) => replicaIn(groups) !== null,
+  }
   const found =
     (await untilKnown(wait, isKnown => {
       const how = `shardctl members add ${gid} ${url}`
@@ -163,6 +173,7 @@ type Wait = {
   readonly fetchGroups: () => Promise<Groups | null>
   /** How long to keep trying. 0 means a single attempt, and is used if addresses were saved. */
   readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
   readonly isEnough: (groups: Groups) => boolean
 }
 
@@ -171,7 +182,7 @@ type Wait = {
  * first time that no node responds, and the first time that a response is not sufficient.
  */
 async function untilKnown(
-  { fetchGroups, timeoutMs, isEnough }: Wait,
+  { fetchGroups, timeoutMs, signal, isEnough }: Wait,
   onWait: (isKnown: boolean) => void,
 ): Promise<Groups | null> {
   const giveUpAt = performance.now() + timeoutMs
@@ -182,6 +193,6 @@ async function untilKnown(
     const isKnown = groups !== null
     if (!reported.has(isKnown)) onWait(isKnown)
     reported.add(isKnown)
-    await sleep(PAUSE_MS)
+    await sleep(PAUSE_MS, null, { signal })
   }
 }

@@ -14,6 +14,7 @@ export type ShardmasterTransport = Transport<ShardmasterRequest, ShardmasterRepl
 export type TransportOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'replica' | 'cluster'>
   readonly incarnation: string
+  readonly startId: string
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
   readonly peerLines: PeerLines
@@ -51,6 +52,7 @@ export async function callLeader(
 export function openShardmasters({
   options,
   incarnation,
+  startId,
   peerTokens,
   peerLines,
   urlOf,
@@ -58,6 +60,7 @@ export function openShardmasters({
   const { gid, replica, cluster } = options
   return new Transport<ShardmasterRequest, ShardmasterReply | GroupReply>({
     self: { gid, replica, incarnation },
+    start: startId,
     cluster,
     peerTokens,
     mode: 'post',

@@ -23,6 +23,8 @@ export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly urls: readonly string[]
   readonly peerTokens: PeerTokens
   readonly log: Log
+  /** Makes the copy fail at its next request. */
+  readonly signal?: AbortSignal
   /** Called before the first chunk, and after each chunk. */
   readonly onProgress: (progress: Progress) => Promise<void> | void
 }
@@ -46,6 +48,7 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
     { cluster, gid, replica, form: FILE_FORM, rules },
     options.peerTokens,
   )
+  options.signal?.addEventListener('abort', () => void client.close())
   try {
     return await copyFromGroup(client, options)
   } catch (error) {

@@ -65,7 +65,8 @@ export class DonorClient {
     const giveUpAt = performance.now() + ELECTION_MS
     for (;;) {
       const donor = await this.bestOffer(urls)
-      if (donor !== null || performance.now() >= giveUpAt) return donor
+      const isOver = performance.now() >= giveUpAt || this.connections.isClosed
+      if (donor !== null || isOver) return donor
       await sleep(PAUSE_MS)
     }
   }

@@ -185,6 +185,16 @@ export class LmdbStore extends DurableStore<Layers> {
     })
   }
 
+  /**
+   * Starts no further flush, since the changes in memory may be those of half a transaction.
+   * `close` must follow.
+   */
+  halt(): void {
+    this.failure ??= new Error('the store was halted')
+    this.rewrite?.abort('the store was halted')
+    this.rejectAll(this.failure)
+  }
+
   async close(): Promise<void> {
     if (this.isClosing) return
     this.isClosing = true

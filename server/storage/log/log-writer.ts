@@ -201,6 +201,12 @@ export class Wal {
     this.announce()
   }
 
+  /** Drops the waiting records, and writes and reports nothing more. `close` must follow. */
+  halt(): void {
+    this.failure ??= new Error('the log was halted')
+    this.waiting = []
+  }
+
   /** Continues writing once a new segment is ready. */
   resume(): void {
     this.run()

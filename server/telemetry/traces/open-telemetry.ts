@@ -42,6 +42,7 @@ export type CollectorOptions = {
   readonly encoding: Encoding
   readonly log: Log
   readonly onReload: Lifecycle['onReload']
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A sender to the collector that OTEL_EXPORTER_OTLP_* names. */
@@ -60,7 +61,11 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
       agent = (await reloadAgent(protocol, log)) ?? agent
     }
     onReload(reload)
-    setInterval(() => certificateStamps() !== stamps && reload(), CERTIFICATE_POLL_MS).unref()
+    const timer = setInterval(
+      () => certificateStamps() !== stamps && reload(),
+      CERTIFICATE_POLL_MS,
+    ).unref()
+    options.signal?.addEventListener('abort', () => clearInterval(timer))
   }
   const coding = compression === 'gzip' ? { 'Content-Encoding': 'gzip' } : {}
   const agentName = { 'User-Agent': `Shardglass-OTLP-Exporter-JavaScript/${resource.version}` }

@@ -25,6 +25,7 @@ export type ReceiverOptions = {
   readonly peerTokens: PeerTokens
   readonly log: Log
   readonly onReload?: Lifecycle['onReload']
+  readonly signal?: AbortSignal
   readonly env?: NodeJS.ProcessEnv
   readonly onStamp?: OnStamp
   /** Shorter delays for the export, used by tests. */
@@ -72,11 +73,11 @@ function nameOf(receiver: Receiver): string {
 async function senderTo(
   receiver: Receiver,
   resource: Resource,
-  { log, onStamp, onReload = () => undefined }: ReceiverOptions,
+  { log, onStamp, signal, onReload = () => undefined }: ReceiverOptions,
 ): Promise<Sender> {
   if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp)
   const { collectorSender } = await import('./open-telemetry.ts')
-  return collectorSender({ resource, encoding: receiver.encoding, log, onReload })
+  return collectorSender({ resource, encoding: receiver.encoding, log, onReload, signal })
 }
 
 /** Rejections tend to repeat, so each kind is logged once an hour. Metrics count them all. */

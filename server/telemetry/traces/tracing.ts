@@ -43,6 +43,8 @@ export type TracingOptions = {
   readonly isDeep: boolean
   readonly log: Log
   readonly onReload?: Lifecycle['onReload']
+  /** Ends the polling of a collector's certificates. */
+  readonly signal?: AbortSignal
   readonly env?: NodeJS.ProcessEnv
 }
 
