@@ -13,7 +13,7 @@ const headers = { authorization: `Bearer ${TOKEN}` }
 let cluster: TestCluster
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
+  cluster = await TestCluster.start({ processes: true, groups: [3, 3, 3], joining: [1, 2] })
   await until('both groups in the configuration', async () => {
     const { groups } = await cluster.shardmasters().query()
     return groups['1'] !== undefined && groups['2'] !== undefined

@@ -9,6 +9,7 @@ import { ClusterArchive } from '../support/traces/cluster-archive.ts'
 test("a killed leader's unsent writes are listed without a gap", async () => {
   const archive = await ClusterArchive.plan()
   const cluster = await TestCluster.start({
+    processes: true,
     shardmasters: 1,
     groups: [3],
     flags: ['--archive', archive.url],

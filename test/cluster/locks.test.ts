@@ -27,7 +27,7 @@ let config = null
 const cleanups = []
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ shardmasters: 1, groups: [3, 1] })
+  cluster = await TestCluster.start({ shardmasters: 1, groups: [3, 1], canFreeze: true })
   await joined(cluster, 1, 2)
   clerk = cluster.clerk(60_000)
   config = await clerk.config()
@@ -51,9 +51,9 @@ function closing(client) {
   return client
 }
 
-function freeze({ pid }) {
-  process.kill(pid, 'SIGSTOP')
-  const thaw = () => process.kill(pid, 'SIGCONT')
+function freeze({ name }) {
+  cluster.signal(name, 'SIGSTOP')
+  const thaw = () => cluster.signal(name, 'SIGCONT')
   cleanups.push(thaw)
   return thaw
 }

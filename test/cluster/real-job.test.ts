@@ -12,7 +12,7 @@ const MODULES = resolve(fileURLToPath(import.meta.url), '../../../node_modules/z
 const BYTES = 3 * 1024 * 1024
 
 test('files put through any node survive moves and killed processes', async () => {
-  const cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
+  const cluster = await TestCluster.start({ processes: true, groups: [3, 3, 3], joining: [1, 2] })
   try {
     const job = filesBelow(MODULES, BYTES)
     const report = await runJob(cluster, job)

@@ -9,6 +9,7 @@ const test = suite('small real cluster')
 
 test('acknowledged writes survive a join, a killed leader and a restart of all nodes', async () => {
   const cluster = await TestCluster.start({
+    processes: true,
     shardmasters: 1,
     groups: [3, 1],
     joining: [],

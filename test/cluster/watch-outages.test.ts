@@ -20,7 +20,7 @@ let clerk: Clerk
 let config: ConfigView
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1 })
+  cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, canFreeze: true })
   await joined(cluster, 1, 2)
   clerk = cluster.clerk(60_000)
   config = await clerk.config()
@@ -138,9 +138,9 @@ test('a watch goes on while its node is frozen', async () => {
   const key = keyIn(1, 'frozen/')
   const heard = watch(cluster.clerk(), { key })
   await heard.has('current')
-  const { pid } = cluster.node('kv1-0')
-  process.kill(pid, 'SIGSTOP')
-  cleanups.push(() => process.kill(pid, 'SIGCONT'))
+  const name = 'kv1-0'
+  cluster.signal(name, 'SIGSTOP')
+  cleanups.push(() => cluster.signal(name, 'SIGCONT'))
   await clerk.put(key, 'meanwhile')
   // Well below the 40 s for which a node that does not ping is waited for.
   await until('it fails over', () => heard.texts.includes('meanwhile'), 30_000)

@@ -12,7 +12,7 @@ const { values } = parseArgs({
   },
 })
 const job = filesBelow(resolve(values.folder), Number(values.mb) * 1024 * 1024)
-const cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
+const cluster = await TestCluster.start({ processes: true, groups: [3, 3, 3], joining: [1, 2] })
 try {
   const report = await runJob(cluster, job)
   console.log(JSON.stringify(report, null, 2))

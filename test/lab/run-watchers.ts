@@ -123,7 +123,10 @@ const MEASURES = new Map([
 ])
 const measure = MEASURES.get(values.measure)
 if (measure === undefined) throw new Error('--measure must be cost, memory or failover')
-const cluster = await TestCluster.start({ groups: values.measure === 'failover' ? [3, 3] : [3] })
+const cluster = await TestCluster.start({
+  processes: true,
+  groups: values.measure === 'failover' ? [3, 3] : [3],
+})
 try {
   await measure(cluster)
 } finally {

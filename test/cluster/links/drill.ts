@@ -7,10 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { callNode, jsonOf } from '../../../server/client/call-node.ts'
-import { shardkvOptions, shardmasterOptions } from '../../../server/runtime/options.ts'
-import { startShardkv } from '../../../server/runtime/shardkv-node.ts'
-import { startShardmaster } from '../../../server/runtime/shardmaster-node.ts'
+import { NodeRun } from '../../../server/runtime/node-run.ts'
 import { PEER_TOKEN, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { startFromFlags } from '../../support/cluster/in-process-node.ts'
 import {
   type NodeAddress,
   nodeFlags,
@@ -96,9 +95,8 @@ export class Drill {
       onReload: () => undefined,
       unlessStopped: work => work,
     }
-    if (gid !== 0) return startShardkv({ options: shardkvOptions(flags), found: null }, lifecycle)
-    const options = shardmasterOptions([...flags, '--shards', String(SHARDS)])
-    return startShardmaster({ options, found: null }, lifecycle)
+    const shards = gid === 0 ? ['--shards', String(SHARDS)] : []
+    return new NodeRun(lifecycle).start(run => startFromFlags(gid, [...flags, ...shards], run))
   }
 
   private async nameOf(end: string): Promise<string> {

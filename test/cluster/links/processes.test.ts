@@ -18,7 +18,12 @@ let cluster: TestCluster
 prepare(test, async () => {
   const shardmasterFlags = ['--shards', String(SHARDS)]
   const layout = { groups: [3, 3], shardmasters: 1, flags: ['--traces', 'off'] }
-  cluster = await TestCluster.start({ ...layout, shardmasterFlags, proxy: links.open })
+  cluster = await TestCluster.start({
+    processes: true,
+    ...layout,
+    shardmasterFlags,
+    proxy: links.open,
+  })
 })
 test.after(async () => {
   await cluster?.stop()

@@ -21,6 +21,7 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({
+    processes: true,
     groups: [3, 1],
     shardmasters: 1,
     flags: ['--traces', 'off'],

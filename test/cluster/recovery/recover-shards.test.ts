@@ -96,7 +96,7 @@ test('the minority side of a partition cannot be recovered', async () => {
     await response.arrayBuffer()
     return response.ok
   })
-  const { pid, url } = cluster.node(SURVIVOR)
+  const { starts, url } = cluster.node(SURVIVOR)
   const refused = await shardctl('recover', '1', '--yes')
   assert.match(refused.text, 'the shardmasters still hear a majority of group 1')
   assert.is(refused.code, 2)
@@ -113,7 +113,7 @@ test('the minority side of a partition cannot be recovered', async () => {
   network.heal()
   assert.is(String((await clerk.get(key))?.value), 'new')
   await assertRecovered(cluster)
-  assert.equal([cluster.node(SURVIVOR).pid, cluster.node(SURVIVOR).isRunning], [pid, true])
+  assert.equal([cluster.node(SURVIVOR).starts, cluster.node(SURVIVOR).isRunning], [starts, true])
 })
 
 test('a shard that moved away meanwhile has one owner, versions rise and watchers start over', async () => {

@@ -43,7 +43,7 @@ export async function withCluster<T>(
   groups: readonly number[],
   work: (cluster: TestCluster) => Promise<T>,
 ): Promise<T> {
-  const cluster = await TestCluster.start({ groups, shardmasters: 1 })
+  const cluster = await TestCluster.start({ processes: true, groups, shardmasters: 1 })
   try {
     const shardmasters = cluster.shardmasters()
     await until(

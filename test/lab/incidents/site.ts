@@ -79,6 +79,7 @@ export class Site extends TestCluster {
     if (onDisk !== undefined) await this.mountDisk(onDisk)
     this.archive = await ClusterArchive.plan()
     await this.launch({
+      processes: true,
       ...{ shardmasters, groups, shardmasterFlags: ['--shards', '16'] },
       flags: ['--archive', this.archive.url],
       ...(hasFirewall && { proxy: node => this.firewall.open(node) }),

@@ -127,6 +127,7 @@ try {
   setTlsConnector(await TlsContext.open(tls.options, { isPeer: false }))
   process.env.NODE_OPTIONS = `--import ${new URL('counter.mjs', import.meta.url)}`
   cluster = await TestCluster.start({
+    processes: true,
     ...{ shardmasters: 1, root: values.root },
     flags: [...tls.flags, '--archive', `http://127.0.0.1:${collector.address().port}`],
     proxy: async ({ port }) => `https://127.0.0.1:${port}`,

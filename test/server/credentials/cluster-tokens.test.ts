@@ -17,7 +17,7 @@ let dashboard: string
 let kept: string
 
 test.before(async () => {
-  cluster = await TestCluster.start({ groups: [1, 1], flags: ['--traces', 'off'] })
+  cluster = await TestCluster.start({ groups: [1, 1], flags: ['--traces', 'off'], canFreeze: true })
   ;[archive, dashboard] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
   await cluster.startArchive(archive, ['--shardmasters', cluster.shardmasterUrls.join()])
   await cluster.startDashboard(dashboard, ['--peer-token-file', join(cluster.folder, 'peer.token')])
@@ -88,11 +88,11 @@ test('revoking ends an idle watch and reaches every process past a frozen shardm
   const watch = await fetch(`${cluster.node('kv1-0').url}/v1/watch?prefix=x`, { headers })
   assert.is(watch.status, 200)
   const ended = watch.text().catch(() => 'cut')
-  process.kill(cluster.node('sm2').pid, 'SIGSTOP')
+  cluster.signal('sm2', 'SIGSTOP')
   await revoke('watcher', ['sm2'])
   assert.not((await acceptance(token, 'sm2')).includes(true))
   assert.is(await ended, 'cut')
-  process.kill(cluster.node('sm2').pid, 'SIGCONT')
+  cluster.signal('sm2', 'SIGCONT')
   await revoke('watcher')
   assert.not((await acceptance(token)).includes(true))
 })

@@ -29,7 +29,7 @@ function write(...tokens: readonly string[]): void {
 async function reread(name: string): Promise<void> {
   const node = cluster.node(name)
   const { length } = node.output
-  process.kill(node.pid ?? 0, 'SIGHUP')
+  cluster.signal(name, 'SIGHUP')
   await until(`${name} to read`, () =>
     node.output.slice(length).includes('reloaded the peer token'),
   )

@@ -43,7 +43,12 @@ prepare(test, async () => {
   archiveUrl = `http://127.0.0.1:${ports[0]}`
   metricsPort = ports[1]
   const flags = ['--archive', archiveUrl]
-  cluster = await TestCluster.start({ groups: [3, 1], flags, shardmasterFlags: ['--shards', '4'] })
+  cluster = await TestCluster.start({
+    processes: true,
+    groups: [3, 1],
+    flags,
+    shardmasterFlags: ['--shards', '4'],
+  })
   const first = loopbackCertificate(oldCa)
   for (const { name } of processes()) files.set(name, tlsFiles(cluster.folder, first, oldCa.cert))
   setTlsConnector({ isEnforced: false, connect: options => connect({ ...options, ca: BOTH }) })

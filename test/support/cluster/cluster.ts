@@ -1,5 +1,6 @@
-// A real cluster of real processes in a folder of its own on free ports: for tests that kill, pause
-// and restart nodes. Everything ends with `stop`, and with the test's own process at the latest.
+// A cluster of nodes that are started by hand, with disks in a folder of its own, on free ports. The
+// nodes run inside the test's process unless `processes` is set; either way they can be killed,
+// frozen and restarted. Everything ends with `stop`, and with the test's own process at the latest.
 
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { setPriority, tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { withFlags } from '../../lab/chaos/newcomer.ts'
 import { built, Child, ROOT } from './child.ts'
+import { InProcessNode } from './in-process-node.ts'
 import {
   archiveFlags,
   type NodeAddress,
@@ -20,6 +22,13 @@ import {
 } from './topology.ts'
 
 export type ClusterOptions = {
+  /**
+   * Gives each node a process, from dist/. Needed for TLS, pids, limits and measurements, and by a
+   * test that blocks its event loop. The default with `root` or `priority`. Nodes of another build always have one.
+   */
+  readonly processes?: boolean
+  /** Lets nodes inside this process take SIGSTOP and SIGCONT. */
+  readonly canFreeze?: boolean
   /** Replicas per group, by gid from 1; default one group of 3. */
   readonly groups?: readonly number[]
   readonly shardmasters?: number
@@ -54,6 +63,8 @@ export type ClusterNode = {
   readonly url: string
   readonly folder: string
   readonly pid: number | undefined
+  /** How often it was started. */
+  readonly starts: number
   readonly isRunning: boolean
   /** What it printed. */
   readonly output: string
@@ -115,6 +126,11 @@ export class TestCluster {
   /** SIGKILL, or another signal; resolves when the process is gone. */
   async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.member(name).kill(signal)
+  }
+
+  /** Also SIGSTOP, SIGCONT and SIGHUP. */
+  signal(name: string, signal: NodeJS.Signals): void {
+    this.member(name).signal(signal)
   }
 
   /** Starts a node that has ended, perhaps with further flags, and does not wait until it is ready. */
@@ -291,7 +307,7 @@ export class TestCluster {
     return service
   }
 
-  private async responds(child: Child, listen: string, path: string): Promise<boolean> {
+  private async responds(child: Child | Member, listen: string, path: string): Promise<boolean> {
     if (!child.isRunning) throw new Error(`${child.name} ended:\n${child.output}`)
     return (await this.get(listen, path, 5_000)) !== null
   }
@@ -311,7 +327,8 @@ export class TestCluster {
 
   private async plan(options: ClusterOptions): Promise<void> {
     const { groups = [3], shardmasters = 3, storage = 'disk', flags = [], root = ROOT } = options
-    const { place, proxy, joining, shardmasterFlags = [], priority } = options
+    const { place, proxy, joining, shardmasterFlags = [], priority, canFreeze } = options
+    const { processes = options.root !== undefined || priority !== undefined } = options
     const ids = nodesOf([shardmasters, ...groups])
     const ports = place ? ids.map((_, index) => place.port + index) : await freePorts(ids.length)
     const nodes: NodeAddress[] = []
@@ -325,29 +342,34 @@ export class TestCluster {
     for (const node of nodes) {
       const own = node.gid === 0 ? shardmasterFlags : []
       const args = [...nodeFlags(node, nodes, joining), ...own, ...common]
-      this.members.push(new Member({ ...node, folder: this.folder, args, root, priority }))
+      this.members.push(
+        new Member({ ...node, folder: this.folder, args, root, priority, processes, canFreeze }),
+      )
     }
   }
 }
 
-type MemberFields = NodeAddress & {
-  /** The cluster's. */
-  readonly folder: string
-  readonly args: readonly string[]
-  readonly root: string
-  readonly priority: number | undefined
-}
+type MemberFields = NodeAddress &
+  Pick<ClusterOptions, 'processes' | 'canFreeze' | 'priority'> & {
+    /** The cluster's. */
+    readonly folder: string
+    readonly args: readonly string[]
+    readonly root: string
+  }
 
-class Member extends Child implements ClusterNode {
+class Member implements ClusterNode {
+  readonly name: string
   readonly gid: number
   readonly replica: number
   readonly url: string
   readonly folder: string
   root: string
   readonly fields: MemberFields
+  /** Its starts so far. */
+  private readonly runs: (Child | InProcessNode)[] = []
 
   constructor(fields: MemberFields) {
-    super(fields.name)
+    this.name = fields.name
     this.fields = fields
     this.gid = fields.gid
     this.replica = fields.replica
@@ -356,22 +378,58 @@ class Member extends Child implements ClusterNode {
     this.folder = join(fields.folder, fields.name)
   }
 
-  start(flags: readonly string[] = []): void {
-    const { pid } = this.run(this.command(flags))
-    const { priority } = this.fields
-    if (pid !== undefined && priority !== undefined) setPriority(pid, priority)
+  get pid(): number | undefined {
+    return this.runs.at(-1)?.pid
   }
 
-  /** As a separate process with its own output. */
+  get starts(): number {
+    return this.runs.length
+  }
+
+  get isRunning(): boolean {
+    return this.runs.at(-1)?.isRunning === true
+  }
+
+  get output(): string {
+    return this.runs.map(({ output }) => output).join('')
+  }
+
+  get ended(): string | null {
+    return this.runs.at(-1)?.ended ?? null
+  }
+
+  start(flags: readonly string[] = []): void {
+    if (this.isRunning) throw new Error(`${this.name} is already running`)
+    this.runs.push(this.run(flags))
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.runs.at(-1)?.signal(signal)
+  }
+
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.signal(signal)
+    await this.gone()
+  }
+
+  async gone(): Promise<number> {
+    return (await this.runs.at(-1)?.gone()) ?? -1
+  }
+
+  /** Beside the node's own run, and with its own output. */
   async runToEnd(flags: readonly string[]): Promise<{ code: number; output: string }> {
-    const child = new Child(this.name).run(this.command(flags))
-    return { code: await child.gone(), output: child.output }
+    const run = this.run(flags)
+    return { code: await run.gone(), output: run.output }
   }
 
   /** Later flags win. */
-  private command(flags: readonly string[]): readonly string[] {
-    const all = [...this.fields.args, '--data', this.folder, ...flags]
-    return built(nodeProgram(this.gid), all, this.root)
+  private run(more: readonly string[]): Child | InProcessNode {
+    const { name, gid, args, processes, canFreeze, priority } = this.fields
+    const flags = [...args, '--data', this.folder, ...more]
+    if (!processes && this.root === ROOT) return new InProcessNode({ name, gid, flags, canFreeze })
+    const child = new Child(name).run(built(nodeProgram(gid), flags, this.root))
+    if (child.pid !== undefined && priority !== undefined) setPriority(child.pid, priority)
+    return child
   }
 }
 

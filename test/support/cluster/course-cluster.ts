@@ -37,6 +37,7 @@ export class CourseCluster extends TestCluster {
   static override start({ seed, ...sizes }: CourseOptions): Promise<CourseCluster> {
     const cluster = new CourseCluster(seed)
     return cluster.launch({
+      processes: true,
       ...sizes,
       joining: [],
       shardmasterFlags: ['--shards', String(SHARDS), '--partitioner', 'first-byte'],

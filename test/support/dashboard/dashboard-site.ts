@@ -17,6 +17,7 @@ export class DashboardSite {
   static async start(): Promise<DashboardSite> {
     const [archive = 0, dashboard = 0] = await freePorts(2, { from: 12_000 })
     const cluster = await TestCluster.start({
+      processes: true,
       groups: [3, 3, 3],
       joining: [1, 2],
       // Spans wait in the nodes until it is up.

@@ -116,6 +116,7 @@ export const CI: readonly string[] = [
   'test/server/process/crash-streak.test.ts',
   'test/server/runtime/options.test.ts',
   'test/server/runtime/quarantine.test.ts',
+  'test/server/runtime/restarts.test.ts',
   'test/server/runtime/store-copy/cluster.test.ts',
   'test/server/runtime/store-copy/startup-server.test.ts',
   'test/server/shardkv/atomic/hot-accounts.test.ts',

@@ -12,7 +12,7 @@ const ODD = 'kv1-2'
 let cluster: TestCluster
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ shardmasters: 1 })
+  cluster = await TestCluster.start({ shardmasters: 1, canFreeze: true })
 })
 
 test.after(async () => cluster?.stop())
@@ -84,16 +84,15 @@ test('the log names a peer that is lost and comes back, and another that is froz
   await cluster.kill(ODD)
   cluster.restart(ODD)
   await cluster.ready()
-  const still = cluster.group(1).find(({ name }) => name !== ODD)
-  const pid = still?.pid ?? 0
-  process.kill(pid, 'SIGSTOP')
+  const { name } = cluster.group(1).find(node => node.name !== ODD)
+  cluster.signal(name, 'SIGSTOP')
   try {
     await cluster.kill(ODD)
     const { length } = cluster.node(ODD).output
     cluster.restart(ODD)
     await until('the restart', () => cluster.node(ODD).output.slice(length).includes(' serving '))
   } finally {
-    process.kill(pid, 'SIGCONT')
+    cluster.signal(name, 'SIGCONT')
   }
   await cluster.ready()
   const said = () =>
@@ -112,7 +111,7 @@ test('SIGHUP reads tokens again and stops nothing; lines as JSON are all JSON', 
   cluster.restart(ODD, ['--log-format', 'json', '--log-level', 'debug'])
   await cluster.ready([ODD])
   const output = () => cluster.node(ODD).output.slice(length)
-  process.kill(cluster.node(ODD).pid ?? 0, 'SIGHUP')
+  cluster.signal(ODD, 'SIGHUP')
   await until('the tokens', () => output().includes('tokensRead'))
   await cluster.ready([ODD])
   const lines = output().trim().split('\n').slice(0, -1)
