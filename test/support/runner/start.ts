@@ -81,6 +81,8 @@ function compiled(url: string): Module {
       Object.assign(meta, { url, filename, dirname: dirname(filename), resolve })
     },
   }
+  // Code from the cache has lost its link to `importModuleDynamically`.
+  if (source.includes('import(')) return new SourceTextModule(source, options)
   // Named by content: V8 checks only the length of the source.
   const path = CACHE + createHash('sha1').update(source).digest('hex')
   try {
