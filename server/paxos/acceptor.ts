@@ -21,6 +21,7 @@ type Accept = Extract<PaxosMessage, { type: 'accept' }>
  */
 export function onPrepare(state: PeerState, from: Sender, message: Prepare): void {
   const { log } = state
+  assert(state.role !== 'stranger' && state.role !== 'forming', 'only a voter promises')
   const request = { phase: 'prepare', ballot: message.ballot, slot: 0 } as const
   if (compareBallots(message.ballot, state.promised) < 0) {
     return reject(state, from, { ...request, reason: 'ballot' })
@@ -35,6 +36,7 @@ export function onPrepare(state: PeerState, from: Sender, message: Prepare): voi
   }
   raisePromise(state, message.ballot)
   awaitCandidate(state)
+  assert(state.leadership === null, 'a promise to another replica ends a leadership')
   const promise: PaxosMessage = {
     type: 'promise',
     ballot: message.ballot,
@@ -79,6 +81,12 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
   else acceptUndecided(state, ballot, slot, value)
   learnWatermark(state, from, ballot, message.decided)
   if (state.role === 'stranger') return
+  assert(compareBallots(state.promised, ballot) === 0, 'an acceptance implies the promise', slot)
+  assert(
+    slot <= log.decided || log.get(slot) !== undefined,
+    'only a stored value is acknowledged',
+    slot,
+  )
   sendWhenDurable(state, from.replica, {
     type: 'accepted',
     ballot,
@@ -128,6 +136,9 @@ function acceptUndecided(state: PeerState, ballot: Ballot, slot: number, value: 
     return
   }
   if (compareBallots(ballot, state.promised) > 0) setPromised(state, ballot)
+  assert(slot > log.decided, 'a decided value is never replaced', slot)
+  const isNewer = existing === undefined || compareBallots(existing.ballot, ballot) < 0
+  assert(isNewer, 'only a higher ballot replaces an accepted value', slot)
   log.put(slot, { ballot, value })
   recordValue(state, { type: 'accept', slot, ballot, value, decided: log.decided })
 }

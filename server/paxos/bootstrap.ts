@@ -9,6 +9,7 @@
 // Replicas that were added to an existing group may at first reach only each other. They are started
 // with `isLearner`, so that they do not bootstrap a second group.
 
+import { assert } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { isOutdated } from './forced-recovery.ts'
 import { changeCountOf, noteReportedMembership, updatePeers } from './members.ts'
@@ -93,6 +94,7 @@ function tryBootstrap(state: PeerState): void {
  * durable before this replica's first vote.
  */
 function adoptMembership(state: PeerState, membership: Membership): void {
+  assert(state.membership === null, 'a replica is bootstrapped once')
   state.membership = membership
   state.initialMembership = membership
   state.effects.record({ type: 'formed', formation: membership })

@@ -24,7 +24,7 @@
 // adds more writes. So a replica that is still writing a promise neither campaigns nor grants
 // pre-votes, and late promises still count (`previousAttempt`).
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { raisePromise } from './acceptor.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
@@ -103,6 +103,7 @@ export function seekReelection(state: PeerState): void {
 
 function becomeCandidate(state: PeerState, previousAttempt: Candidate | null): Candidate {
   assert(isMember(state, state.self), 'only a member stands: it counts its own vote')
+  assert(state.leadership === null, 'a leader steps down before it campaigns')
   const candidate: Candidate = {
     ballot: nextBallot(state),
     from: state.log.decided + 1,
@@ -228,6 +229,7 @@ function raiseBallot(state: PeerState, candidate: Candidate): void {
  * restart cannot reuse the ballot.
  */
 function startPrepare(state: PeerState, candidate: Candidate): void {
+  assert(candidate.phase === 'preVote', 'a ballot is issued once')
   if (compareBallots(candidate.ballot, state.promised) <= 0) return abandon(state, 'ballot')
   candidate.phase = 'persisting'
   candidate.previousAttempt = null
@@ -242,6 +244,10 @@ export function onPromiseDurable(state: PeerState): void {
   const { candidate } = state
   if (candidate === null || candidate.phase !== 'persisting') return
   if (isWritingPromise(state)) return
+  assert(
+    compareBallots(candidate.ballot, state.promised) === 0,
+    'a candidate promises its ballot before it sends prepares',
+  )
   candidate.phase = 'prepare'
   candidate.preparedAt = state.now
   candidate.sentAt = state.now
@@ -295,6 +301,8 @@ function hasQuorum(state: PeerState, { promises }: Candidate): boolean {
 
 /** Becomes leader and re-proposes every value that may have been decided, with noops in gaps. */
 function win(state: PeerState, candidate: Candidate): void {
+  assert(!isWritingPromise(state), 'a ballot is durable before it wins')
+  assert(candidate.promises.has(state.self.replica), 'a winner inherits its own accepted values')
   state.candidate = null
   state.promisedAt = Number.NEGATIVE_INFINITY
   const { highest, last } = highestAccepted(state, candidate)
@@ -304,6 +312,7 @@ function win(state: PeerState, candidate: Candidate): void {
   const { ballot, startedAt, preparedAt, timings: promises } = candidate
   const inherited = highest.size
   const noops = Math.max(0, last - decided) - inherited
+  assert(noops >= 0, 'inherited values lie in undecided slots', noops)
   const barrier = Math.max(last, decided) + 1
   const counts = { inherited, noops, barrier }
   state.effects.event({ type: 'electionWon', ballot, startedAt, preparedAt, promises, ...counts })
@@ -332,6 +341,7 @@ function highestAccepted(
     for (const entry of promise.accepted) {
       if (entry.slot <= state.log.decided) continue
       const known = highest.get(entry.slot)
+      if (isStrict && known !== undefined) assertAgreement(known, entry)
       if (known === undefined || compareBallots(entry.ballot, known.ballot) > 0) {
         highest.set(entry.slot, entry)
       }
@@ -339,6 +349,15 @@ function highestAccepted(
     }
   }
   return { highest, last }
+}
+
+function assertAgreement(one: AcceptedEntry, other: AcceptedEntry): void {
+  if (compareBallots(one.ballot, other.ballot) !== 0) return
+  assert(
+    Buffer.compare(one.value, other.value) === 0,
+    'acceptors hold one value per slot and ballot',
+    one.slot,
+  )
 }
 
 export function onPrepareReject(

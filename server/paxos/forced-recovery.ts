@@ -4,6 +4,7 @@
 // (undecided-tail.ts); entries that it never received are lost. The log gets a new id, from which a
 // returning replica sees that its own log is outdated and must be replaced.
 
+import { assert, isStrict } from '../base/assert.ts'
 import { encodeBatch, encodeNewMembers } from './batch.ts'
 import { learnValue } from './learner.ts'
 import { pendingChangeSlot } from './members.ts'
@@ -47,6 +48,7 @@ export function forceRecovery(
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))
   while (pendingChangeSlot(state) !== Number.POSITIVE_INFINITY) learnNext()
   if (ticket !== null) learnNext(encodeBatch({ wallMs: 0, commands: [ticket.command] }))
+  if (isStrict) assert(log.decided === log.highest, 'a forced recovery leaves no slot undecided')
   state.electionAt = state.now
 }
 

@@ -15,6 +15,7 @@ import { recordValue } from './version-marker.ts'
 
 /** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
 export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
+  assert(compareBallots(ballot, state.promised) >= 0, 'no leader below the promise is followed')
   if (state.leadership !== null && compareBallots(ballot, state.leadership.ballot) > 0) {
     stepDown(state, 'ballot')
   }
@@ -22,6 +23,7 @@ export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
     state.leader = ballot
     state.effects.event({ type: 'leaderChanged', leader: ballot.replica, ballot })
   } else if (isLate(state)) state.lateAt = state.now
+  assert(state.leadership === null, 'a replica that follows does not lead')
   state.lateAt = Math.min(state.lateAt, state.now)
   state.leaderContactAt = state.now
   state.promisedAt = Number.NEGATIVE_INFINITY

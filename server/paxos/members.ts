@@ -6,6 +6,7 @@
 // re-election by the new voters (election.ts). A change that is decided while another is pending
 // has no effect. promotion.ts chooses the changes.
 
+import { assert, isStrict } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
@@ -128,6 +129,7 @@ export function updateMembership(state: PeerState): void {
   const isInEffect = log.decided + 1 >= change.from
   const number = isInEffect ? change.number : change.number - 1
   if (changeCountOf(state.membership) === number) return
+  if (isStrict) assert(change.members.length > 0, 'a group keeps a voter')
   const membership = {
     id: initialMembership.id,
     members: isInEffect ? change.members : change.before,

@@ -2,7 +2,7 @@
 // their timers. Senders are screened here: a vote must come from a known member in its recorded
 // incarnation, and a leader or candidate may send only under its own ballot.
 
-import { unreachable } from '../base/assert.ts'
+import { assert, unreachable } from '../base/assert.ts'
 import type { CopiedFrom, Sender } from '../base/contract.ts'
 import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import type { Store } from '../base/store.ts'
@@ -320,6 +320,11 @@ function sendAccepted(
   content: Extract<ReplyContent, { type: 'accepted' }>,
 ): void {
   const { ballot, slot, confirm, sentAt, receivedAt } = content
+  assert(
+    compareBallots(ballot, state.promised) <= 0,
+    'a promise outlasts the wait for its disk',
+    slot,
+  )
   const { applied, now, effects } = state
   // A repeated accept's record may have been durable before the accept arrived.
   const durableMicros = Math.max(0, state.durableAt - receivedAt)
@@ -394,6 +399,7 @@ export function trimLog(state: PeerState): void {
       upTo: applied,
     })
   }
+  assert(log.first <= applied + 1, 'only applied slots are trimmed', log.first)
   const below = Math.min(log.first, flushed + 1)
   if (below <= trimmedBelow) return
   state.trimmedBelow = below

@@ -23,12 +23,14 @@
 // runs under agents, the configuration names the machine of each seat, and only a learner on that
 // machine is promoted.
 
+import { assert, isStrict } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import type { Rules } from '../base/rules.ts'
 import { compareBallots } from './ballot.ts'
 import { encodeNewMembers, newMembersIn } from './batch.ts'
 import { seekReelection } from './election.ts'
 import { handOver } from './hand-over.ts'
+import { assertMembersChange } from './invariants.ts'
 import { leaseUntil } from './leader-duties.ts'
 import { canPropose, type Leadership, type Learner, stepDown } from './leadership.ts'
 import { pendingChangeSlot } from './members.ts'
@@ -109,6 +111,11 @@ export function tickMembers(state: PeerState, { changesMembers }: Rules): void {
   if (members === before) return transferIfLastToRemove(state, leadership, before)
   if (!hasQuorumResponded(state, leadership, members) || !canPropose(state, leadership)) return
   const number = (change?.number ?? 0) + 1
+  assert(
+    members.some(({ replica }) => replica === state.self.replica),
+    'a leader never removes itself',
+  )
+  if (isStrict) assertMembersChange(before, members)
   const value = encodeNewMembers({ number, before, members })
   proposeAt(state, leadership.nextSlot, { ...NOOP, value, origin: 'own', queuedAt: state.now })
 }

@@ -2,7 +2,7 @@
 // window of slots in flight. A slot is decided when a quorum of voters has accepted it under that
 // ballot. The leader's own vote counts only once its record is durable.
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
 import type { AcceptorTiming, Resend } from './event.ts'
@@ -29,6 +29,9 @@ type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 const NO_RESENDS: readonly Resend[] = []
 
 export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
+  assert(state.leadership === null, 'a replica has one leadership at a time')
+  assert(ballot.replica === state.self.replica, 'a replica leads under its own ballot')
+  assert(isMember(state, state.self), 'only a voter leads')
   const followers = new Map<number, Follower>()
   for (const { replica } of state.membership?.members ?? []) {
     if (replica === state.self.replica) continue
@@ -78,6 +81,10 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
   assert(leadership !== null, 'only a leader proposes')
   assert(!leadership.inFlight.has(slot), 'one value per slot and ballot', slot)
   const { ballot } = leadership
+  assert(slot === leadership.nextSlot, 'slots are proposed in order', slot)
+  assert(slot > log.decided, 'nothing is proposed in a decided slot', slot)
+  assert(isInMembershipWindow(state, slot), 'the voters of a proposed slot are known', slot)
+  assert(compareBallots(ballot, state.promised) === 0, 'a leader has promised no higher ballot')
   leadership.nextSlot = slot + 1
   leadership.inFlightBytes += proposal.value.length
   if (leadership.inFlight.size === 0) delayResend(state, leadership)
@@ -162,6 +169,10 @@ export function onOwnRecordsDurable(state: PeerState): void {
     vote(state, leadership, own.slot, ownTiming(state, own))
   }
   leadership.ownVotes.splice(0, done)
+  assert(
+    leadership.ownVotes.length > 0 || leadership.ownBytes === 0,
+    'no bytes are unwritten once all own accepts are durable',
+  )
 }
 
 /** Reports the own accept records that became durable after the step-down. They are no votes. */
@@ -248,6 +259,8 @@ function decideInOrder(state: PeerState, leadership: Leadership): void {
     const inFlight = leadership.inFlight.get(slot)
     if (inFlight === undefined || inFlight.decidedAt === 0) return
     if (leadership.announcedDecided === log.decided) leadership.unannouncedSince = state.now
+    assert(log.get(slot)?.value === inFlight.value, 'the value that was voted for is decided', slot)
+    if (isStrict) assert(inFlight.votes.length >= quorumOf(state), 'a quorum decides a slot', slot)
     decideNext(state)
     leadership.inFlight.delete(slot)
     leadership.inFlightBytes -= inFlight.value.length
@@ -265,6 +278,12 @@ export function onLearned(state: PeerState, slot: Slot, value: Uint8Array): void
   if (leadership === null) return
   const inFlight = leadership.inFlight.get(slot)
   const isOwn = inFlight !== undefined && Buffer.compare(inFlight.value, value) === 0
+  if (isStrict)
+    assert(
+      isOwn || !inFlight?.decidedAt,
+      'a value that a quorum has accepted is the decided one',
+      slot,
+    )
   if (!isOwn || inFlight === undefined) return stepDown(state, 'ballot')
   leadership.inFlight.delete(slot)
   leadership.inFlightBytes -= inFlight.value.length

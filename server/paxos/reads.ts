@@ -4,6 +4,7 @@
 // waiting when it began, so reads are batched (batching.ts). With lease reads, a valid lease
 // replaces the round.
 
+import { assert, isStrict } from '../base/assert.ts'
 import { BatchSizeEstimate } from './batching.ts'
 import { isQuorumAt, leaseUntil, requestReadConfirmation } from './leader-duties.ts'
 import type { Leadership } from './leadership.ts'
@@ -47,6 +48,7 @@ export function readsReady<Reply>(
   reads: Reads<Reply>,
 ): WaitingRead<Reply>[] {
   reads.isGathering = false
+  assert(state.applied === state.log.decided, 'a read sees every decided slot')
   if (state.applied < leadership.barrier) return []
   const ready = takeConfirmed(state, leadership, reads)
   if (reads.waiting.length === 0) return ready
@@ -82,6 +84,11 @@ function takeConfirmed<Reply>(
   reads: Reads<Reply>,
 ): WaitingRead<Reply>[] {
   if (reads.confirming.length === 0) return []
+  if (isStrict)
+    assert(
+      reads.round === leadership.confirm,
+      'reads wait for the newest round of their own leader',
+    )
   if (!isQuorumAt(state, leadership, 'confirmed', reads.round)) return []
   leadership.thrifty.confirmSince = Number.POSITIVE_INFINITY
   const ready = release(state, reads.confirming, 'quorum')

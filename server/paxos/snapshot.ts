@@ -6,6 +6,7 @@
 // restarts with a newer one. The source retains its log from the view's slot until the receiver has
 // fetched it; otherwise a large store under steady writes would be sent again and again.
 
+import { assert, isStrict } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
@@ -159,6 +160,7 @@ function viewFor(state: PeerState, slot: Slot): SnapshotSource | null {
   const isUseful = retainedSnapshotSlot(state) !== null
   if (current !== null && (current.slot === slot || (slot === 0 && isUseful))) return current
   if (state.applied === 0) return null
+  assert(state.applied + 1 >= state.log.first, 'the log continues a new view', state.applied)
   current?.view.close()
   state.snapshotSource = {
     slot: state.applied,
@@ -254,6 +256,8 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
     target.slot = chunk.slot
     target.replacement = state.store.beginReplacement()
   } else if (chunk.after !== target.cursor) return false
+  if (isStrict)
+    assert((entries[0]?.[0] ?? ALL_KEYS_END) >= target.cursor, 'a snapshot arrives in key order')
   target.replacement?.put(entries)
   addProgress(target.received, entries)
   target.cursor = entries.at(-1)?.[0] ?? target.cursor
@@ -265,6 +269,8 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
 }
 
 function install(state: PeerState, target: SnapshotTarget): boolean {
+  assert(target.replacement !== null, 'a snapshot is installed from its chunks')
+  assert(target.slot > state.applied, 'no applied slot is undone', target.slot)
   const from = state.log.decided + 1
   const behindSince = state.catchUp.behindSince ?? target.startedAt
   // Any slots in flight here were decided elsewhere, perhaps with other values.

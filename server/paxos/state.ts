@@ -2,6 +2,7 @@
 // catch-up), and the effects that a step collects. Inputs change the state one at a time. Times are
 // in µs on the monotonic clock.
 
+import { assert, isStrict } from '../base/assert.ts'
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
 import type { Store } from '../base/store.ts'
 import type { Ballot } from './ballot.ts'
@@ -259,6 +260,8 @@ export function isWritingPromise({ durable, promiseRecord }: PeerState): boolean
 
 /** Notes that the records up to `upTo` became durable at time `at`. */
 export function noteDurable(state: PeerState, upTo: number, at: number): void {
+  if (isStrict)
+    assert(upTo <= state.effects.recordCount, 'only written records become durable', upTo)
   const wasWritingPromise = isWritingPromise(state)
   state.durable = Math.max(state.durable, upTo)
   state.durableAt = at

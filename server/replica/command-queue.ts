@@ -5,6 +5,7 @@
 // waits for the clients of the slot in flight, and then for as long as each event-loop turn adds
 // commands (paxos/batching.ts, and `awaitsMore` in replica.ts).
 
+import { assert } from '../base/assert.ts'
 import { BatchSizeEstimate } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
 
@@ -59,6 +60,7 @@ export class CommandQueue {
       count += 1
     }
     this.bytes -= bytes
+    assert(count < this.commands.length || this.bytes === 0, 'an empty queue has no bytes')
     this.batchSize.noteBatchSent()
     return this.commands.splice(0, count)
   }

@@ -5,6 +5,7 @@
 // rounds form a pass over the whole state, and passes repeat. A replica that differs from a
 // majority is notified, and must discard its state and catch up anew.
 
+import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { Sender, Slot } from '../base/contract.ts'
 import type { Machine } from '../base/machine.ts'
@@ -114,6 +115,7 @@ export class Comparison {
     const { pending, peer } = this
     if (pending === null) return
     this.pending = null
+    assert(pending.slot === peer.applied, 'states are compared at one slot', pending.slot)
     this.responded = pending
     const { sum, next, turns = 1 } = this.machine.partOf(transaction, pending)
     const { turn, slot, by } = pending

@@ -8,7 +8,7 @@
 // The upgrade does not wait for members that the operator has excluded (`without`). This file also
 // applies the slots that concern the group itself: version changes and membership changes.
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { Address, Sender, Slot } from '../base/contract.ts'
 import type { MemberRules, RulesView } from '../base/machine.ts'
@@ -155,6 +155,10 @@ export class GroupRules implements RulesView {
   }
 
   private propose({ nextSlot }: Leadership): void {
+    assert(
+      isMarkerDurable(this.peer, this.target.rules),
+      'a version is durable before it is proposed',
+    )
     this.isProposed = true
     const value = encodeVersionChange(merged(this.active, this.target))
     proposeAt(this.peer, nextSlot, { value, origin: 'own', waiters: [], queuedAt: this.peer.now })
@@ -195,6 +199,8 @@ export class GroupRules implements RulesView {
   private adopt(slot: Slot, next: VersionChange, transaction: StoreTransaction): void {
     this.refuseUnknown(next.rules, `slot ${slot}`)
     const { rules } = this.active
+    if (isStrict)
+      assert(this.peer.marker.rules >= next.rules, 'a version is marked before it applies', slot)
     this.active = merged(this.active, next)
     transaction.put(RULES_KEY, writeVersionChange(new ByteWriter(), this.active).done())
     const isLeader = this.peer.leadership !== null

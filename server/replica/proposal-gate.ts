@@ -1,6 +1,7 @@
 // Lets a state machine pause its own proposals, as a backup does. Paused proposals wait here, in
 // order, and enter the command queue when the pause ends.
 
+import { assert } from '../base/assert.ts'
 import type { MachineContext, Space, Taken } from '../base/machine.ts'
 import type { Leadership } from '../paxos/leadership.ts'
 import { leaderOf } from '../paxos/peer-status.ts'
@@ -32,6 +33,7 @@ export class ProposalGate {
 
   propose(command: Uint8Array, waiter: number | null, isUrgent = false): Taken {
     const { leadership, settings, now } = this.peer
+    assert(this.paused !== null || this.waiting.length === 0, 'proposals wait only during a pause')
     const isOpen = this.paused === null || this.paused !== leadership || isUrgent
     if (isOpen) return this.replica.propose(command, waiter)
     if (waiter !== null && this.waiting.isFull(settings)) return 'overloaded'

@@ -2,7 +2,7 @@
 // the inputs one at a time, runs timers, proposes queued commands, applies decided slots in one
 // store transaction, answers reads, and proposes the commands that applying produced.
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import type {
   Address,
   Backlog,
@@ -21,6 +21,7 @@ import { RULES, type Rules } from '../base/rules.ts'
 import type { StoreTransaction } from '../base/store.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
 import { handOver } from '../paxos/hand-over.ts'
+import { assertPeer } from '../paxos/invariants.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
 import { setDesiredVoters } from '../paxos/members.ts'
 import { isPaxosMessage, type Slot } from '../paxos/message.ts'
@@ -84,6 +85,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   /** The leadership that the state machine was last notified of. */
   private leading: Leadership | null = null
   private isApplying = false
+  /** The requests that have no reply yet. Kept only with strict assertions. */
+  private readonly unanswered = new Set<number>()
 
   constructor(options: ReplicaOptions<Request, Reply>) {
     this.machine = options.machine
@@ -101,6 +104,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private load(): void {
     const { peer, machine } = this
+    if (isStrict)
+      assert(readApplied(peer.store) === peer.applied, 'a loaded store is at the applied slot')
     this.rules.load(peer.store)
     machine.load(peer.store)
     this.followConfiguration()
@@ -115,6 +120,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply | GroupReply> {
     this.now = { micros: now.micros, wallMs: this.logTime.at(now) }
+    if (isStrict) assert(now.micros >= this.peer.now, 'the monotonic clock never goes back')
     this.peer.now = now.micros
     const { length } = this.queue
     for (const input of inputs) this.onInput(input)
@@ -162,6 +168,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       case 'message':
         return this.onMessage(input.from, input.message)
       case 'request':
+        if (isStrict) this.unanswered.add(input.id)
         return this.machine.onRequest(input.id, input.request, this.context)
       case 'durable':
         return onDurable(this.peer, input.upTo, input.at ?? this.now.micros)
@@ -278,6 +285,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       }
       this.isApplying = false
     })
+    assert(peer.decidedWaiters.size === 0, 'every request of an applied slot has its reply')
     peer.effects.event({ type: 'applied', from, to: peer.applied })
     this.machine.onApplied(this.context)
     this.followConfiguration()
@@ -302,6 +310,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.logTime.observe(wallMs, this.now.micros)
     if (this.rules.apply(slot, entry.value, transaction)) return
     const waiters = peer.decidedWaiters.get(slot)
+    assert(waiters === undefined || waiters.length === count, 'waiters match their commands', slot)
     let index = 0
     while (index < count) {
       const waiter = waiters?.[index] ?? null
@@ -348,6 +357,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {
+    if (isStrict) this.assertStep()
     const { effects } = this.peer
     const output = {
       records: effects.records,
@@ -367,6 +377,14 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.replies = []
     this.sends = []
     return output
+  }
+
+  private assertStep(): void {
+    assertPeer(this.peer)
+    for (const { id } of this.replies) {
+      const wasUnanswered = this.unanswered.delete(id)
+      assert(wasUnanswered, 'a request gets one reply', id)
+    }
   }
 
   private makeContext(self: Address): MachineContext<Reply> {

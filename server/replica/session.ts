@@ -3,6 +3,7 @@
 // only the log changes them, and they move with their shard. Rejections such as "wrong group" are
 // never stored.
 
+import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { SessionBounds } from '../base/rules.ts'
 import { labelOf } from './session-label.ts'
@@ -157,6 +158,7 @@ export class OpenSession<Reply> {
   /** Stores the reply to a request that `lookUp` found to be new. */
   remember(request: FingerprintedId, { reply, at }: Outcome<Reply>, bounds: SessionBounds): void {
     const { number, fingerprint } = request
+    assert(number > this.acked, 'an acknowledged request never runs again', number)
     if (!this.isBegun) this.label = labelOf(request.client)
     this.isBegun = true
     this.acked = Math.max(this.acked, Math.min(request.acked, number - 1))
@@ -169,15 +171,27 @@ export class OpenSession<Reply> {
       while (index > this.first && (this.kept[index - 1]?.number ?? 0) > number) index -= 1
     }
     this.newest = Math.max(this.newest, number)
+    assert(
+      index === this.first || this.kept[index - 1]?.number !== number,
+      'a request runs once',
+      number,
+    )
     const kept = { number, fingerprint, reply }
     if (index === this.kept.length) this.kept.push(kept)
     else this.kept.splice(index, 0, kept)
     this.bytes += this.codec.lengthOf(reply)
     this.enforceBounds(bounds)
+    if (isStrict)
+      assert(
+        this.lookUp(request, fingerprint) !== NEW,
+        'a request that has run is recognized',
+        number,
+      )
   }
 
   /** Encodes the session for the store; `decodeSession` reads it. */
   encode(): Uint8Array {
+    if (isStrict) this.assertReplies()
     const { acked, activeAt, kept, first, codec } = this
     const writer = new ByteWriter(64)
       .uint(acked)
@@ -191,6 +205,22 @@ export class OpenSession<Reply> {
     }
     if (this.label !== '') writer.byteString(this.label)
     return writer.done()
+  }
+
+  private assertReplies(): void {
+    let previous = this.acked
+    for (const { number } of this.kept.slice(this.first)) {
+      assert(number > previous, 'stored replies are unacknowledged and in order', number)
+      previous = number
+    }
+    assert(
+      this.kept.length === this.first || previous === this.newest,
+      'the newest reply is the last',
+    )
+    assert(
+      this.kept.length > this.first || this.bytes === 0,
+      'a session without replies has no bytes',
+    )
   }
 
   /** Drops the oldest replies until the session is within bounds. The newest always stays. */
@@ -211,7 +241,8 @@ export class OpenSession<Reply> {
 
   private forgetOldest(): void {
     const oldest = this.kept[this.first]
-    if (oldest !== undefined) this.bytes -= this.codec.lengthOf(oldest.reply)
+    assert(oldest !== undefined, 'only a stored reply is dropped')
+    this.bytes -= this.codec.lengthOf(oldest.reply)
     this.first += 1
   }
 
