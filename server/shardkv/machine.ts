@@ -2,7 +2,7 @@
 // commands and messages to them. Ownership of a shard is decided when a command is applied; the
 // leader's check on arrival only saves a useless proposal.
 
-import { unreachable } from '../base/assert.ts'
+import { assert, isStrict, unreachable } from '../base/assert.ts'
 import type { ByteReader } from '../base/bytes.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
@@ -28,6 +28,7 @@ import { ChangeTracker } from './handoff/changes.ts'
 import { HandoffDestination } from './handoff/destination.ts'
 import { Moves } from './handoff/moves.ts'
 import { HandoffSource } from './handoff/source.ts'
+import { assertContents } from './invariants.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
 import type { ShardkvRequest } from './kv/operation.ts'
@@ -302,6 +303,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     context: Context,
     waiter: number | null = null,
   ): ShardkvReply | null {
+    if (isStrict)
+      assert(applied.slot >= this.state.slot, 'commands are applied in log order', applied.slot)
     this.state.slot = applied.slot
     this.state.writeFeed.beginCommand(applied, waiter)
     const command = readCommand(bytes)
@@ -335,9 +338,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return null
       case 'storeChunk':
         this.destination.storeChunk(command, applied, transaction, context)
+        if (isStrict && command.total) assertContents(this.state, command.shard, transaction)
         return null
       case 'storeCopyChunk':
         this.destination.storeCopyChunk(command, applied, transaction, context)
+        if (isStrict && command.total) assertContents(this.state, command.shard, transaction)
         return null
       case 'discardCopy':
         this.destination.discardCopy(command)
@@ -347,6 +352,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return null
       case 'freeze':
         this.moves.freeze(command, applied, context)
+        if (isStrict) assertContents(this.state, command.shard, transaction)
         return null
       case 'retain':
         this.moves.retain(command)

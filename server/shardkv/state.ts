@@ -1,6 +1,7 @@
 // A group's replicated state, as held in memory: the adopted configuration, the addresses of
 // groups, and each shard's record. The store has a copy, which `writeDirty` brings up to date.
 
+import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
@@ -11,6 +12,7 @@ import { isRestoring } from '../shardmaster/restore.ts'
 import { Journal } from './backup/journal.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
 import { Rebase } from './handoff/rebase.ts'
+import { assertRecord, assertTransition } from './invariants.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
@@ -125,6 +127,7 @@ export class GroupState {
 
   /** Replaces the shard's record. It reaches the store with the next `writeDirty`. */
   setShard(shard: number, state: ShardState): void {
+    if (isStrict) assertTransition(shard, this.shard(shard), state)
     this.journal.onShard(shard, this.shard(shard), state)
     this.index(shard, isWhole(state) ? this.admitted(shard, state) : state)
     this.dirty.add(shard)
@@ -165,6 +168,9 @@ export class GroupState {
   /** Adds `by`, which may be negative, to the shard's number of locks and decisions. */
   countTransactionEntries(shard: number, by: number): void {
     const state = this.shard(shard)
+    if (isStrict) assert(isServed(state), 'only a served shard takes or releases locks', shard)
+    if (isStrict)
+      assert(state.transactionEntries + by >= 0, 'no lock or decision is removed twice', shard)
     state.transactionEntries += by
     if (state.transactionEntries > 0) this.inTransactions.add(shard)
     else this.inTransactions.delete(shard)
@@ -188,6 +194,12 @@ export class GroupState {
   }
 
   setConfig(config: Config, transaction: StoreTransaction): void {
+    if (isStrict)
+      assert(
+        config.num > (this.config?.num ?? -1),
+        'configurations are adopted in order',
+        config.num,
+      )
     this.config = config
     this.raiseEpoch(config.epoch ?? 0)
     transaction.put(CONFIG_KEY, encodeConfig(config))
@@ -201,6 +213,7 @@ export class GroupState {
   }
 
   writeDirty(transaction: StoreTransaction): void {
+    if (isStrict) for (const shard of this.dirty) assertRecord(this, shard)
     this.outcomes.write(transaction)
     this.time.write(transaction)
     if (this.recovery !== this.storedRecovery) {

@@ -2,6 +2,7 @@
 // of one shard, and owns all of these keys once it is first in each. Entries have the same order in
 // every queue that they share, so they never wait for each other in a circle.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 
 export type Entry<Claim> = {
@@ -51,6 +52,7 @@ export class KeyQueues<Claim> {
   }
 
   join(entry: Entry<Claim>, priority: Priority): void {
+    assert(entry.state === 'outside', 'an entry stands in a queue once')
     entry.state = 'waiting'
     for (const key of entry.keys) {
       const queue = this.queueOf(key)
@@ -60,9 +62,11 @@ export class KeyQueues<Claim> {
   }
 
   own(entry: Entry<Claim>): void {
+    assert(entry.state === 'waiting', 'an entry queues before it owns its keys')
     entry.state = 'owning'
     for (const key of entry.keys) {
       const queue = this.queueOf(key)
+      if (isStrict) assert(queue.owner === null, 'a key has one owner')
       queue.owner = entry
       queue.ordinary.delete(entry)
       const next = queue.urgent.delete(entry) ? firstOf(queue.ordinary) : undefined

@@ -10,6 +10,7 @@
 // Claims exist only in the leader's memory, and commands never look at them. Losing one can delay
 // or abort a transaction, but isolation rests on the locks in the log alone.
 
+import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -310,11 +311,13 @@ export class LockQueue {
     claim.parts = parts.map(({ shard, keys }) => {
       return { claim, shard, keys, state: 'outside', overtaken: 0 }
     })
+    assert(!this.claims.has(claim.name), 'a transaction has one claim in a shard')
     this.claims.set(claim.name, claim)
     return claim
   }
 
   private watch(claim: Claim, checks: readonly Item[]): void {
+    assert(claim.checks.length === 0, "a claim's conditions are watched once")
     claim.checks = checks
     for (const { key, condition } of checks) {
       this.conditions.set(key, (this.conditions.get(key) ?? new Map()).set(claim, condition))

@@ -1,6 +1,7 @@
 // An in-memory index of the locks in the store. Every read and write checks it, and nearly always
 // finds no lock.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
@@ -73,10 +74,12 @@ export class LockTable {
 
   /** Indexes a lock that the caller writes to the store. */
   add(shard: number, { txn, item }: StoredLock, store: Ranges): void {
+    if (isStrict) assert(this.of(shard, item.key, store) === null, 'a key has one lock', shard)
     this.locksOf(shard, store).set(item.key, { txn, item, shard, slot: this.state.slot })
   }
 
   remove(shard: number, key: ByteString, store: Ranges): void {
+    if (isStrict) assert(this.of(shard, key, store) !== null, 'only a held lock is released', shard)
     this.locksOf(shard, store).delete(key)
     this.onReleased(key)
   }

@@ -7,6 +7,7 @@
 // that it could not reserve, and withdraws the reservations below. Without contention that is one
 // round; below cluster version 3 each round has one shard.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { ATOMIC_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -56,6 +57,7 @@ export class Prepare {
 
   /** Runs one round, which locks at least the first of its parts. */
   run(round: Round, context: Context): void {
+    if (isStrict) assert(this.pending.size === 0, 'a transaction runs one round of locks at a time')
     const parts = round.parts.slice(0, context.rules.current.queuesLocks ? this.width : 1)
     for (const { shard } of parts) this.tasks.drop({ type: 'withdraw', txn: this.txn, shard })
     if (parts.length === 1) this.lock({ ...round, parts }, context)
@@ -113,6 +115,8 @@ export class Prepare {
   }
 
   private lock(round: Round, context: Context): void {
+    assert(round.parts.length > 0, 'a round locks at least one shard')
+    if (isStrict) assertLockOrder(round.parts)
     const tasks = round.parts.map((part, index): AnyTask => {
       const hasLocks = context.rules.current.wakesWaiters && this.locked + index > 0
       return { type: 'hold', txn: this.txn, ...part, ...(hasLocks && { hasLocks }) }
@@ -120,6 +124,8 @@ export class Prepare {
     for (const task of tasks) this.pending.add(task)
     for (const task of tasks) {
       if (!this.pending.has(task)) return // a local shard has refused at once
+      if (isStrict)
+        assert(task.shard > this.txn.home, 'the coordinator is the lowest shard', task.shard)
       this.requested.add(task.shard)
       // Only the lowest shard may wait. Another is busy only if its reservation was lost, and
       // waiting there would break the lock order.
@@ -142,6 +148,14 @@ export class Prepare {
     if (!context.rules.current.queuesLocks) return
     const task = { type: 'withdraw', txn: this.txn, shard } as const
     this.tasks.submit(task, () => undefined, context, shortDeadlines(context))
+  }
+}
+
+function assertLockOrder(parts: readonly Part[]): void {
+  let above = Number.POSITIVE_INFINITY
+  for (const { shard } of parts) {
+    assert(shard < above, 'shards are locked from the highest down', shard)
+    above = shard
   }
 }
 

@@ -3,7 +3,7 @@
 // transaction that holds the lock. Other writes wait, and so do reads if that transaction will
 // write the key.
 
-import { unreachable } from '../../base/assert.ts'
+import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -154,6 +154,8 @@ export class TaskApplier {
     if (reply !== null) return { type: 'failed', reply }
     for (const item of items) {
       held.add(shard, { txn, item }, transaction)
+      if (isStrict)
+        assert(this.shardOf(item.key) === shard, 'a lock lies in the shard of its key', shard)
       this.putEntry(shard, relativeLockKey(item.key), encodeLock({ txn, item }), applying)
     }
     emit({ type: 'atomicHeld' }, { txn, shard }, applying, context)
@@ -229,6 +231,7 @@ export class TaskApplier {
     for (const item of items) {
       const shard = this.shardOf(item.key)
       const lock = this.dependencies.held.of(shard, item.key, transaction)
+      assert(lock === null || isSameTxn(lock.txn, txn), 'a commit overrides no other lock', shard)
       if (lock !== null) this.release(shard, item.key, applying)
       results.push(...this.run(shard, item, applying))
     }
@@ -240,6 +243,8 @@ export class TaskApplier {
       const decision = encodeDecision({ txn, others })
       this.putEntry(txn.home, relativeDecisionKey(txn.client, txn.number), decision, applying)
     }
+    if (isStrict)
+      assert(this.lookUp(txn.home, txn, applying).type !== 'new', 'a commit is final', txn.home)
     emit({ type: 'atomicDecided', outcome: 'done', others: others.length }, at, applying, context)
     return { type: 'decided', reply }
   }
@@ -274,6 +279,7 @@ export class TaskApplier {
     if (locks.length === 0) return isForgotten ? ELSEWHERE : FINISHED
     const results: WriteResult[] = []
     for (const { item } of locks) {
+      if (isStrict) this.assertUnchanged(shard, item, applying)
       this.release(shard, item.key, applying)
       if (isDone) results.push(...this.run(shard, item, applying))
     }
@@ -282,6 +288,11 @@ export class TaskApplier {
     }
     emit({ type: 'atomicFinished', isDone }, { txn, shard }, applying, context)
     return FINISHED
+  }
+
+  private assertUnchanged(shard: number, { key, condition }: Item, applying: Applying): void {
+    const current = this.valueOf(shard, key, applying.transaction)
+    assert(isMet(condition, current), 'a locked key still passes its check', shard)
   }
 
   /** Returns the decision to a participant that queries it; aborts if there is no decision yet. */
@@ -300,6 +311,12 @@ export class TaskApplier {
       const abort = { outcome: 'late', reason: 'abandoned', others: 1 } as const
       emit({ type: 'atomicDecided', ...abort }, { txn, shard }, applying, context)
     }
+    if (isStrict)
+      assert(
+        isDone || this.lookUp(shard, txn, applying).type !== 'new',
+        'an abort that a participant learns is final',
+        shard,
+      )
     return { type: 'settled', isDone: isDone || this.hasCommitted(txn, applying) }
   }
 
@@ -411,6 +428,13 @@ export class TaskApplier {
   ): Omit<WriteResult, 'index'> {
     if (write === null) return UNWRITTEN
     const { state, recent, dueKeys } = this.dependencies
+    assert(this.isServed(shard), 'a transaction writes only in served shards', shard)
+    if (isStrict)
+      assert(
+        this.dependencies.held.of(shard, key, transaction) === null,
+        'a key is unlocked when it is written',
+        shard,
+      )
     const current = this.valueOf(shard, key, transaction)
     if (write.op === 'delete' && current === null) return UNWRITTEN
     const record = state.shard(shard)
@@ -419,6 +443,7 @@ export class TaskApplier {
     const dueAt = ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs
     if (ttlMs > 0) dueKeys.note(shard, state.time.latest + ttlMs)
     const next = valueAfter(contentOf(write), version, current, dueAt)
+    if (isStrict) assert(next !== 'notNumber', 'an add that was checked succeeds', shard)
     // cannot happen: the add was checked, and its key has been locked since
     if (next === 'notNumber') return UNWRITTEN
     const changed: ByteString[] = []
@@ -470,12 +495,24 @@ export class TaskApplier {
     value: Uint8Array,
     { transaction }: Applying,
   ): void {
+    if (isStrict)
+      assert(
+        transaction.get(shardPrefix(shard) + key) === undefined,
+        'a lock or decision is stored once',
+        shard,
+      )
     transaction.put(shardPrefix(shard) + key, value)
     this.dependencies.state.countTransactionEntries(shard, 1)
     this.trackChange(shard, [key])
   }
 
   private deleteEntry(shard: number, key: ByteString, { transaction }: Applying): void {
+    if (isStrict)
+      assert(
+        transaction.get(shardPrefix(shard) + key) !== undefined,
+        'a lock or decision is in the store until it is removed',
+        shard,
+      )
     transaction.delete(shardPrefix(shard) + key)
     this.dependencies.state.countTransactionEntries(shard, -1)
     this.trackChange(shard, [key])

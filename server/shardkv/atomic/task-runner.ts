@@ -3,6 +3,7 @@
 // proposes every other task once, and responds when the task is applied. Its state is in memory
 // only.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { admitsTask, diskFullReply } from '../kv/admission.ts'
@@ -163,6 +164,8 @@ export class TaskRunner {
 
   private propose(task: Task, requester: Address | null, effects: Effects, context: Context): void {
     const { releases, commits } = effects
+    if (isStrict)
+      assert(!this.proposed.has(nameOf(task)), "a task is in the log's queue once", task.shard)
     const requesters = requester === null ? [] : [requester]
     this.proposed.set(nameOf(task), { releases, commits, requesters })
     const time = this.state.time.at(context.now.micros)

@@ -19,6 +19,7 @@
 // with the leadership. So every leader periodically scans its shards: it finishes stored decisions,
 // and asks the coordinator to `settle` the transactions behind old locks.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { ATOMIC_MS, ATOMIC_TOTAL_MS, ATOMICS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { decisionRange, relativeDecisionKey, shardPrefix } from '../keyspace.ts'
@@ -180,6 +181,11 @@ export class Transactions {
   /** Runs the next step: another round of locks, or the `decide`. */
   private advance(transaction: Transaction, context: Context): void {
     const { txn, parts, prepare, failure } = transaction
+    if (isStrict)
+      assert(
+        this.active.get(`${txn.client}/${txn.number}`) === transaction,
+        'a transaction that has ended takes no step',
+      )
     const others = parts.slice(0, parts.length - this.localPartCount(parts, context))
     const done = (result: TaskResult, later: Context) => this.onResult(transaction, result, later)
     const waitsUntil = transaction.until - GRANT_MICROS

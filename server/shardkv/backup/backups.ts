@@ -3,6 +3,7 @@
 // them, and then logs a `release` in each. If no group applied anything else in between, there was
 // an instant at which all groups had the state that their releases report.
 
+import { assert } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import type { ConfigTracker } from '../config/tracker.ts'
@@ -99,6 +100,7 @@ export class Backups {
     store: StoreReader,
     context: Context,
   ): BackupResult {
+    assert(this.changedAt <= this.state.slot, 'a cut knows only applied changes', this.changedAt)
     if (op === 'track') return { type: 'tracked', report: this.report(context) }
     if (op === 'fence') return { type: 'fenced', slot: this.state.slot }
     if (this.changedAt > fenceSlot) return refused('resumed writes before the cut was complete')

@@ -3,6 +3,7 @@
 // Safety does not depend on the pause, since the release checks in the log that the group applied
 // nothing else.
 
+import { assert } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'pauseProposals'>
@@ -33,5 +34,6 @@ export class Fences {
 
   releaseAll(context: Context): void {
     for (const cut of this.open) this.release(cut, context)
+    assert(this.endsAt === Number.POSITIVE_INFINITY, 'a pause ends with its last fence')
   }
 }

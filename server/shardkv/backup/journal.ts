@@ -2,6 +2,7 @@
 // runs. Unlike the watch history (watch/recent.ts), the journal includes expiry times, TTL renewals
 // (`touch`) and handoffs, and one position in it covers all of the group's shards.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { Versioned } from '../keyspace.ts'
 import { isAwaited, isServed, type ShardState } from '../shard.ts'
@@ -119,6 +120,7 @@ export class Journal {
     const { slot } = this.log
     if (slot < this.start.slot) return null
     if ((this.open?.size ?? 0) >= Math.min(CHUNK_BYTES, this.bytesMax / 64)) this.seal()
+    if (isStrict) assert(slot >= this.slot, 'the journal is in log order', slot)
     this.index = slot === this.slot ? this.index + 1 : 0
     this.slot = slot
     this.open ??= new ByteWriter()
@@ -140,6 +142,7 @@ export class Journal {
     for (let [oldest] = this.chunks; oldest && isDropped(oldest); [oldest] = this.chunks) {
       this.chunks.shift()
       this.size -= oldest.size
+      assert(this.chunks.length > 0 || this.size === 0, 'an empty journal has no bytes')
       this.start = oldest.end
     }
   }

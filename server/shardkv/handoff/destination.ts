@@ -5,7 +5,7 @@
 // A frozen shard arrives in `receiveShard` messages, which only add keys. A live copy arrives in
 // `copyPart` messages, which can also overwrite and delete keys sent earlier.
 
-import { assert } from '../../base/assert.ts'
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
@@ -260,6 +260,7 @@ export class HandoffDestination {
     const next = { ...state, copy: 0, upTo: 0 }
     const sum = this.checksumFor(shard, state, context)
     for (const [key, value] of entries) {
+      if (isStrict) assert(key > after, 'a frozen shard arrives in key order', shard)
       transaction.put(prefix + key, value)
       sum?.add(key, value)
       if (isData(key)) countChange(next, key.slice(1), null, decodeVersioned(value).size)
@@ -293,6 +294,8 @@ export class HandoffDestination {
   ): void {
     const { event, isLeader } = context
     const { config, gid: from, keys, bytes } = whole
+    assert(whole.phase === 'awaited', 'only an awaited shard is installed', shard)
+    if (isStrict) assert(whole.installed < config, 'a move installs its shard once', shard)
     const served = { phase: 'serving', gid: 0, cursor: '', copy: 0, upTo: 0, isLost } as const
     this.state.time.advance(now, context)
     const timeOffset = time === undefined ? 0 : time - this.state.time.latest

@@ -1,6 +1,7 @@
 // Applies the log commands that change a shard's phase (shard.ts): adopting a configuration, the
 // source's steps of a handoff, and sweeps. destination.ts applies the destination's steps.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
@@ -18,6 +19,7 @@ import {
   changeOf,
   isAwaited,
   isOutgoing,
+  isReadyFor,
   isSending,
   isServed,
   type ShardState,
@@ -160,6 +162,12 @@ export class Moves {
     const to = next.shards[shard] ?? 0
     const config = next.num
     const isServedOn = applied.rules.servesWhileCopied
+    if (isStrict)
+      assert(
+        isReadyFor(this.state.shard(shard), kind),
+        'a move begins after the last has ended',
+        shard,
+      )
     const state = change(this.state.shard(shard), kind, { config, from, to, isServedOn })
     this.state.setShard(shard, state)
     const { slot, wallMs: loggedMs } = applied
@@ -205,6 +213,7 @@ export class Moves {
     // copy above all copies from before the recovery.
     const { recovery } = this.state
     const copy = recovery.config > 0 ? recovery.epoch + slot : slot
+    if (isStrict) assert(copy >= state.copy, 'a new copy outranks the one before', shard)
     this.state.setShard(shard, { ...state, phase, copy })
     this.changes.begin(shard, copy)
   }
@@ -233,6 +242,7 @@ export class Moves {
     const state = this.state.shard(shard)
     if (state.phase !== 'leaving' || state.config !== config) return
     if (state.cancelled !== 'no') return
+    if (isStrict) assert(state.gid !== 0, 'a shard without a destination is never released', shard)
     this.state.setShard(shard, { ...state, phase: 'releasing' })
     this.changes.end(shard)
     const { gid: to } = state
@@ -270,11 +280,17 @@ export class Moves {
     const sessions = keys.filter(key => isSession(relativeKey(key))).length
     this.state.sessions.add(shard, -sessions)
     if (keys.length >= rules.sweepKeys) return
+    if (isStrict) assertSwept(shard, transaction)
     this.state.setShard(shard, afterSweep(state))
     if (state.phase === 'clearing') return
     const { isLeader } = context
     context.event({ type: 'shardSwept', config: state.config, shard, slot, loggedMs, isLeader })
   }
+}
+
+function assertSwept(shard: number, transaction: StoreTransaction): void {
+  const [left] = transaction.range({ ...shardRangeAfter(shard, ''), isForKeys: true })
+  assert(left === undefined, 'a sweep leaves nothing of a shard', shard)
 }
 
 function afterSweep(state: ShardState): ShardState {

@@ -15,6 +15,7 @@
 // The state in this file is lost with the leadership, and the next leader asks the destination for
 // its progress. Every step is safe to repeat.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import { GIVE_CHANGES_MAX, GIVE_PARTS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -22,7 +23,7 @@ import type { StoreEntry } from '../../base/store.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import { dropStaleCopy } from '../recovery/stale-copy.ts'
-import { isSending, type ShardState } from '../shard.ts'
+import { isSending, isServed, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import {
@@ -231,6 +232,12 @@ export class HandoffSource {
   ): Extract<ShardkvMessage, { type: 'receiveShard' }> {
     const { config } = transfer
     const { cursor } = transfer.position
+    if (isStrict)
+      assert(
+        !isServed(this.state.shard(shard)),
+        'a shard is sent whole only while it is frozen',
+        shard,
+      )
     const entries: StoreEntry[] = []
     let size = 0
     let isLast = true
@@ -259,6 +266,8 @@ export class HandoffSource {
     const max = this.state.settings.handoffChunkBytes * this.throttle.stride(context.now.micros)
     const chunk = readCopyChunk({ shard, copy, at }, from, Math.min(transfer.chunkBytes, max))
     const { next, entries, deleted, bytes } = chunk
+    if (isStrict)
+      assert(next.cursor >= at.cursor && next.upTo >= at.upTo, 'a copy only advances', shard)
     transfer.isBehind = chunk.isBehind
     if (at.cursor === COPY_END) transfer.chunksAtEnd += 1
     this.noteSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
@@ -268,6 +277,12 @@ export class HandoffSource {
   }
 
   private totalOf(shard: number, { rules, now }: Context): ShardTotal {
+    if (isStrict)
+      assert(
+        this.state.shard(shard).phase === 'leaving',
+        'the last chunk is sent after the freeze',
+        shard,
+      )
     const { keys, bytes, version, counting, sample, isLost } = this.state.shard(shard)
     const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
     if (!rules.current.keysExpire) return total

@@ -3,6 +3,7 @@
 // with the group's time (group-time.ts). Each replica applies it by deleting a bounded number of
 // the keys that are due at that time.
 
+import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -182,6 +183,7 @@ export class DueKeys {
       if (left === 0 || !isServed(this.state.shard(shard))) continue
       const { version } = this.state.shard(shard)
       left -= this.expireIn(shard, left, applied, transaction)
+      assert(left >= 0, 'one command expires a bounded number of keys', shard)
       // Each deletion takes a version; locked keys and outdated entries take none.
       const expired = this.state.shard(shard).version - version
       if (expired > 0) context.event({ type: 'keysExpired', shard, count: expired })
@@ -213,6 +215,7 @@ export class DueKeys {
       const stored = transaction.find(dataKey(shard, key))
       const current = stored === undefined ? null : decodeVersioned(stored)
       if (current?.dueAt === dueAt) {
+        assert(dueAt <= this.state.timeOf(shard), 'no key expires early', shard)
         const version = state.version + 1
         replace(target, state, key, { current, next: null, version, isExpired: true })
         this.state.writeFeed.add('expire', shard, key)

@@ -2,6 +2,7 @@
 // what its monotonic clock has measured since. No wall clock is involved, the clock never runs
 // faster than real time, and it stops while there is no leader. So no key expires early.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -34,6 +35,7 @@ export class GroupTime {
   /** The time that a leader would log at `micros`; never less than `latest`. */
   at(micros: number): number {
     this.baseMicros ??= micros
+    if (isStrict) assert(micros >= this.baseMicros, "the group's clock is measured forwards")
     return this.base + Math.floor((micros - this.baseMicros) / 1000)
   }
 

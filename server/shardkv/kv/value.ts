@@ -1,7 +1,7 @@
 // Computes a key's new value, and stores it together with everything that depends on it: the TTL
 // index, the shard's counts, the history for watches, and the changes for a running handoff.
 
-import { unreachable } from '../../base/assert.ts'
+import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import {
@@ -52,6 +52,13 @@ export function replace(
   key: ByteString,
   { current, next, version, isExpired = false }: Replacement,
 ): void {
+  assert(version === state.version + 1, "a shard's versions have no gaps", target.shard)
+  assert(
+    next === null || next.version === version,
+    'a value has the version of its write',
+    target.shard,
+  )
+  if (isStrict) assert((current?.version ?? 0) < version, "a key's version rises", target.shard)
   store(target, key, next)
   updateTtlIndex(target, key, current?.dueAt ?? 0, next?.dueAt ?? 0)
   countChange(state, key, current?.size ?? null, next?.size ?? null)
@@ -69,6 +76,13 @@ export function putBlindly(
   next: Versioned,
 ): void {
   const { version } = next
+  assert(version === state.version + 1, 'a blind put takes the next version', target.shard)
+  assert(
+    state.counting === 'sample',
+    'a shard that is counted exactly reads what it replaces',
+    target.shard,
+  )
+  assert(next.dueAt === 0, 'a blind put needs no entry in the TTL index', target.shard)
   store(target, key, next)
   target.recent?.add({ shard: target.shard, key, version, next, isExpired: false })
   state.version = version

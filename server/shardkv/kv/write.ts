@@ -10,6 +10,7 @@ import type { StoreReader } from '../../base/store.ts'
 import { dataKey, decodeVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
 import type { ShardState } from '../shard.ts'
+import { isServed } from '../shard.ts'
 import { type RefusedReply, type RunReply, replayed } from '../wire/reply.ts'
 import { fingerprintOf, type LoggedWrite, type WriteRequest } from './operation.ts'
 import { isInSample } from './shard-counts.ts'
@@ -44,6 +45,7 @@ export function runWrite(
   options: WriteTarget & { readonly applied: Applied; readonly sessions: OpenSessions },
 ): WriteResult {
   const { sessions, shard, applied, transaction } = options
+  assert(isServed(state), 'a write runs only in a served shard', shard)
   const cached = sessions.at(shard, write.client, transaction)
   const { session } = cached
   const known = session.lookUp(write, write.fingerprint)
@@ -55,6 +57,11 @@ export function runWrite(
   const isNewSession = session.isNew
   const before = state.version
   const reply = runOnce(write, state, options)
+  assert(
+    reply.type === 'ok' || state.version === before,
+    'a write that fails changes nothing',
+    shard,
+  )
   const sizeBefore = session.size
   session.remember(write, { reply: detached(reply), at: applied.wallMs }, applied.rules.session)
   sessions.markChanged(cached, sizeBefore, transaction)

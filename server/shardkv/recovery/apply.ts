@@ -3,10 +3,10 @@
 // shards are suspended, that is, not served, until it is certain that those entries handed none
 // over.
 
-import { unreachable } from '../../base/assert.ts'
+import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config.ts'
-import { ABSENT, isWhole, type ShardState } from '../shard.ts'
+import { ABSENT, isServed, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardOutcome } from './event.ts'
 import type { Handoff } from './messages.ts'
@@ -46,6 +46,11 @@ function suspendAll(state: GroupState): readonly number[] {
     state.setShard(shard, { ...record, isSuspended: true })
     suspended.push(shard)
   }
+  if (isStrict)
+    assert(
+      ![...state.shards.values()].some(isServed),
+      'a recovered group serves no shard until it is reconciled',
+    )
   return suspended
 }
 

@@ -2,6 +2,7 @@
 // its client's session in the store. Changed sessions are written when the store must be complete,
 // and when too many have accumulated.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { OPEN_SESSIONS_BYTES_MAX, OPEN_SESSIONS_CHANGED_MAX } from '../../base/limits.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
@@ -75,6 +76,8 @@ export class OpenSessions {
   /** Marks the session for writing. `before` is its size in bytes before the change. */
   markChanged(cached: CachedSession, before: number, transaction: StoreTransaction): void {
     this.bytes += cached.session.size - before
+    if (isStrict)
+      assert(this.bytes >= cached.session.size, 'a session changes only while it is cached')
     if (cached.isChanged) return
     cached.isChanged = true
     this.changed.push(cached)
@@ -84,6 +87,7 @@ export class OpenSessions {
   /** Writes the changed sessions to the store. They stay cached. */
   write(transaction: StoreTransaction): void {
     for (const cached of this.changed) {
+      assert(cached.isChanged, 'a changed session is listed once')
       cached.isChanged = false
       transaction.put(cached.storeKey, cached.session.encode())
     }

@@ -6,12 +6,13 @@
 // Only a few commands are in flight at once, and a round begins after the last has ended. On a slow
 // disk the commands would otherwise pile up ahead of all other work.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { Now } from '../../base/contract.ts'
 import { SESSION_EXPIRIES_OPEN_MAX } from '../../base/limits.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreEntry, StoreTransaction } from '../../base/store.ts'
 import { decodeSession, encodeSession, retired } from '../../replica/session.ts'
-import { relativeKey, sessionRangeAfter } from '../keyspace.ts'
+import { isSession, relativeKey, sessionRangeAfter } from '../keyspace.ts'
 import type { GroupState } from '../state.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -122,6 +123,8 @@ export class SessionExpiry {
     { wallMs, rules }: Applied,
     transaction: StoreTransaction,
   ): { readonly dueAt: number; readonly isRetired: boolean } {
+    if (isStrict)
+      assert(isSession(relativeKey(key)), 'the expiry of sessions touches nothing else', shard)
     const session = decodeSession(value)
     const idleAt = session.activeAt + rules.sessionIdleMs
     const forgottenAt = session.activeAt + rules.sessionForgetMs

@@ -1,5 +1,6 @@
 // A snapshot reader's copy of the selected keys in one group, as of the group's last report.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { entryBytes, type GroupShards, type Report, type SnapshotEntry } from './protocol.ts'
 
@@ -26,6 +27,9 @@ export class GroupCopy {
   }
 
   update(report: Report): void {
+    assert(report.restart === null, 'a restart replaces a copy')
+    if (isStrict)
+      assert(report.cursor.slot >= this.last.cursor.slot, "a group's reports never go back")
     this.isUnchanged = this.isComplete && report.entries.length === 0
     this.hasWriters ||= this.isComplete && !this.isUnchanged
     this.last = report

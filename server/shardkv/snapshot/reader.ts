@@ -16,7 +16,7 @@
 //
 // Time and the network come through a port, so a node and the simulation run the same code.
 
-import { assert } from '../../base/assert.ts'
+import { assert, isStrict } from '../../base/assert.ts'
 import { SNAPSHOT_BYTES_MAX, SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
 import type { RefusedReply, ShardkvReply } from '../wire/reply.ts'
 import { GroupCopy } from './group-copy.ts'
@@ -113,6 +113,8 @@ export class SnapshotReader {
   }
 
   private beginRound(): void {
+    if (isStrict)
+      assert(this.round === null && !this.isOver, 'a read runs one round at a time, until it ends')
     const startedAt = this.port.nowMs()
     const leftMs = this.deadlineAt - startedAt
     if (leftMs < 1) return this.finish(this.failure)
@@ -227,6 +229,11 @@ export class SnapshotReader {
   }
 
   private outcomeOf(copies: readonly GroupCopy[]): SnapshotOutcome {
+    assert(
+      copies.every(({ isComplete }) => isComplete),
+      'a snapshot is made of complete copies',
+    )
+    if (isStrict) assert(!overlap(copies), 'a shard has one owner at the instant of a snapshot')
     if (exceedsLimits(copies, 1)) return { type: 'tooLarge' }
     const { shards } = this.query
     const entries = copies.flatMap(copy => [...copy.entries.values()])
@@ -241,6 +248,7 @@ export class SnapshotReader {
   }
 
   private finish(outcome: SnapshotOutcome): void {
+    if (isStrict) assert(!this.isOver, 'a snapshot read has one outcome')
     this.isOver = true
     this.round = null
     this.cancelTimer()

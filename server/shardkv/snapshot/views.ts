@@ -2,6 +2,7 @@
 // reader's keys have changed and which transactions have committed since the reader's last poll.
 // A view may be dropped at any time: the next report then tells the reader to start again.
 
+import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { SNAPSHOT_BYTES_MAX, SNAPSHOT_READS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -152,6 +153,10 @@ export class SnapshotViews {
 
   private report(view: View, { after }: Poll, context: Context): SnapshotResult {
     const { slot, recovery } = this.state
+    assert(
+      view.servedChanges === this.state.servedChanges,
+      'a view covers the shards that are served',
+    )
     const epoch = `${context.life}/${recovery.epoch}`
     const isContinued = after?.epoch === epoch && after.slot >= view.slot
     if (isContinued) forgetUpTo(view, after.slot)
@@ -206,6 +211,7 @@ function forgetUpTo(view: View, slot: number): void {
       if (at > slot) continue
       slots.delete(name)
       view.bytes -= RECORD_BYTES + name.length
+      assert(view.bytes >= 0, 'a view forgets only what it has recorded')
     }
   }
 }

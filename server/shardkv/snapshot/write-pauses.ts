@@ -5,6 +5,7 @@
 // extended. So readers that overlap, or die, delay a write by one pause at most. A reader in turn
 // is disturbed only by the writes that arrived before its pause.
 
+import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
@@ -85,6 +86,7 @@ export class WritePauses {
       write.pauses -= 1
       if (write.pauses > 0) continue
       this.heldCount -= 1
+      assert(write.pauses === 0 && this.heldCount >= 0, 'a held write is resumed once')
       write.resume(context)
     }
   }
