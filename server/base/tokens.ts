@@ -2,6 +2,7 @@
 // final. So copies of any age can be merged in any order, and a stale or rebuilt shardmaster cannot
 // bring a revoked token back.
 
+import { assert, isStrict } from './assert.ts'
 import { object, oneOf, optional, text, uint } from './schema.ts'
 
 export const ROLES = ['monitor', 'reader', 'writer', 'backup', 'admin'] as const
@@ -91,6 +92,13 @@ export function tokenState({ revoked, expiresAt }: TokenEntry, nowMs: number): T
   return expiresAt !== undefined && expiresAt <= nowMs ? 'expired' : 'valid'
 }
 
+function assertRevocationsKept(before: readonly TokenEntry[], after: readonly TokenEntry[]): void {
+  const revoked = new Set(before.filter(entry => entry.revoked).map(({ hash }) => hash))
+  for (const entry of after) {
+    assert(entry.revoked !== undefined || !revoked.has(entry.hash), 'a revoked token never returns')
+  }
+}
+
 /** Returns the entries that would change `known`: new tokens and new revocations. */
 export function newsFor(known: TokenList, entries: readonly TokenEntry[]): readonly TokenEntry[] {
   const byHash = new Map(known.entries.map(entry => [entry.hash, entry]))
@@ -105,6 +113,7 @@ export function mergeTokens(one: TokenList, other: TokenList): TokenList {
   const [newer, older] = one.forgottenUpTo >= other.forgottenUpTo ? [one, other] : [other, one]
   const all = [...newer.entries, ...newsFor(newer, older.entries)]
   const entries = [...new Map(all.map(entry => [entry.hash, entry])).values()]
+  if (isStrict) assertRevocationsKept([...one.entries, ...other.entries], entries)
   return { entries, forgottenUpTo: newer.forgottenUpTo }
 }
 

@@ -8,7 +8,7 @@
 //       joins if more than one; never deleted
 //   `e` → the gaps in the numbering, each left by a rebuild after the shardmasters lost data
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter } from '../base/bytes.ts'
 import {
   CONFIG_CACHE_BYTES_MAX,
@@ -76,6 +76,12 @@ export class ConfigHistory {
       config.num === this.successor(this.latestNum),
       'configurations are numbered without gaps',
     )
+    if (isStrict)
+      assert(
+        transaction.get(configKey(config.num)) === undefined,
+        'a decided configuration never changes',
+        config.num,
+      )
     const encoded = encodeConfig(config)
     transaction.put(configKey(config.num), encoded)
     transaction.put(LATEST, new ByteWriter(8).uint(config.num).done())

@@ -8,7 +8,8 @@
 // Pinned shards never move, and may make the result uneven. A group with a pinned shard does not
 // grow while any group has none, since a shard is usually pinned to give it a group to itself.
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
+import { assertRebalanced } from './invariants.ts'
 
 /**
  * Returns each shard's new owner. `shards` has the current owners. `gids` lists the groups from now
@@ -41,6 +42,7 @@ export function rebalance(
     if (next[shard] === 0 && !keep(shard, gid)) unassigned.push(shard)
   }
   assignRest(next, unassigned, { gids, left })
+  if (isStrict) assertRebalanced({ before: shards, after: next, gids, pinned })
   return next
 }
 
@@ -107,6 +109,7 @@ function quotasOf(
   }
   const quotas = quotasAt(level)
   let extra = shardCount - sumAt(level)
+  if (isStrict) assert(extra >= 0, 'the quotas fit the shards', extra)
   for (const isLarge of [true, false]) {
     for (const [index, count] of counts.entries()) {
       if (extra === 0) return quotas

@@ -2,7 +2,7 @@
 // most once per request number. The session keeps its outcome, even a rejection, so a late
 // duplicate cannot succeed after its client was told that it failed.
 
-import { assert, unreachable } from '../base/assert.ts'
+import { assert, isStrict, unreachable } from '../base/assert.ts'
 import type { Applied } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
@@ -31,6 +31,7 @@ import {
   replaceIncarnation,
   restoreIncarnation,
 } from './incarnations.ts'
+import { assertSuccessor } from './invariants.ts'
 import {
   applyJobReport,
   type JobReport,
@@ -200,6 +201,12 @@ export class ShardmasterState {
       emitRefused(command, result.kind, latest, context)
       return { ...result, latest: latest.num }
     }
+    if (isStrict)
+      assert(
+        result.config.num === latest.num + (result.type === 'config' ? 1 : 0),
+        'a change makes at most one configuration',
+        latest.num,
+      )
     const identity = latest.identity ?? command.identity
     if (result.type === 'config')
       this.append({ ...result.config, ...(identity && { identity }) }, context)
@@ -220,6 +227,7 @@ export class ShardmasterState {
 
   private append(config: Config, { transaction, applied, isLeader, emit }: ApplyContext): void {
     const before = this.history.latest
+    if (isStrict && before !== null) assertSuccessor(before, config)
     this.history.append(transaction, config)
     if (config.cause.op === 'join') forgetIncarnation(transaction, config.cause.gid)
     const movedShards =
@@ -265,6 +273,8 @@ export class ShardmasterState {
 
   private expire(command: ExpireCommand, { transaction, applied }: ApplyContext): void {
     this.sessions -= expireSessions(transaction, command, applied.wallMs)
+    if (isStrict)
+      assert(this.sessions === countSessions(transaction), 'sessions are counted exactly')
   }
 
   /**

@@ -4,6 +4,7 @@
 //   run ── its group confirms that the removal is durable ──▶ stop
 //       ── its group is at full strength ──▶ delete ── the agent reports it gone ──▶ forgotten
 
+import { assert } from '../../base/assert.ts'
 import { isDurableOnMajority } from '../member-changes.ts'
 import { foundersOf } from './controller-groups.ts'
 import type { Round } from './controller-round.ts'
@@ -153,6 +154,22 @@ function retire(round: Round, machine: Machine, isOccupied: boolean): void {
 
 function take(round: Round, op: 'stop' | 'delete' | 'forget', entry: Entry, why: string): void {
   const { machine, gid, since } = entry
+  assert(
+    (op === 'stop') === (entry.order === 'run'),
+    'orders go from run through stop to delete',
+    gid,
+  )
+  const group = round.survey.groups.get(gid)
+  assert(
+    op !== 'delete' || group === undefined || isAtFullStrength(group),
+    'no data is deleted before its group is at full strength',
+    gid,
+  )
+  assert(
+    op !== 'forget' || machine.report !== null,
+    "only an agent's report shows that data is gone",
+    gid,
+  )
   round.take({ op, machine: machine.record.id, gid, since }, 'clean-up', `${nameOf(entry)} ${why}`)
 }
 

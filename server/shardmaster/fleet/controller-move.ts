@@ -2,6 +2,7 @@
 // `shardctl members replace` makes: the group promotes the learner, and keeps the old replica as a
 // voter until then if it responds (paxos/promotion.ts).
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { withReplica } from '../member-changes.ts'
 import type { Round } from './controller-round.ts'
 import type { Group, Machine, Seat } from './controller-survey.ts'
@@ -41,6 +42,21 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
     withReplica(list.with(seat.replica, ''), replica, added)
   const servers = edited(group.servers, urlAt(target.record, gid))
   const seats = edited(machineIdsOf(group), target.record.id)
+  if (isStrict)
+    assert(group.leader !== null, 'no replica of a group without a leader is moved', gid)
+  if (isStrict)
+    assert(
+      replica === seat.replica || !group.servers[replica],
+      "a move takes no other replica's id",
+      gid,
+    )
+  if (isStrict) assert(target.report !== null, 'no replica is moved to a silent machine', gid)
+  if (isStrict)
+    assert(
+      seats.indexOf(target.record.id) === seats.lastIndexOf(target.record.id),
+      'a machine has one seat in a group',
+      gid,
+    )
   const effect = isInPlace
     ? `${nodeName(gid, seat)} is rebuilt in place`
     : `${processName(gid, target.record.name)} replaces ${nodeName(gid, seat)}`

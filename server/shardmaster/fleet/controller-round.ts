@@ -1,6 +1,7 @@
 // One round of the controller: what it knows, what it remembers from earlier rounds, and the steps
 // and work that it collects.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { type ControllerInputs, type Group, type Survey, survey } from './controller-survey.ts'
 import { Placement } from './placement.ts'
 import type { Purpose, ReasonedStep, Step } from './step.ts'
@@ -34,6 +35,9 @@ export class Round {
   }
 
   take(step: Step, purpose: Purpose, reason: string): void {
+    if (isStrict && (step.op === 'place' || step.op === 'join')) {
+      assert(!this.changed.has(step.gid), 'a group changes once in a round', step.gid)
+    }
     this.steps.push({ step, purpose, reason })
     if (step.op === 'place' || step.op === 'join') this.changed.add(step.gid)
   }

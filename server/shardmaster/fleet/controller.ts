@@ -12,6 +12,7 @@
 // It acts only through membership changes, one per group at a time, so Paxos guards each quorum. It
 // never forces a recovery, and never moves a replica of a group that has no leader.
 
+import { assert } from '../../base/assert.ts'
 import { isRestoring } from '../restore.ts'
 import { balance } from './controller-balance.ts'
 import { cleanUp } from './controller-cleanup.ts'
@@ -38,6 +39,11 @@ export class Controller {
   next(inputs: ControllerInputs): Decision {
     const round = new Round(inputs, this.memory)
     const standstill = decide(round)
+    assert(
+      standstill === null ||
+        !round.steps.some(({ step }) => step.op === 'delete' || step.op === 'retire'),
+      'a controller that stands still deletes and retires nothing',
+    )
     for (const { state, purpose, reason } of round.work) {
       if (state === 'blocked') note(round, purpose, reason)
     }

@@ -5,7 +5,7 @@
 //   `mr` + machine id → its record
 //   `mh` + revision (16 decimal digits) → a history entry
 
-import { assert } from '../../base/assert.ts'
+import { assert, isStrict } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
 import { list, nullable, object, optional, type Schema, uint } from '../../base/schema.ts'
@@ -175,6 +175,8 @@ export class FleetState {
     const { transaction, applied } = context
     const before = { ...this.settings, ...edit.settings, ...this.barsAfter(edit, applied.rules) }
     const revision = before.revision + 1
+    if (isStrict)
+      assert(revision > this.settings.revision, "the registry's revision rises", revision)
     let { retired } = before
     for (const record of edit.records ?? []) {
       const isRetired = record.state === 'retired'
@@ -188,6 +190,7 @@ export class FleetState {
     }
     const settings = this.forgetRetired({ ...before, revision, retired }, context)
     this.adopt(settings)
+    if (isStrict) this.assertIndexes()
     transaction.put(SETTINGS, encode(settings))
     if (note === null) return null
     const entry = { revision, slot: applied.slot, at: applied.wallMs, ...note }
@@ -196,6 +199,18 @@ export class FleetState {
     const excess = Math.max(0, this.history.length - applied.rules.fleetHistoryKept)
     for (const old of this.history.splice(0, excess)) transaction.delete(historyKey(old))
     return entry
+  }
+
+  private assertIndexes(): void {
+    let live = 0
+    for (const record of this.byId.values()) {
+      const isRetired = record.state === 'retired'
+      assert(isRetired === this.retired.has(record.id), 'retired machines are listed')
+      if (isRetired) continue
+      live += 1
+      assert(this.named(record.name).includes(record), 'a live machine is found by its name')
+    }
+    assert(live === this.liveCount, 'live machines are counted exactly', live)
   }
 
   /** Bars the machines that the edit takes out of service. */
@@ -236,6 +251,7 @@ export class FleetState {
     const before = this.live(record.id)
     if (before !== undefined) {
       this.liveCount -= 1
+      assert(this.liveCount >= 0, 'a live record was counted')
       for (const key of keysOf(before)) {
         const ids = this.index.get(key)
         ids?.delete(record.id)
