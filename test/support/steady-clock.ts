@@ -7,10 +7,13 @@
 import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers'
 import promises from 'node:timers/promises'
+import type { Test } from 'uvu'
 
 const STEP_MS = 2
 /** In virtual time. A message through a proxy takes three turns, as in a network with a 6 ms round trip. */
 const TURN_MS = 1
+/** The deadline of a request that a test has left unanswered would delay the exit by seconds. */
+const AFTER_TESTS_STEP_MS = 100
 /** Each reading advances the clock, so that a busy loop which waits for it ends. */
 const READING_MS = 0.001
 
@@ -88,9 +91,20 @@ export function useVirtualTime(): () => void {
   }
 }
 
+/** Runs the tests of a suite in virtual time, which begins after its earlier `before` hooks. */
+export function runInVirtualTime(suite: Pick<Test, 'before' | 'after'>): void {
+  let end = (): void => undefined
+  suite.before(() => {
+    end = useVirtualTime()
+  })
+  suite.after(() => end())
+}
+
 async function step(): Promise<void> {
   const at = real.now()
   nowMs += isVirtual ? TURN_MS : Math.min(STEP_MS, at - steppedAt)
+  // uvu sets the exit code after the last test.
+  if (process.exitCode !== undefined) nowMs += AFTER_TESTS_STEP_MS
   steppedAt = at
   if (isVirtual && nowMs < earliestMs) return
   const due = [...pending].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs)

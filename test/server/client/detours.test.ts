@@ -6,9 +6,11 @@ import { AdminCalls, jsonPost } from '../../../ops/restore/admin-calls.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { until } from '../../support/cluster/cluster.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('a client that cannot reach a leader')
+runInVirtualTime(test)
 const OK = { status: 204, headers: { etag: '"7"' } }
 const REDIRECT = refusal(421, 'wrong-group', {
   config: 1,

@@ -8,9 +8,11 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf } from './scripted-node.ts'
 
 const test = suite('failover of watches')
+runInVirtualTime(test)
 const cleanups = []
 test.after.each(() => Promise.all(cleanups.splice(0).map(cleanup => cleanup())))
 

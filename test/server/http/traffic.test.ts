@@ -1,5 +1,6 @@
 // The request metrics of the HTTP layer, checked against requests sent to a real server.
 
+import '../../support/steady-clock.ts'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,6 @@
 // Peers and clients behind a slow or failing name server. The resolver is a mock: nothing is looked up.
 
+import '../../support/steady-clock.ts'
 import dns from 'node:dns'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,8 +9,10 @@ import { Connections } from '../../../server/client/connections.ts'
 import { lookupHost } from '../../../server/client/host-lookup.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { startPeer } from '../../support/network/peer-node.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('DNS')
+runInVirtualTime(test)
 const systemLookup = dns.lookup
 const SLOW_MS = 1.2 * PEER_CONNECT_MS
 let respond: (callback) => void

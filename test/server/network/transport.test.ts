@@ -25,8 +25,10 @@ import {
   rawFrame,
   startRaw,
 } from '../../support/network/raw-peer.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('transport by channels')
+runInVirtualTime(test)
 
 const BALLOT = { round: 3, replica: 0, incarnation: 'aa' }
 const GET = { type: 'get', key: 'k\u00ff', consistency: 'linearizable' } as const

@@ -22,8 +22,10 @@ import {
   turns,
   typesOf,
 } from '../../support/core/host-rig.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('host')
+runInVirtualTime(test)
 
 async function until(condition: () => boolean, what: string): Promise<void> {
   const deadline = performance.now() + STORE_FLUSH_MS * 2

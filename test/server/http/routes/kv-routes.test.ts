@@ -1,3 +1,4 @@
+import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvNode, type RequestOptions, SERVERS, TOKENS } from '../../../support/http/kv-node.ts'

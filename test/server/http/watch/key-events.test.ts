@@ -6,9 +6,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clusterTag, VersionVector } from '../../../../server/http/watch/cursor.ts'
 import { until } from '../../../support/cluster/cluster.ts'
+import { runInVirtualTime } from '../../../support/steady-clock.ts'
 import { cursorAt, deferred, endClients, Groups, ORIGIN } from './groups.ts'
 
 const test = suite('events of keys')
+runInVirtualTime(test)
 test.after.each(endClients)
 const MEGABYTE = 'x'.repeat(1024 * 1024)
 
