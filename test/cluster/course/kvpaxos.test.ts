@@ -4,9 +4,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CALM, type NetworkWeather } from '../../simulation/network.ts'
+import { sized } from '../../support/size.ts'
 import {
   chains,
   endChains,
+  FULL_RUN,
   hash,
   ONE_AWAY,
   QUICK_SPLITS,
@@ -15,7 +17,9 @@ import {
 } from './repartition.ts'
 import { type Client, overSeeds, Scenario, UNRELIABLE } from './scenario.ts'
 
-const SEEDS = 4
+const SEEDS = sized(1, 4)
+/** For the cases that run long. */
+const FEW_SEEDS = sized(1, 2)
 
 const test = suite('course: replicated key/value')
 
@@ -43,7 +47,7 @@ test('put, puthash and get through any server make one history', () => {
 })
 
 test('20 rounds of 15 concurrent clients leave all servers with the same answers', () => {
-  overSeeds(2, seed => {
+  overSeeds(FEW_SEEDS, seed => {
     const scenario = group(seed, 3)
     const clients = Array.from({ length: 15 }, () => scenario.client())
     for (let round = 0; round < 20; round++) {
@@ -59,18 +63,19 @@ test('20 rounds of 15 concurrent clients leave all servers with the same answers
   })
 })
 
-test('the log is forgotten after 2 × 10 values of 1 MB', () => {
-  const settings = { retainedBytes: 4 * 1024 * 1024 }
+test('the log is forgotten after 2 × 10 large values', () => {
+  const valueBytes = sized(64, 1024) * 1024
+  const settings = { retainedBytes: 4 * valueBytes }
   const scenario = new Scenario({ seed: 1, kind: 'sharded', replicas: 3, settings })
   scenario.join(1)
   const client = scenario.client()
   for (let round = 0; round < 2; round++) {
-    for (let key = 0; key < 10; key++) client.put(`k${key}`, `${key}`.repeat(1024 * 1024))
+    for (let key = 0; key < 10; key++) client.put(`k${key}`, `${key}`.repeat(valueBytes))
   }
   for (let count = 0; count < 20; count++) client.put('small', `${count}`)
   scenario.run(1_000)
   for (const node of scenario.cluster.group(1)) {
-    assert.ok((node.status()?.log.bytes ?? 0) <= 5 * 1024 * 1024, node.name)
+    assert.ok((node.status()?.log.bytes ?? 0) <= 5 * valueBytes, node.name)
   }
   scenario.finish()
 })
@@ -110,10 +115,10 @@ test('on an unreliable network every puthash runs exactly once', () => {
 })
 
 test('clients that hammer servers which are cut off do not hold up the majority', () => {
-  overSeeds(2, seed => {
+  overSeeds(FEW_SEEDS, seed => {
     const scenario = group(seed, 5)
     const { network } = scenario.cluster
-    for (let turn = 0; turn < 5; turn++) {
+    for (let turn = 0; turn < sized(2, 5); turn++) {
       const clients = Array.from({ length: 10 }, () => scenario.client())
       const last = new Map<Client, string>()
       const keep = new Set(clients)
@@ -163,8 +168,13 @@ for (const [network, weather, parts, splits, limitMs] of [
   ['an unreliable', UNRELIABLE, 'one away every 500 ms', ONE_AWAY, 3_000],
 ] as const) {
   test(`${network} network in ${parts}: exact chains, no client waits ${limitMs} ms`, () => {
-    overSeeds(2, seed => {
-      const longest = repartitioned(seed, weather, splits)
+    overSeeds(FEW_SEEDS, seed => {
+      const longest = repartitioned(
+        seed,
+        weather,
+        splits,
+        sized({ seconds: 4, clients: 2 }, FULL_RUN),
+      )
       assert.ok(longest < limitMs, `${longest} ms`)
     })
   })

@@ -4,9 +4,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { NetworkWeather } from '../../simulation/network.ts'
+import { sized } from '../../support/size.ts'
 import { overSeeds, Scenario, UNRELIABLE } from './scenario.ts'
 
-const SEEDS = 10
+const SEEDS = sized(2, 10)
 
 const test = suite('course: paxos')
 
@@ -172,7 +173,7 @@ test('nothing is decided without a majority; one that switches sides 20 times mi
 })
 
 test('20 s of random three-way partitions on an unreliable network end in agreement', () => {
-  overSeeds(4, seed => {
+  overSeeds(sized(1, 4), seed => {
     const scenario = group(seed, 5, UNRELIABLE)
     const { network, world } = scenario.cluster
     const clients = Array.from({ length: 4 }, () => scenario.client())

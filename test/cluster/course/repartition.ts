@@ -1,5 +1,5 @@
 // A network that is repartitioned all the time, and how long its clients wait: exact chains of
-// operations, each with a key of its own, over 20 s of virtual time.
+// operations, each with a key of its own, in virtual time.
 
 import * as assert from 'uvu/assert'
 import { fnv1a } from '../../../server/base/bytes.ts'
@@ -30,19 +30,24 @@ export const ONE_AWAY: Splits = {
   msMax: 500,
 }
 
-const CLIENTS = 10
-const SECONDS = 20
+/** How long the network is repartitioned, and beside how many clients. */
+export const FULL_RUN = { seconds: 20, clients: 10 }
 
 /** Longest wait of a client in ms. Throws when anything was answered wrongly. */
-export function repartitioned(seed: number, weather: NetworkWeather, splits: Splits): number {
+export function repartitioned(
+  seed: number,
+  weather: NetworkWeather,
+  splits: Splits,
+  { seconds, clients } = FULL_RUN,
+): number {
   const { replicas, msMin, msMax } = splits
   const scenario = new Scenario({ seed, kind: 'sharded', replicas, weather })
   scenario.join(1)
   const { network, world } = scenario.cluster
-  const all = chains(scenario, CLIENTS)
+  const all = chains(scenario, clients)
   const places = scenario.cluster.group(1).map(node => node.place)
-  scenario.run(6_000)
-  const end = world.now + SECONDS * 1_000_000
+  scenario.run(300 * seconds)
+  const end = world.now + seconds * 1_000_000
   while (world.now < end) {
     network.split(splits.sides(places, scenario))
     scenario.run(scenario.random.between(msMin, msMax))

@@ -2,9 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { sized } from '../../support/size.ts'
 import { type Client, overSeeds, Scenario } from './scenario.ts'
 
-const SEEDS = 8
+const SEEDS = sized(1, 8)
 
 const test = suite('course: restarts')
 
@@ -47,12 +48,12 @@ test('each replica is restarted in turn while clients write: nothing is lost or 
   overSeeds(SEEDS, seed => {
     const scenario = group(seed, 3)
     let isOver = false
-    const clients = ['a', 'b', 'c', 'd'].map(key => {
+    const clients = sized(['a', 'b'], ['a', 'b', 'c', 'd']).map(key => {
       const client = scenario.client()
       keepWriting(client, key, () => isOver)
       return client
     })
-    for (let turn = 0; turn < 6; turn++) {
+    for (let turn = 0; turn < sized(3, 6); turn++) {
       const node = scenario.cluster.node(1, turn % 3)
       node.crash()
       scenario.run(scenario.random.between(1, 1_500))
@@ -65,8 +66,8 @@ test('each replica is restarted in turn while clients write: nothing is lost or 
   })
 })
 
-test('50 kills during writes: nothing is lost, doubled or reordered', () => {
-  overSeeds(3, seed => {
+test('many kills during writes: nothing is lost, doubled or reordered', () => {
+  overSeeds(sized(1, 3), seed => {
     const scenario = group(seed, 3)
     let isOver = false
     const clients = ['a', 'b', 'c'].map(key => {
@@ -74,7 +75,7 @@ test('50 kills during writes: nothing is lost, doubled or reordered', () => {
       keepWriting(client, key, () => isOver)
       return client
     })
-    for (let kill = 0; kill < 50; kill++) {
+    for (let kill = 0; kill < sized(15, 50); kill++) {
       const node = scenario.random.pick(scenario.cluster.group(1))
       node.crash()
       scenario.run(scenario.random.between(1, 300))

@@ -5,9 +5,10 @@ import * as assert from 'uvu/assert'
 import type { Outcome } from '../../lab/history/history.ts'
 import { randomAction } from '../../simulation/clerk.ts'
 import type { NetworkWeather } from '../../simulation/network.ts'
+import { sized } from '../../support/size.ts'
 import { type Client, overSeeds, Scenario, UNRELIABLE } from './scenario.ts'
 
-const SEEDS = 6
+const SEEDS = sized(1, 6)
 /** One key per shard. */
 const KEYS = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9']
 
@@ -114,12 +115,12 @@ test('a group that loses a replica before it learns the cluster version joins an
   })
 })
 
-/** 11 clients at once, and moves, for 8 s. */
+/** Several clients at once, and moves. */
 function concurrently(seed: number, weather: NetworkWeather | undefined): void {
   const scenario = cluster(seed, weather)
   for (const gid of scenario.gids()) scenario.join(gid)
   const { random, cluster: all } = scenario
-  const clients = Array.from({ length: 11 }, () => scenario.client())
+  const clients = Array.from({ length: sized(4, 11) }, () => scenario.client())
   let isOver = false
   let written = 0
   for (const client of clients) {
@@ -137,7 +138,7 @@ function concurrently(seed: number, weather: NetworkWeather | undefined): void {
     admin.change(change, () => all.world.after(random.between(0, 200_000), move))
   }
   move()
-  scenario.run(8_000)
+  scenario.run(sized(4_000, 8_000))
   isOver = true
   scenario.within(10_000, 'all end', () => clients.every(client => !client.isBusy))
   scenario.within(10_000, 'all shards are where they belong', () => isSettled(scenario))

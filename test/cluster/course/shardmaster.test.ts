@@ -5,9 +5,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Config } from '../../../server/shardmaster/config.ts'
+import { sized } from '../../support/size.ts'
 import { overSeeds, Scenario } from './scenario.ts'
 
-const SEEDS = 10
+const SEEDS = sized(2, 10)
 
 const test = suite('course: shardmaster')
 

@@ -28,6 +28,7 @@ import {
   ZERO,
 } from '../../support/network/message-samples.ts'
 import * as fc from '../../support/property.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('frame')
 
@@ -269,7 +270,8 @@ test('mutated frames are refused or are valid messages, and never anything else'
   const frames = MESSAGES.map(message => encodeFrame(message).subarray(4))
   const outcomes = { valid: 0, refused: 0 }
   const slowest = { ms: 0, frame: frames[0]! }
-  for (let round = 0; round < 100_000; round++) {
+  const rounds = sized(10_000, 100_000)
+  for (let round = 0; round < rounds; round++) {
     const frame = mutate(frames[random() % frames.length]!, random)
     const startedAt = performance.now()
     try {
@@ -283,8 +285,8 @@ test('mutated frames are refused or are valid messages, and never anything else'
       outcomes.refused += 1
     }
   }
-  assert.ok(outcomes.refused > 10_000, `seed ${seed}: ${JSON.stringify(outcomes)}`)
-  assert.ok(outcomes.valid > 100, `seed ${seed}: ${JSON.stringify(outcomes)}`)
+  assert.ok(outcomes.refused > rounds / 10, `seed ${seed}: ${JSON.stringify(outcomes)}`)
+  assert.ok(outcomes.valid > rounds / 1_000, `seed ${seed}: ${JSON.stringify(outcomes)}`)
   // It may have been the machine that was slow.
   const times = Array.from({ length: 5 }, () => {
     const startedAt = performance.now()

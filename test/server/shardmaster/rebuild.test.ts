@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
 import { KEYS, VirtualCluster } from '../../support/core/virtual-cluster.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('rebuilding the shardmasters')
 const NO_CUT = () => false
@@ -233,7 +234,7 @@ test('empty shardmasters upgrade the groups only once they are rebuilt', () => {
 
 test('rebuilds amid random moves and partitions lose no write and give no shard two owners', () => {
   const first = Number(process.env.SEED ?? 1)
-  for (let seed = first; seed < first + Number(process.env.REBUILD_SEEDS ?? 10); seed++) {
+  for (let seed = first; seed < first + Number(process.env.REBUILD_SEEDS ?? sized(2, 10)); seed++) {
     try {
       runRandomly(new Random(seed, 'rebuild'))
     } catch (cause) {
