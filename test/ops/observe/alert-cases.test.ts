@@ -4,33 +4,49 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { AlertGroup } from '../../../ops/observe/alert.ts'
-import { ALERT_GROUPS, ALERTS } from '../../../ops/observe/alert-rules.ts'
+import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
-import { RECORDING_GROUPS } from '../../../ops/observe/recording-rules.ts'
+import { RECORDING_GROUPS, RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
 import type { AlertCase, Situation } from '../../support/observe/alert-series.ts'
+import { hasPromtool } from '../../support/observe/promtool.ts'
 
 const test = suite('alert cases')
 const folder = mkdtempSync(join(tmpdir(), 'alerts-'))
-const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 
 test.after(() => rmSync(folder, { recursive: true, force: true }))
 
-/** promtool's test file, as JSON, which is YAML too. */
-function fileOf(cases: readonly AlertCase[], rules: readonly string[], stepSeconds: number) {
-  return {
-    rule_files: rules,
-    evaluation_interval: `${stepSeconds}s`,
-    tests: cases.flatMap(({ alert, fires, spares, sparesToo }) => [
-      testOf(alert, stepSeconds, { firing: 1, ...fires }),
-      ...[spares, sparesToo]
-        .flat()
-        .filter(one => one !== undefined)
-        .map(one => testOf(alert, stepSeconds, { firing: 0, ...one })),
-    ]),
+/** The recorded series that an expression needs, directly or not. */
+function recordedIn(expr: string): string[] {
+  const used = RECORDINGS.filter(({ record }) => expr.match(/[\w:]+/g).includes(record))
+  return used.flatMap(one => [one.record, ...recordedIn(one.expr)])
+}
+
+/** Writes promtool's test file, with no other rules than the alert needs. JSON is YAML too. */
+function fileOf({ alert, fires, spares, sparesToo = [], stepSeconds = 5 }: AlertCase): string {
+  const write = (name: string, text: string): string => {
+    writeFileSync(join(folder, `${alert}-${name}`), text)
+    return join(folder, `${alert}-${name}`)
   }
+  const rule = ALERTS.find(({ name }) => name === alert)
+  const needed = recordedIn(rule.expr)
+  const groups = RECORDING_GROUPS.map(group => ({
+    ...group,
+    recordings: group.recordings.filter(({ record }) => needed.includes(record)),
+  }))
+  const file = {
+    rule_files: [
+      write('recording.yml', recordingsText(groups)),
+      write('alerts.yml', alertsText([{ name: alert, alerts: [rule] }], DASHBOARD_URL)),
+    ],
+    evaluation_interval: `${stepSeconds}s`,
+    tests: [
+      testOf(alert, stepSeconds, { firing: 1, ...fires }),
+      ...[spares, sparesToo].flat().map(one => testOf(alert, stepSeconds, { firing: 0, ...one })),
+    ],
+  }
+  return write('cases.json', JSON.stringify(file))
 }
 
 function testOf(alert: string, stepSeconds: number, situation: Situation): unknown {
@@ -44,19 +60,9 @@ function testOf(alert: string, stepSeconds: number, situation: Situation): unkno
   }
 }
 
-/** The cases of one group of rules, with no other rules than theirs. */
-function run(group: AlertGroup, cases: readonly AlertCase[], stepSeconds: number) {
-  const place = (name: string): string => join(folder, `${group.name}-${stepSeconds}-${name}`)
-  const asksRecorded = group.alerts.some(({ expr }) => /\w:shardglass_/.test(expr))
-  const recordings = asksRecorded ? RECORDING_GROUPS : []
-  writeFileSync(place('recording.yml'), recordingsText(recordings))
-  writeFileSync(place('alerts.yml'), alertsText([group], DASHBOARD_URL))
-  const rules = ['recording.yml', 'alerts.yml'].map(place)
-  writeFileSync(place('cases.json'), JSON.stringify(fileOf(cases, rules, stepSeconds)))
-  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', place('cases.json')], {
-    encoding: 'utf8',
-  })
-  return { ok: status === 0, output: stdout + stderr }
+function run(cases: readonly AlertCase[]) {
+  const args = ['test', 'rules', ...cases.map(fileOf)]
+  return spawnSync('promtool', args, { encoding: 'utf8' })
 }
 
 test('every alert has its case', () => {
@@ -64,22 +70,15 @@ test('every alert has its case', () => {
 })
 
 if (hasPromtool) {
-  for (const one of CASES) {
-    test(`${one.alert} fires in its case and not in the neighbouring one`, () => {
-      const group = ALERT_GROUPS.find(({ alerts }) => alerts.some(({ name }) => name === one.alert))
-      assert.ok(group)
-      const { ok, output } = run(group, [one], one.stepSeconds ?? 5)
-      assert.ok(ok, output)
-    })
-  }
+  test('every alert fires in its case and not in the neighbouring ones', () => {
+    const { status, stdout, stderr } = run(CASES)
+    assert.is(status, 0, stderr)
+    assert.is(stdout.match(/SUCCESS/g).length, CASES.length)
+  })
 
   test('a case that does not hold is reported', () => {
-    const [first] = CASES
-    const swapped = { alert: first!.alert, fires: first!.spares, spares: first!.fires }
-    const group = ALERT_GROUPS.find(({ alerts }) =>
-      alerts.some(({ name }) => name === first!.alert),
-    )
-    assert.not(run(group!, [swapped], 5).ok)
+    const [{ alert, fires, spares }] = CASES
+    assert.match(run([{ alert, fires: spares, spares: fires }]).stderr, /FAILED.*got: /s)
   })
 } else {
   console.log('SKIPPED: alerts in made-up situations: promtool (prometheus) is not installed')
