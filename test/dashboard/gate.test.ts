@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,9 +7,13 @@ import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
 import { REDIRECTS } from '../../dashboard/redirects.ts'
 import { readTokens } from '../../server/credentials/tokens-file.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { useVirtualTime } from '../support/steady-clock.ts'
 
 const test = suite('gate of the dashboard')
 let rig: DashboardRig
+
+// Many pages wait for the simulated shardmasters, which never respond, until a timeout.
+test.after(useVirtualTime())
 
 test.before.each(() => {
   rig = new DashboardRig()

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { benchmark } from '../support/benchmark.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('pages of the dashboard')
 const HANDOFFS = '/configs?show=handoffs'
@@ -309,9 +310,9 @@ test('a missing item is reported in a sentence, as a page, as JSON and as a frag
   assert.match(await html('/groups/77.json'), /^\{"error":"No group with that number/)
 })
 
-test('ten thousand shards and three hundred groups stay a page, below a megabyte', async () => {
+test('ten thousand shards and many groups stay a page, below a megabyte', async () => {
   await rig.stop()
-  rig = new DashboardRig(simulated(10_000, 300))
+  rig = new DashboardRig(simulated(10_000, sized(30, 300)))
   cookie = (await rig.login(TOKEN.admin)).cookie
   await html('/')
   for (const path of ['/', '/nodes', '/reconfigure', '/groups/5', '/overview/-/map']) {

@@ -13,6 +13,7 @@ import {
 } from '../support/dashboard/browser.ts'
 import { rawExchange } from '../support/http/kv-node.ts'
 import { prepare } from '../support/prepare.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('an outage with nobody logged in, and its requests afterwards')
 const HEADERS = { authorization: `Bearer ${TOKEN}`, 'shardglass-timeout-ms': '60000' }
@@ -151,7 +152,6 @@ test('"why was my write of this key slow?" takes three clicks, or the keyboard',
   const browser = await launchBrowser()
   try {
     const { page, context, faults } = await watchedPage(browser, url)
-    page.setDefaultTimeout(60_000)
     const [name, value] = cookie.split('=')
     await context.addCookies([{ name, value, url }])
     const found = async () => {
@@ -162,7 +162,7 @@ test('"why was my write of this key slow?" takes three clicks, or the keyboard',
         return false
       })
     }
-    for (const key of SLOW_KEYS.slice(0, 4)) {
+    for (const key of SLOW_KEYS.slice(0, sized(1, 4))) {
       await page.goto(url)
       await page.locator('.head').getByRole('link', { name: 'Timeline' }).click()
       await page.getByLabel('Key', { exact: true }).fill(key)

@@ -1,13 +1,14 @@
 // Debian's Chromium, and a page in it that notes everything that must not happen: errors on the
 // console, what the page's own rules forbade, and requests to anybody else.
 
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core'
 
-export const CHROMIUM = ['/usr/bin/chromium', '/usr/bin/chromium-browser'].find(path =>
-  existsSync(path),
-)
+/** The headless shell comes first: the whole browser spends a third of a core on an idle window. */
+export const CHROMIUM = ['chromium-headless-shell', 'chromium', 'chromium-browser']
+  .map(name => `/usr/bin/${name}`)
+  .find(path => existsSync(path))
 
 export function launchBrowser(): Promise<Browser> {
   const args = ['--no-sandbox', '--disable-dev-shm-usage', '--disable-gpu']
@@ -55,7 +56,7 @@ export async function watchedPage(
     const url = request.url()
     if (!url.startsWith(`${ownUrl}/`) && url !== ownUrl) faults.push(`request: ${url}`)
   })
-  page.setDefaultTimeout(15_000)
+  page.setDefaultTimeout(120_000)
   return { context, page, faults }
 }
 
@@ -63,17 +64,17 @@ const axePath = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
 /** What axe calls serious or worse, one line each. Its own script is let past the page's rules. */
 export async function axeFindings(page: Page): Promise<readonly string[]> {
-  await page.evaluate(await import('node:fs/promises').then(fs => fs.readFile(axePath, 'utf8')))
+  await page.evaluate(readFileSync(axePath, 'utf8'))
   return page.evaluate(async () => {
     const { axe } = globalThis as unknown as {
-      axe: { run(): Promise<{ violations: Violation[] }> }
+      axe: { run(options: object): Promise<{ violations: Violation[] }> }
     }
     type Violation = {
       id: string
       impact: string
       nodes: { html: string; failureSummary: string }[]
     }
-    const { violations } = await axe.run()
+    const { violations } = await axe.run({ resultTypes: ['violations'] })
     return violations
       .filter(({ impact }) => impact === 'serious' || impact === 'critical')
       .flatMap(({ id, nodes }) =>
@@ -88,9 +89,19 @@ export async function axeFindings(page: Page): Promise<readonly string[]> {
 export async function tabTo(page: Page, selector: string): Promise<void> {
   const wanted = page.locator(selector).first()
   await wanted.waitFor()
+  // Resolving a locator costs several times as much as a key press, so it is done only when a live
+  // update has replaced the element.
+  let handle = await wanted.elementHandle()
+  const focusOf = element =>
+    element.isConnected ? element === element.ownerDocument.activeElement : null
   for (let presses = 0; presses < 150; presses++) {
     await page.keyboard.press('Tab')
-    if (await wanted.evaluate(element => element === element.ownerDocument.activeElement)) return
+    let hasFocus = await handle.evaluate(focusOf)
+    if (hasFocus === null) {
+      handle = await wanted.elementHandle()
+      hasFocus = await handle.evaluate(focusOf)
+    }
+    if (hasFocus) return
   }
   throw new Error(`not reached by Tab: ${selector}`)
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import * as assert from 'uvu/assert'
 import { startHttpServer } from '../../../server/http/server.ts'
+import { isFullSize } from '../size.ts'
 import { axeFindings, CHROMIUM, launchBrowser, type ViewOptions, watchedPage } from './browser.ts'
 import { type DashboardRig, TOKEN } from './dashboard-rig.ts'
 
@@ -30,7 +31,6 @@ export async function inBrowser(
   try {
     await use(async (path, options) => {
       const { page, context } = await watchedPage(browser, url, options)
-      page.setDefaultTimeout(120_000)
       await context.addCookies([{ name, value, url }])
       await page.goto(url + path)
       return page
@@ -41,12 +41,15 @@ export async function inBrowser(
   }
 }
 
-/** Each page loads, fits the window and passes axe, on a light desktop and on a dark phone. */
+/**
+ * Each page loads and fits the window, on a light desktop and on a dark phone. It passes axe on both
+ * in the full form, and otherwise on one, in turn.
+ */
 export function checkPages(rig: DashboardRig, paths: readonly string[]): Promise<void> {
-  return visit(rig, paths, process.env.SCREENSHOTS, async (page, label) => {
+  return visit(rig, paths, process.env.SCREENSHOTS, async (page, label, turn) => {
     const overflow = await page.evaluate('document.documentElement.scrollWidth - innerWidth')
     assert.ok(Number(overflow) <= 0, `${label} is ${overflow} px too wide`)
-    assert.equal(await axeFindings(page), [], label)
+    if (isFullSize || turn % 2 === 1) assert.equal(await axeFindings(page), [], label)
   })
 }
 
@@ -63,18 +66,18 @@ function visit(
   rig: DashboardRig,
   paths: readonly string[],
   folder: string | undefined,
-  check: (page: Page, label: string) => Promise<void>,
+  check: (page: Page, label: string, turn: number) => Promise<void>,
 ): Promise<void> {
   return inBrowser(rig, async open => {
-    for (const [view, options] of Object.entries(VIEWS)) {
+    for (const [round, [view, options]] of Object.entries(VIEWS).entries()) {
       const page = await open('/login', options)
-      for (const path of paths) {
+      for (const [index, path] of paths.entries()) {
         const response = await page.goto(new URL(path, page.url()).href)
         assert.is(response?.status(), 200, path)
         const name = `${path.slice(1, 60).replace(/\W+/g, '-') || 'overview'}-${view}.png`
         if (folder !== undefined)
           await page.screenshot({ path: join(folder, name), fullPage: true, scale: 'css' })
-        await check(page, `${path} (${view})`)
+        await check(page, `${path} (${view})`, round + index)
       }
       await page.close()
     }
