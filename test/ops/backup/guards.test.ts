@@ -197,12 +197,18 @@ test('an empty backup is recognized, and the files kept beside it are found', as
   assert.deepEqual(keptFilesOf(path), [kept.path])
 })
 
+/** An empty file with the time of this process, whose clock may be shifted from the kernel's. */
+function writeNow(path) {
+  fs.writeFileSync(path, '')
+  fs.utimesSync(path, new Date(), new Date())
+}
+
 test('pruning keeps an outdated chain as long as another process is writing it', async () => {
   const path = await chain(OLD, { 1000: keyed('old') })
   await chain(OLD, { 6000: keyed('new') })
   const partial = join(path, '00000001.00000000-1.aa.partial')
   const prune = () => pruneFolder(dir, { origin: OLD, keepFromMs: 9000 })
-  fs.writeFileSync(partial, '')
+  writeNow(partial)
   assert.equal(await prune(), 0)
   fs.utimesSync(partial, 0, 0)
   assert.equal(await prune(), 1)
@@ -223,7 +229,7 @@ test('unfinished files are removed unless their writer may be running', async ()
   const running = own.replace(`-${process.pid}.`, `-${process.ppid}.`)
   const [remote, abandoned] = ['00000000.00000000-1.aa.partial', '00000000.00000000-1.bb.partial']
   for (const name of [running, remote, abandoned, '00000000.0123abcd.partial'])
-    fs.writeFileSync(join(writer.path, name), '')
+    writeNow(join(writer.path, name))
   fs.utimesSync(join(writer.path, abandoned), 0, 0)
   await removeAbandonedFiles(dir)
   assert.deepEqual(fs.readdirSync(writer.path).sort(), [remote, running].sort())
