@@ -126,7 +126,9 @@ test('modules run once and in order, and see the functions of Node that a test r
     "const [c, d] = await Promise.all([import('../server/c.ts'), import('../server/d.ts')])",
     'console.log(c.b, d.b, process.argv.length)',
   )
-  assert.match(await outputOf('test/a.ts'), /^first replaced\nsecond\nb b 2\nCPU: /)
+  for (const cache of ['cold', 'warm']) {
+    assert.match(await outputOf('test/a.ts'), /^first replaced\nsecond\nb b 2\nCPU: /, cache)
+  }
 })
 
 test('a process that hangs is killed', async () => {
@@ -138,10 +140,11 @@ test('a test that fails when run alone catches only the bugs that it really dete
   symlinkSync(join(ROOT, 'node_modules'), join(project, 'node_modules'))
   copy('test/mutants/hasty-uvu.ts')
   write('server/n.ts', 'export const n = 1')
+  write('server/client/clerk.ts', "export * from '../n.ts'")
   write(
     'test/a.test.ts',
     importing('{ suite }', 'uvu'),
-    importing('{ n }', '../server/n.ts'),
+    importing('{ n }', 'shardglass'),
     "const test = suite('a'); let sum = 0",
     "test('adds', () => { sum += n })",
     "test('is positive', () => { if (sum <= 0) throw Error('no') }); test.run()",

@@ -16,7 +16,12 @@ const COMPILED = new URL('../../../', pathToFileURL(process.argv[1] ?? '')).href
 const CACHE = fileURLToPath(`${COMPILED}cache/`)
 /** Packages that consist of many ES modules. */
 const CACHED_PACKAGE = /\/node_modules\/(zod|hono|@hono\/node-server)\//
-const HASTY_UVU = `${COMPILED}test/mutants/hasty-uvu.js`
+/** While a bug is planted. Its copy of the sources has no dist/, and so no built library. */
+const SUBSTITUTES = new Map([
+  ['uvu', `${COMPILED}test/mutants/hasty-uvu.js`],
+  ['shardglass', `${COMPILED}server/client/clerk.js`],
+])
+const isCatcher = process.env.CATCHING_TEST !== undefined
 
 const modules = new Map<string, Module | Promise<Module>>()
 const urls = new Map<string, string>()
@@ -26,7 +31,8 @@ const refreshers: (() => void)[] = []
 let linking: Promise<unknown> = Promise.resolve()
 
 function urlOf(specifier: string, parent: string): string {
-  if (specifier === 'uvu' && process.env.CATCHING_TEST && parent !== HASTY_UVU) return HASTY_UVU
+  const substitute = isCatcher ? SUBSTITUTES.get(specifier) : undefined
+  if (substitute !== undefined && substitute !== parent) return substitute
   const name = specifier[0] === '.' ? `${dirname(parent)}/${specifier}` : specifier
   const url =
     urls.get(name) ?? (name === specifier ? import.meta.resolve(name) : new URL(name).href)
