@@ -1,5 +1,6 @@
 // Runs one seed of whichever kind of simulation the shape asks for.
 
+import '../support/strict.ts'
 import { SimulatedAudit } from './audit.ts'
 import { runBackupSeed } from './backup/run-seed.ts'
 import { runMachinesSeed } from './machines/run-seed.ts'

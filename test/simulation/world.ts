@@ -1,7 +1,6 @@
 // Virtual time, in µs: events in order, a running hash of all that happened, counters of what a
 // collection of seeds must have seen at least sometimes.
 
-import '../support/strict.ts'
 import { EventQueue } from './event-queue.ts'
 
 /** Something happened that must never happen. */
