@@ -1,12 +1,12 @@
-import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as shape from '../../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { replayShardctl } from '../../support/cluster/transcript.ts'
 import { prepare } from '../../support/prepare.ts'
 import { ArchiveProcess, READER } from '../../support/traces/archive-process.ts'
 import {
@@ -19,7 +19,6 @@ import {
 } from '../../support/traces/archive-spans.ts'
 
 const test = suite('shardctl trace')
-const SHARDCTL = fileURLToPath(new URL('../../../dist/ops/shardctl.js', import.meta.url))
 const REQUEST = 'a1'.repeat(16)
 let folder = ''
 let archive: ArchiveProcess
@@ -83,139 +82,39 @@ test.after(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-type Ran = { readonly code: number | null; readonly out: string; readonly err: string }
-
-function trace(words: string, more: readonly string[] = []): Promise<Ran> {
-  const args = [SHARDCTL, ...more, '--token', READER, '--archive', archive.url, 'trace']
-  const child = spawn(process.execPath, [...args, ...words.split(' ')], { cwd: folder })
-  const said = { out: '', err: '' }
-  child.stdout.on('data', chunk => {
-    said.out += chunk
-  })
-  child.stderr.on('data', chunk => {
-    said.err += chunk
-  })
-  return new Promise(resolve => child.on('close', code => resolve({ code, ...said })))
-}
-
-test('an instance is shown, or the reason why there is none', async () => {
-  const found = await trace('instance 1/7')
-  assert.is(found.code, 0, found.err)
-  assert.match(found.out, /^slot 7 of group 1: decided after/)
-  assert.match(found.out, /acceptor 1: durable in .*\n.*kv1a \(leader\): .*; quorum of 2/)
-  const json = shape.instanceAnswer.parse(JSON.parse((await trace('instance 1/7', ['--json'])).out))
-  assert.is(json.spans[0]?.attributes[ATTR.slot], 7)
-  const later = await trace('instance 1/4711')
-  assert.is(later.code, 1)
-  assert.is(later.out, '')
-  assert.match(later.err, /no trace of slot 4711 of group 1/)
-  assert.match(later.err, /not decided yet: the newest here is slot 40/)
-  assert.not.match(later.err, /past retention/)
-  const earlier = await trace('instance 1/0')
-  assert.match(
-    earlier.err,
-    /past retention: the archive starts at .* \(at most 2\.00 GiB, 7 days\)/,
-  )
-  assert.match(later.err, /shardglass_trace_spans_total/)
-  assert.match((await trace('instance 9/1')).err, /no such group/)
+const env = () => ({
+  SHARDGLASS_TOKEN: READER,
+  SHARDGLASS_ARCHIVE: archive.url,
+  SHARDGLASS_TIMEOUT: '60',
 })
+const trace = (words: string) => runShardctl(['trace', '--json', ...words.split(' ')], env())
 
-test('the slowest come first, with what took their time', async () => {
-  const { code, out, err } = await trace('slow --since 1h --limit 3')
-  assert.is(code, 0, err)
-  const lines = out.trimEnd().split('\n')
-  assert.is(lines.length, 4)
-  assert.match(lines[0] ?? '', /^TOOK +INSTANCE +STARTED/)
-  assert.match(lines[1] ?? '', /^\d+\.\d ms +1\/7 .*kv1a/)
-  assert.match((await trace('slow --since 1s')).out, /no instance in that time/)
-  const few = shape.instancesAnswer.parse(
-    JSON.parse((await trace('slow --min-ms 100', ['--json'])).out),
-  )
+test('instances, moves, requests and the timeline are shown, or the reason why there are none', () =>
+  replayShardctl(join(import.meta.dirname, 'golden/trace.golden'), {
+    env: env(),
+    masked: /(?<=holds )\S+ \S+/g,
+  }))
+
+test("--json gives the archive's response", async () => {
+  const { spans } = shape.instanceAnswer.parse(JSON.parse((await trace('instance 1/7')).out))
+  assert.is(spans[0]?.attributes[ATTR.slot], 7)
+  const few = shape.instancesAnswer.parse(JSON.parse((await trace('slow --min-ms 100')).out))
   assert.is(few.instances.length, 1)
 })
 
-test('moves are listed, and one is shown from both sides', async () => {
-  const { out } = await trace('handoff')
-  assert.is(out.trimEnd().split('\n').length, 4)
-  assert.match(
-    (await trace('handoff 17')).out,
-    /^shard 17 from group 2 to group 1 at configuration 4: ok/,
-  )
-  assert.match(
-    (await trace('handoff 17 --config 3')).out,
-    /^shard 17 from group 1 to group 2 .*\n.*\n.*\n\n.*froze shard 17/,
-  )
-  const none = await trace('handoff 99')
-  assert.equal([none.code, none.err], [1, 'the archive has no handoff of shard 99\n'])
-})
-
-test('a request leads to the instance that decided it', async () => {
-  const { code, out } = await trace(`request 00-${REQUEST}-${'b'.repeat(16)}-01`)
-  assert.is(code, 0)
-  assert.match(out, /^put: ok after 80\.00 ms\nshard 5\n/)
-  assert.match(out, /asked replica 2 of group 1: ok/)
-  assert.match(out, /decided in slot 7 of group 1: decided after/)
-  const none = await trace(`request ${'9'.repeat(32)}`)
-  assert.is(none.code, 1)
-  assert.match(none.err, /has no trace 9{32}\n.*slow or failed/)
-})
-
 test('a missing result is reported as JSON under --json', async () => {
-  const rows = [
-    ['instance 1/4711', /no trace of slot 4711/],
-    ['handoff 99', /no handoff of shard 99/],
-    [`request ${'9'.repeat(32)}`, /no trace 9{32}/],
-  ] as const
-  for (const [words, detail] of rows) {
-    const { code, out, err } = await trace(words, ['--json'])
-    assert.equal([code, out], [1, ''], words)
+  for (const words of ['instance 1/4711', 'handoff 99', `request ${'9'.repeat(32)}`]) {
+    const { code, out, err } = await trace(words)
     const said = JSON.parse(err)
-    assert.is(said.code, 'absent')
-    assert.match(said.detail, detail)
+    assert.equal([code, `${out}`, said.code], [1, '', 'absent'], words)
+    assert.match(said.detail, words.split(/[ /]/).at(-1))
   }
 })
 
-test("the timeline is a table, without a terminal's codes", async () => {
-  const { code, out } = await trace('timeline --since 1h')
-  assert.is(code, 0)
-  assert.match(out, /1 +kv1c +9\.00 ms +kv1c, ballot 4\.2, leads/)
-  assert.match(out, /WHAT\n.* - +kv2a stepped down.*transferred leadership \(led for 40/)
-  assert.not.match(out, /left out/)
-  assert.match((await trace('timeline --since 1h --limit 1')).out, /left out: raise --limit/)
-  assert.not(out.includes('\u001b'))
-})
-
-test('wrong calls, a wrong token and an archive that is away have codes of their own', async () => {
-  for (const words of [
-    'instance 5',
-    'instance a/b',
-    'request xyz',
-    'slow --limit x',
-    'slow --min-ms x',
-  ]) {
-    assert.is((await trace(words)).code, 2, words)
-  }
-  assert.is((await trace('slow --since yesterday')).code, 2)
-  const away = spawn(process.execPath, [
-    SHARDCTL,
-    '--token',
-    'x',
-    '--archive',
-    'http://127.0.0.1:1',
-    'trace',
-    'slow',
-  ])
-  assert.is(await new Promise(resolve => away.on('close', resolve)), 3)
-  const wrong = spawn(process.execPath, [
-    SHARDCTL,
-    '--token',
-    'x'.repeat(20),
-    '--archive',
-    archive.url,
-    'trace',
-    'slow',
-  ])
-  assert.is(await new Promise(resolve => wrong.on('close', resolve)), 4)
+test('a wrong token and an archive that is away have codes of their own', async () => {
+  assert.is((await trace(`slow --token ${'x'.repeat(20)}`)).code, 4)
+  await archive.end('SIGKILL')
+  assert.is((await trace('slow')).code, 3)
 })
 
 test.run()

@@ -150,9 +150,6 @@ test('a failed export names the cause and leaves an earlier file as it was', asy
   await once(earlierRelease.listen(0, '127.0.0.1').unref(), 'listening')
   const url = `http://127.0.0.1:${earlierRelease.address().port}`
   for (const [words, code, cause] of [
-    [[file], 2, '--force replaces it'],
-    [[out, '--force'], 2, 'must be a regular file'],
-    [[join(out, 'typo/a.db')], 2, 'typo does not exist'],
     [[file, '--force', '--since', 'lunch'], 2, '--since must be'],
     [[file, '--force', '--until', '2h'], 4, 'ends before it starts'],
     [[file, '--force', '--archive', url], 4, 'upgrade the archive'],

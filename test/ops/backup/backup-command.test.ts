@@ -16,7 +16,9 @@ import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/recovered.ts'
-import { ShardctlProcess, spawnShardctl } from '../../support/cluster/shardctl-process.ts'
+import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { ShardctlProcess } from '../../support/cluster/shardctl-process.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
@@ -29,8 +31,12 @@ let cluster: TestCluster
 let folder: string
 
 const env = () => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' })
-const backup = (...args: string[]) => spawnShardctl(['backup', ...args], env())
-const start = (...args: string[]) => new ShardctlProcess(['backup', '--json', ...args], env())
+const backup = (...args: string[]) => runShardctl(['backup', ...args], env())
+const started: RunningShardctl[] = []
+function start(...args: string[]) {
+  started.push(new RunningShardctl(['backup', '--json', ...args], env()))
+  return started.at(-1)
+}
 const sumOf = ({ contents }) =>
   ACCOUNTS.reduce((sum, key) => sum + Number(contents.get(key)?.value ?? 0), 0)
 
@@ -71,6 +77,7 @@ test.before(async () => {
 test.before.each(() => {
   folder = mkdtempSync(join(cluster.folder, 'backups-'))
 })
+test.after.each(() => Promise.all(started.splice(0).map(job => job.kill('SIGTERM'))))
 test.after(() => archive.stop().then(() => cluster.stop()))
 
 test('a file and a pipe get one instant of a busy cluster, and no request fails', async () => {
@@ -101,7 +108,7 @@ test("a cut's trace has the fence and the release of each group", async () => {
     'all spans have arrived',
     async () => (await archive.client.request(trace)).value?.spans.length === 4,
   )
-  const { out } = await spawnShardctl(['trace', 'request', trace, '--archive', archive.url], env())
+  const { out } = await runShardctl(['trace', 'request', trace, '--archive', archive.url], env())
   assert.match(`${out}`, /^backup fence: fenced/)
 })
 
@@ -110,23 +117,16 @@ test('an interrupted or killed backup keeps the earlier file, and leaves none th
   await backup(file)
   const earlier = readFileSync(file)
   const others = () => readdirSync(folder).filter(name => name !== 'file')
-  for (const [signal, code, left] of [
-    ['SIGINT', 130, 0],
-    ['SIGKILL', null, 1],
+  for (const [Runner, signal, code, left] of [
+    [RunningShardctl, 'SIGINT', 130, 0],
+    [ShardctlProcess, 'SIGKILL', null, 1],
   ]) {
-    const slow = start(file, '--rate', '1kB')
+    const slow = new Runner(['backup', file, '--rate', '1kB'], env())
     await until('it writes', () => others().length > 0)
     assert.equal([await slow.kill(signal), others().length], [code, left])
     assert.ok(readFileSync(file).equals(earlier))
   }
   assert.match(await openSnapshot(join(folder, others()[0])).catch(String), /truncated|empty/)
-})
-
-test('a reader that closes the pipe fails the backup', async () => {
-  const piped = start('-')
-  piped.child.stdout.destroy()
-  assert.is(await piped.code, 3)
-  assert.match(piped.err, /EPIPE/)
 })
 
 test('--follow makes cuts through a move, starts new chains and removes outdated ones', async () => {
@@ -153,15 +153,15 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
   try {
     await until('the first chain', () => fullBackups().length === 1)
     rmSync(join(folder, fullBackups()[0]))
-    await spawnShardctl(['put', 'after-the-deletion', '1'], env())
+    await runShardctl(['put', 'after-the-deletion', '1'], env())
     await until('the second chain', () => fullBackups().length === 1)
   } finally {
-    await encrypted.kill('SIGKILL')
+    await encrypted.kill('SIGTERM')
   }
   assert.match(encrypted.err, 'is gone: a new chain begins')
   const plain = start('--follow', folder)
   await until('the warning', () => plain.err.includes('the new ones are not')).finally(() =>
-    plain.kill('SIGKILL'),
+    plain.kill('SIGTERM'),
   )
 })
 
@@ -192,24 +192,6 @@ test('a backup says whether it is encrypted, and so does a check with a key', as
   const plain = await backup(file)
   assert.match(plain.err, 'was encrypted, and this backup is not')
   assert.match(await check(), /^ok: .*\nnot encrypted: --identity was not used/)
-})
-
-test('mistakes in the arguments are named before anything is written', async () => {
-  const file = join(folder, 'file')
-  for (const [args, message] of [
-    [[], /give a file/],
-    [[folder], /is a directory/],
-    [[join(file, 'below')], /there is no directory/],
-    ...['chek', 'recrod', 'job', 'list'].map(word => [[word], /has no command .* give \.\//]),
-    [[file, '--rate', 'fast'], /--rate must be/],
-    [[file, '--keep', '1d'], /need --follow/],
-    [['--follow', file, '--keep', '30'], /--keep must .* have a unit/],
-  ]) {
-    const { code, err } = await backup(...args)
-    assert.is(code, 2, err)
-    assert.match(err, message)
-  }
-  assert.equal(readdirSync(folder), [])
 })
 
 test('only an admin may take a backup, and not even an admin may pause writes for a second', async () => {

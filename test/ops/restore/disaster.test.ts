@@ -11,6 +11,7 @@ import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ShardctlProcess, spawnShardctl } from '../../support/cluster/shardctl-process.ts'
 
 const test = suite('a disaster')
@@ -42,7 +43,8 @@ function follow(path, flags = [], more = {}) {
 const stateIn = async path => stateOf(await openSnapshot(path))
 
 async function ctl(args, more = {}, code = 0) {
-  const said = await spawnShardctl(args, { ...env(), ...more })
+  const run = 'NODE_OPTIONS' in more ? spawnShardctl : runShardctl
+  const said = await run(args, { ...env(), ...more })
   assert.equal(said.code, code, said.err)
   return { out: `${said.out}`, err: said.err }
 }
@@ -100,6 +102,7 @@ async function createAnew(admins) {
 
 test.before(async () => {
   cluster = await TestCluster.start({
+    processes: true,
     groups: [1, 1],
     shardmasters: 1,
     shardmasterFlags: ['--shards', '8'],

@@ -11,7 +11,7 @@ import { shardOf } from '../../../server/shardmaster/config.ts'
 import { del, fill, ORIGIN, put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { spawnShardctl } from '../../support/cluster/shardctl-process.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 // The cases build on each other: the cluster is empty, then closed, then restored.
 const test = suite('shardctl restore')
@@ -31,7 +31,7 @@ test.before(async () => {
   const shardmasterFlags = ['--shards', String(SHARDS)]
   cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, shardmasterFlags })
   clerk = cluster.clerk()
-  env = { ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60', TZ: 'UTC' }
+  env = { ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' }
   file = await writeBackup(join(cluster.folder, 'all.backup'), RECORDS, Date.now() - 600_000)
   await until('both groups have joined', async () => (await latest()).num === 2)
 })
@@ -40,7 +40,7 @@ test.after(() => cluster?.stop())
 const latest = () => cluster.shardmasters().query()
 
 async function ctl(args, code = 0, input = null) {
-  const said = await spawnShardctl(args, env, input)
+  const said = await runShardctl(args, env, input)
   assert.equal(said.code, code, said.err)
   return said.out + said.err
 }
@@ -82,7 +82,6 @@ test('a pipe that breaks, a damaged file and wrong flags change nothing', async 
   assert.match(await ctl(['restore', '-'], 4, bytes.subarray(0, -1)), /standard input is truncated/)
   const damaged = await ctl(['restore', '-', '--json'], 4, bytes.with(500, bytes[500] ^ 1))
   assert.equal(JSON.parse(damaged).code, 'backup-damaged')
-  assert.match(await ctl(['restore', `${file}x`], 2), /does not exist/)
   assert.match(await ctl(['restore', file, '--prefix', ''], 2), /must not be empty/)
   assert.match(await ctl(['restore', file, '--shard', '8'], 2), /shards 0 to 7/)
   assert.match(await ctl(['restore', '--abandon'], 4), /no restore is in progress/)

@@ -4,8 +4,8 @@ import fs from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { chainsIn } from '../../../ops/backup/folder.ts'
-import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('backup and restore')
@@ -83,13 +83,17 @@ test('a deleted prefix comes back from a continuous backup, which check verifies
   const clerk = old.clerk()
   const folder = join(old.folder, 'follow')
   const args = ['backup', '--follow', folder, '--every', '200ms']
-  const follow = new Child('follow').run(built('ops/shardctl.js', args), envOf(old))
+  const follow = new RunningShardctl(args, envOf(old))
+  let hasEnded = false
+  follow.code.then(() => {
+    hasEnded = true
+  })
   const files = async () => (await chainsIn(folder).catch(() => []))[0]?.files ?? []
   /** Waits for a cut that has begun after now, and returns its time. */
   async function nextCut() {
     const count = (await files()).length
     await until('two more cuts', async () => {
-      assert.ok(follow.isRunning, follow.output)
+      assert.ok(!hasEnded, follow.err)
       await clerk.add('ticks')
       return (await files()).length >= count + 2
     })
@@ -105,7 +109,7 @@ test('a deleted prefix comes back from a continuous backup, which check verifies
     assert.equal(`${(await clerk.get('users/ada')).value}`, 'admin')
     await until('it is reported', async () => (await metric('backup_alert_after_seconds')) === 900)
   } finally {
-    await follow.kill()
+    await follow.kill('SIGTERM')
   }
   const all = await files()
   assert.equal(JSON.parse(await ctl(null, ['backup', 'check', folder, '--json'])).files, all.length)

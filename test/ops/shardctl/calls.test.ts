@@ -7,15 +7,15 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { microsOf } from '../../../ops/shardctl/session.ts'
 import { brokenArgument } from '../../../server/process/arguments.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { SHARDCTL } from '../../support/cluster/shardctl-process.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('calls of shardctl')
-const SHARDCTL = fileURLToPath(new URL('../../../dist/ops/shardctl.js', import.meta.url))
 const TOKEN = 'sg_0123456789abcdef0123456789abcdef'
 const folder = mkdtempSync(join(tmpdir(), 'shardctl-'))
 /** `METHOD /path` → what the node was sent last under it. */
@@ -46,6 +46,12 @@ test.after(() => {
 
 type Ran = { readonly code: number | null; readonly out: string; readonly err: string }
 type Setting = { readonly env?: NodeJS.ProcessEnv; readonly input?: Uint8Array }
+
+/** An empty variable counts as unset. */
+function shardctl(line: string, token = '') {
+  const env = { SHARDGLASS_ENDPOINTS: node, SHARDGLASS_TOKEN: token }
+  return runShardctl(line.split(' '), env, null, { cwd: folder })
+}
 
 /** A line for the shell, in which `shardctl` is the command and `$1` the folder of this test. */
 function sh(line: string, { env = {}, input }: Setting = {}): Promise<Ran> {
@@ -98,10 +104,9 @@ test("arguments are checked by the process's raw bytes, or by their text if thos
 
 test('a token is taken without what editors and shells put around it', async () => {
   writeFileSync(join(folder, 'windows.token'), `\ufeff\n${TOKEN}  \r\n\r\n`, { mode: 0o600 })
-  const env = { SHARDGLASS_TOKEN: '' } // an empty variable is none
   const ran = await Promise.all([
-    sh('shardctl --token-file "$1/windows.token" get file', { env }),
-    sh('shardctl get variable', { env: { SHARDGLASS_TOKEN: `${TOKEN}\r\n` } }),
+    shardctl('--token-file windows.token get file'),
+    shardctl('get variable', `${TOKEN}\r\n`),
   ])
   for (const { code, err } of ran) assert.is(code, 0, err)
   for (const key of ['file', 'variable']) {
@@ -109,29 +114,17 @@ test('a token is taken without what editors and shells put around it', async () 
   }
 })
 
-test('a token that cannot be sent is an error at once, and names where it came from', async () => {
+test('a token that cannot be sent is an error at once, and names its file', async () => {
   writeFileSync(join(folder, 'two.token'), `${TOKEN}\n${TOKEN}\n`, { mode: 0o600 })
-  const env = { SHARDGLASS_TOKEN: '' }
-  const rows = [
-    [sh("shardctl --token 'tökén' get k"), /--token .*has invalid characters/],
-    [sh("shardctl --token '' get k"), /--token .*is empty/],
-    [
-      sh('shardctl --token-file "$1/two.token" get k', { env }),
-      /two\.token has invalid characters/,
-    ],
-  ] as const
-  for (const [running, reason] of rows) {
-    const { code, err } = await running
-    assert.is(code, 2, err)
-    assert.match(err, reason)
-  }
+  const { code, err } = await shardctl('--token-file two.token get k')
+  assert.equal([code, err.includes('two.token')], [2, true])
 })
 
 test('a value is any bytes of a file or pipe, and one that is too large is not sent', async () => {
   const value = Buffer.from([0, 255, 13, 10, 128, 10])
   const [raw, minus, refused, place] = await Promise.all([
     sh('shardctl put raw -', { input: value }),
-    sh("shardctl put -- -key ''"),
+    shardctl('put -- -key ', TOKEN),
     sh('shardctl put large - --json < /dev/zero'),
     sh('shardctl put folder - < "$1"'),
   ])
@@ -141,31 +134,6 @@ test('a value is any bytes of a file or pipe, and one that is too large is not s
   assert.equal([refused.code, JSON.parse(refused.err).code], [4, 'too-large'])
   assert.equal([place.code, place.err.includes('is a folder')], [2, true])
   for (const key of ['large', 'folder']) assert.not(seen.has(`PUT /v1/kv/${key}`))
-})
-
-test('every error is JSON under --json, and names the remedy', async () => {
-  const calls = ['nonsense --json', '--timeout soon get k --json']
-  for (const { code, err } of await Promise.all(calls.map(line => sh(`shardctl ${line}`)))) {
-    assert.is(code, 2)
-    assert.equal(
-      { ...JSON.parse(err), detail: '' },
-      {
-        code: 'usage',
-        outcome: 'not_applied',
-        status: null,
-        detail: '',
-      },
-    )
-  }
-  assert.match((await sh('shardctl get -x')).err, /unknown option '-x'; .* comes after --/)
-})
-
-test('a result that nobody reads is fine, and one that cannot be written is not', async () => {
-  const cut = await sh('shardctl get k | true; echo "$PIPESTATUS"')
-  assert.equal([cut.out, cut.err], ['0\n', ''])
-  const full = await sh('shardctl get k > /dev/full')
-  assert.is(full.code, 5)
-  assert.match(full.err, /not written: ENOSPC/)
 })
 
 test('a duration has units, or the one that its flag names', () => {

@@ -1,5 +1,6 @@
 // shardctl's commands on machines, against shardmasters that are stand-ins.
 
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { addGroup } from '../../../ops/shardctl/group-add.ts'
@@ -13,6 +14,7 @@ import { ShardglassError } from '../../../server/client/problem.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { fleetOf, machineView, NOW_MS } from '../../support/core/fleet-views.ts'
+import { matchGolden } from '../../support/golden.ts'
 import { printed } from '../../support/printed.ts'
 
 const test = suite('shardctl machines')
@@ -47,7 +49,9 @@ function cluster(views: object[], more = {}) {
 const failure = (code: string, status: number | null) =>
   new ShardglassError({ code, status, detail: code, outcome: 'not_applied' })
 
-test('the table has a row per machine, and below it the applicants and the work', () => {
+test('the table has a row per machine, and the status of repair has the pause and the recent steps', async () => {
+  const step = { at: NOW_MS, slot: 7, op: 'place', purpose: 'repair', actor: 'controller' }
+  const paused = fleetOf(THREE, { pausedBy: 'ada', history: [{ ...step, reason: 'm4 is down' }] })
   const learning = machineView('m2', 1, [1], { zone: 'z2', drainedUntil: NOW_MS + 600_000 })
   learning.last.replicas[0].observed.role = 'stranger'
   const fleet = fleetOf(
@@ -62,22 +66,12 @@ test('the table has a row per machine, and below it the applicants and the work'
       work: [{ state: 'blocked', purpose: 'repair', gid: 1, reason: 'add a machine' }],
     },
   )
-  assert.equal(
-    machineTable(fleet, NOW_MS)
-      .split('\n')
-      .map(line => line.replace(/ {2,}/g, ' | ')),
-    [
-      'NAME | ZONE | STATE | CONTACT | REPLICAS | SERVICES | FREE | CERTIFICATE',
-      'm1 | z1 | active | 0 s ago | shardmaster-m1 kv1-m1 | archive | 25.0 GiB (25 %) | 30 days left',
-      'm2 | z2 | active, drained for another 10 min | 0 s ago | kv1-m2 (learner) | - | 25.0 GiB (25 %) | 30 days left',
-      'm3 | - | active, silent | none in 42 s | shardmaster-m3 | - | - | -',
-      'm4 | - | retired | - | - | - | - | -',
-      '',
-      'm3 (ab) is waiting: check the mount',
-      'repair is at work; a replica is replaced once it has been down for 5 min',
-      'blocked (repair): add a machine',
-    ],
-  )
+  matchGolden(join(import.meta.dirname, 'golden/machines.golden'), {
+    'shardctl machines': machineTable(fleet, NOW_MS),
+    'shardctl repair status': (
+      await printed(() => repairStatus(cluster([paused]).session, { limit: '20' }))
+    ).out,
+  })
 })
 
 test('every command says why a cluster has no machines, and changes nothing', async () => {
@@ -105,14 +99,6 @@ test('every command says why a cluster has no machines, and changes nothing', as
     assert.match(error?.detail ?? out, why)
     assert.equal(made, [])
   }
-})
-
-test('the status of repair has the pause and the recent steps', async () => {
-  const step = { at: NOW_MS, slot: 7, op: 'place', purpose: 'repair', actor: 'controller' }
-  const fleet = fleetOf(THREE, { pausedBy: 'ada', history: [{ ...step, reason: 'm4 is down' }] })
-  const { out } = await printed(() => repairStatus(cluster([fleet]).session, { limit: '20' }))
-  assert.match(out, 'repair is paused by ada')
-  assert.match(out, /2030-01-01T00:00:00.000Z +0\/7 +repair +controller +m4 is down/)
 })
 
 test('a delay is read with its unit, and must lie within its limits', async () => {
@@ -219,7 +205,8 @@ test('under agents a new replica is not started by hand, and a name stands for i
     [one, two, three],
     ['', two, three],
   ])
-  const { err } = await printed(() => add(session, '1', 'https://127.0.0.1:9', {}))
+  const other = await scriptedNode(() => 'reset')
+  const { err } = await printed(() => add(session, '1', other.url, {})).finally(other.close)
   assert.match(err, 'is not the address of group 1 on any machine')
 })
 

@@ -13,38 +13,51 @@ import { suite } from 'uvu'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/recovered.ts'
+import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { sized } from '../../support/size.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
 const test = suite('output of commands')
 
 /**
  * Commands whose standard output is data. `mayBeCut`: a reader may leave early, as `head` does. `isLarge`: more than a
- * pipe holds. `isFormat`: other commands read it back.
+ * pipe holds. `isFormat`: other commands read it back. `isTypical`: stands for those that write in the same way.
  */
 const STREAMS = [
-  { line: 'shardctl get large', mayBeCut: true, isLarge: true },
+  { line: 'shardctl get large', mayBeCut: true, isLarge: true, isTypical: true },
   { line: 'shardctl puthash hashed-$RANDOM x --json', mayBeCut: true },
   { line: 'shardctl list', mayBeCut: true },
   { line: 'shardctl watch', mayBeCut: true, isLarge: true },
   { line: 'shardctl completion bash', mayBeCut: true },
   { line: 'shardctl config --json', mayBeCut: true },
-  { line: 'shardctl token create t$RANDOM$RANDOM --role reader' },
-  { line: 'shardctl export', isLarge: true, isFormat: true },
+  { line: 'shardctl token create t$RANDOM$RANDOM --role reader', isTypical: true },
+  { line: 'shardctl export', isLarge: true, isFormat: true, isTypical: true },
   { line: 'shardctl export small', isFormat: true },
-  { line: 'shardctl backup -', isLarge: true, isFormat: true },
+  { line: 'shardctl backup -', isLarge: true, isFormat: true, isTypical: true },
   { line: 'shardctl backup /dev/stdout --encrypt-to $PUBLIC', isLarge: true, isFormat: true },
-  { line: 'shardglass init --machines 127.0.0.1 --replicas 1 --out d$RANDOM', mayBeCut: true },
+  {
+    line: 'shardglass init --machines 127.0.0.1 --replicas 1 --out d$RANDOM',
+    mayBeCut: true,
+    isTypical: true,
+  },
   { line: 'shardglass reset --help', mayBeCut: true },
 ]
 /** Commands that write the file or folder `out`. */
 const FILES = [
-  { line: 'shardctl backup out' },
+  { line: 'shardctl backup out', isTypical: true },
   { line: 'shardctl backup out --encrypt-to $PUBLIC' },
   { line: 'shardctl backup --follow out' },
-  { line: 'shardctl trace export out' },
+  { line: 'shardctl trace export out', isTypical: true },
   { line: 'shardctl report out' },
   { line: 'shardctl targets out' },
 ]
+/** Each case starts a process. */
+const chosen = cases =>
+  sized(
+    cases.filter(({ isTypical }) => isTypical),
+    cases,
+  )
 /** They print a result for people, or its JSON, as `config` and `init` do. */
 const SUMMARIES = `put, touch, add, del, atomic, lock-info, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
   plan leave, plan move, plan cancel, plan balance, history, status, upgrade, upgrade finish, members, members scheme,
@@ -92,6 +105,12 @@ test.before.each(() => {
 })
 test.after(() => archive.stop().then(() => cluster.stop()))
 
+const variables = () => ({
+  ...cluster.shardctlEnv,
+  SHARDGLASS_ARCHIVE: archive.url,
+  SHARDGLASS_TIMEOUT: '60',
+})
+
 /** Nothing reads its standard output unless the test does. */
 function start(script, { env = {}, isFirst = false } = {}) {
   const [command, ...args] = [...(isFirst && hasNamespaces ? UNSHARE : []), 'bash', '-c', script]
@@ -99,9 +118,9 @@ function start(script, { env = {}, isFirst = false } = {}) {
     cwd: dir,
     env: {
       ...process.env,
-      ...cluster.shardctlEnv,
-      ...{ SHARDGLASS_ARCHIVE: archive.url, SHARDGLASS_TIMEOUT: '60', PUBLIC },
+      ...variables(),
       ...{
+        PUBLIC,
         NODE: process.execPath,
         ROOT: resolve('.'),
         PATH: `${cluster.folder}/bin:${process.env.PATH}`,
@@ -130,6 +149,12 @@ async function sh(script) {
   return { ...end, out: chunks.join('') }
 }
 
+/** For what needs no shell. */
+async function ctl(line, input = null) {
+  const said = await runShardctl(line.split(' '), variables(), input, { cwd: dir })
+  return { ...said, out: String(said.out) }
+}
+
 function assertTerminated({ code, signal, err }, isFirst, line) {
   assert.ok(code === 143 || (!isFirst && signal === 'SIGTERM'), `${line}: ${code} ${signal} ${err}`)
 }
@@ -140,7 +165,7 @@ const filesIn = folder =>
     .filter(name => fs.statSync(join(folder, name)).isFile())
 
 test('the table has every command', async () => {
-  const tree = (await sh('shardctl completion bash')).out.matchAll(/^ +' ([a-z -]+)'\) subs=/gm)
+  const tree = (await ctl('completion bash')).out.matchAll(/^ +' ([a-z -]+)'\) subs=/gm)
   const cases = fs.readFileSync('ops/shardglass.sh', 'utf8').matchAll(/^ {2}([a-z][a-z |-]*)\)/gm)
   const commands = [
     ...[...tree].map(([, name]) => name),
@@ -158,7 +183,7 @@ test('the table has every command', async () => {
 })
 
 test('a short write to standard output gives exit code 5, and no claim of success', async () => {
-  for (const { line } of STREAMS) {
+  for (const { line } of chosen(STREAMS)) {
     fs.writeFileSync(join(dir, 'full'), '')
     fs.truncateSync(join(dir, 'full'), 8 * 1024 * 1024 - 3)
     const { code, err } = await sh(`ulimit -f 8192; exec ${line} >>full`)
@@ -170,19 +195,22 @@ test('a short write to standard output gives exit code 5, and no claim of succes
 })
 
 test('a closed pipe is a failure where the output is needed whole, and silent elsewhere', async () => {
-  for (const { line, mayBeCut } of STREAMS) {
+  for (const { line, mayBeCut } of chosen(STREAMS)) {
     const { child, ended } = start(`read; exec ${line}`)
     child.stdout.destroy()
     child.stdin.end('\n')
     const { code, err } = await ended
     if (mayBeCut) assert.deepEqual([line, code, err], [line, 0, ''])
-    else
-      assert.ok([3, 5].includes(code) && /not written.*EPIPE/.test(err), `${line}: ${code} ${err}`)
+    else {
+      assert.equal(code, line.includes('backup') ? 3 : 5, `${line}: ${err}`)
+      assert.match(err, /not written.*EPIPE/)
+    }
   }
 })
 
 test('a closed pipe does not cut a command short: its work is done and its exit code counts', async () => {
-  await sh('shardctl backup saved && shardctl del small')
+  await ctl('backup saved')
+  assert.ok(await cluster.clerk().delete('small'))
   const restore = await sh(
     'mkfifo p; true <p & exec 3>p; wait; shardctl restore saved --prefix small --yes >&3',
   )
@@ -191,7 +219,7 @@ test('a closed pipe does not cut a command short: its work is done and its exit 
 })
 
 test('a signal ends a command whose pipe nobody reads, also as PID 1', async () => {
-  for (const { line } of STREAMS.filter(({ isLarge }) => isLarge)) {
+  for (const { line } of chosen(STREAMS).filter(({ isLarge }) => isLarge)) {
     for (const isFirst of [false, true]) {
       const { child, terminate } = start(`exec ${line}`, { isFirst })
       await once(child.stdout, 'readable')
@@ -206,14 +234,12 @@ test('a signal ends a backup to a named pipe that is not read', async () => {
   const reader = await fs.promises.open(join(dir, 'pipe'))
   await reader.read(Buffer.alloc(1))
   assertTerminated(await terminate().finally(() => reader.close()), true, 'backup pipe')
-  assert.equal(
-    (await sh('cat pipe >copy & shardctl backup pipe && wait && shardctl backup check copy')).code,
-    0,
-  )
+  await Promise.all([sh('cat pipe >copy'), ctl('backup pipe')])
+  assert.equal((await ctl('backup check copy')).code, 0)
 })
 
 test('messages do not land in data that shares their stream, unless the command fails', async () => {
-  for (const { line } of STREAMS.filter(({ isFormat }) => isFormat)) {
+  for (const { line } of chosen(STREAMS).filter(({ isFormat }) => isFormat)) {
     for (const redirection of ['>data 2>&1', '2>&1 | cat >data']) {
       assert.equal((await sh(`set -o pipefail; ${line} ${redirection}`)).code, 0, line)
       const path = join(dir, 'data')
@@ -226,7 +252,10 @@ test('messages do not land in data that shares their stream, unless the command 
 })
 
 test('standard output under any name is -, and standard error is refused', async () => {
-  for (const use of ['/dev/stdout | cat >data', '/dev/fd/1 >data', 'data >data']) {
+  for (const use of sized(
+    ['/dev/stdout | cat >data', 'data >data'],
+    ['/dev/stdout | cat >data', '/dev/fd/1 >data', 'data >data'],
+  )) {
     assert.match((await sh(`shardctl backup ${use}`)).err, /^backed up/)
     await openSnapshot(join(dir, 'data'), { reading: { onWarning: assert.fail } })
   }
@@ -241,7 +270,7 @@ test('standard output under any name is -, and standard error is refused', async
 
 test('a file that cannot be written whole is a failure, and does not get its name', async () => {
   const init = { line: 'shardglass init --machines 127.0.0.1 --replicas 1 --out deployment' }
-  for (const { line } of [...FILES, init]) {
+  for (const { line } of [...chosen(FILES), init]) {
     const { code, err } = await sh(`ulimit -f ${line.includes('targets') ? 0 : 1}; exec ${line}`)
     assert.ok(code >= 2 && err !== '', `${line}: ${code}`)
     assert.deepEqual(
@@ -258,7 +287,7 @@ test('a signal ends a command that writes a file, also as PID 1, and leaves no f
   const url = `http://127.0.0.1:${mute.address().port}`
   const env = { SHARDGLASS_SHARDMASTERS: url, SHARDGLASS_ARCHIVE: url }
   try {
-    for (const { line } of FILES) {
+    for (const { line } of chosen(FILES)) {
       for (const isFirst of [false, true]) {
         const { terminate } = start(`exec ${line}`, { env, isFirst })
         await once(mute, 'connection')
@@ -271,30 +300,17 @@ test('a signal ends a command that writes a file, also as PID 1, and leaves no f
   }
 })
 
-test('a remote location is refused with a way that works, and nothing is written', async () => {
-  for (const { line } of [
-    ...FILES,
-    { line: 'shardctl restore out' },
-    { line: 'shardctl backup check out' },
-  ]) {
-    const { code, err } = await sh(line.replace(' out', ' s3://user:secret@bucket/prod'))
-    assert.deepEqual([line, code, fs.readdirSync(dir)], [line, 2, []])
-    assert.match(err, /^shardctl: s3:… is not a local path: .*(?:copy|pipe)/)
-  }
-})
-
 test('a backup is recorded after its upload, and each job has its own deadline', async () => {
-  const jobs = async () => JSON.parse((await sh('shardctl backup jobs --json')).out).jobs
+  const jobs = async () => JSON.parse((await ctl('backup jobs --json')).out).jobs
   const before = await jobs()
-  const upload = to =>
-    sh(
-      `set -o pipefail; shardctl backup - --no-record | cat >${to} && shardctl backup record --job upload --alert-after 1ms`,
-    )
-  assert.notEqual((await upload('/dev/full')).code, 0)
+  assert.equal((await ctl('backup - --no-record')).code, 0)
   assert.deepEqual(await jobs(), before)
-  assert.match((await upload('copy')).out, /recorded a backup of job upload/)
-  assert.equal((await sh('shardctl backup copy --job other')).code, 0)
-  assert.match((await sh('shardctl backup jobs')).out, /^other .* ok\n(?:.*\n)*upload .* overdue$/m)
+  assert.match(
+    (await ctl('backup record --job upload --alert-after 1ms')).out,
+    /recorded a backup of job upload/,
+  )
+  assert.equal((await ctl('backup copy --job other')).code, 0)
+  assert.match((await ctl('backup jobs')).out, /^other .* ok\n(?:.*\n)*upload .* overdue$/m)
   const headers = { authorization: `Bearer ${cluster.shardctlEnv.SHARDGLASS_TOKEN}` }
   const metrics = async () =>
     (await fetch(`${cluster.shardmasterUrls[0]}/metrics`, { headers })).text()
@@ -302,32 +318,41 @@ test('a backup is recorded after its upload, and each job has its own deadline',
     await metrics(),
     /^shardglass_backup_job_alert_after_seconds{backup_job="upload"} 0.001$/m,
   )
-  assert.equal((await sh('shardctl backup retire upload')).code, 0)
+  assert.equal((await ctl('backup retire upload')).code, 0)
   assert.doesNotMatch(await metrics(), /backup_job="upload"/)
-  assert.match((await sh('shardctl backup retire upload')).err, /no backup job "upload"/)
+  assert.match((await ctl('backup retire upload')).err, /no backup job "upload"/)
 })
 
 test('encrypted backups, single and continuous, are checked without the key and restored with it', async () => {
   fs.writeFileSync(join(dir, 'key'), KEY)
-  await sh('shardctl backup single --encrypt-to $PUBLIC')
-  const follow = start('exec shardctl backup --follow folder --encrypt-to $PUBLIC')
-  await once(follow.child.stdout, 'data')
-  assert.equal((await follow.terminate()).code, 0)
+  await ctl(`backup single --encrypt-to ${PUBLIC}`)
+  const follow = new RunningShardctl(
+    ['backup', '--follow', 'folder', '--encrypt-to', PUBLIC],
+    variables(),
+    { cwd: dir },
+  )
+  await until('the first cut', () => follow.out !== '').finally(() => follow.kill('SIGTERM'))
+  assert.equal(await follow.code, 0)
   for (const backup of ['single', 'folder']) {
     await cluster.clerk().delete('small')
-    assert.match(
-      (await sh(`shardctl backup check ${backup}`)).out,
-      /^ok: .*\nencrypted: .*only --identity/,
-    )
-    assert.match((await sh(`shardctl backup check ${backup} --identity key`)).out, /^ok: .*\n$/)
-    const restore = `shardctl restore ${backup} --prefix small --yes`
-    const refused = await sh(restore)
+    assert.match((await ctl(`backup check ${backup}`)).out, /^ok: .*\nencrypted: .*only --identity/)
+    assert.match((await ctl(`backup check ${backup} --identity key`)).out, /^ok: .*\n$/)
+    const restore = `restore ${backup} --prefix small --yes`
+    const refused = await ctl(restore)
     assert.ok(refused.code === 4 && /is encrypted/.test(refused.err), refused.err)
-    assert.equal((await sh(`${restore} --identity <(cat key)`)).code, 0)
+    assert.equal(
+      (
+        await (backup === 'single'
+          ? sh(`shardctl ${restore} --identity <(cat key)`)
+          : ctl(`${restore} --identity key`))
+      ).code,
+      0,
+    )
     assert.equal(`${(await cluster.clerk().get('small')).value}`, 'value')
   }
-  const piped = await sh(
-    '(cat single; echo done) | shardctl restore - --prefix small --yes --identity key',
+  const piped = await ctl(
+    'restore - --prefix small --yes --identity key',
+    Buffer.concat([fs.readFileSync(join(dir, 'single')), Buffer.from('done\n')]),
   )
   assert.deepEqual([piped.code, piped.err.match(/warning: .*followed by 5 bytes/g).length], [0, 1])
 })

@@ -1,23 +1,40 @@
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
+import { replayShardctl } from '../../support/cluster/transcript.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('shardctl')
+const dead = await scriptedNode(() => 'reset')
 let cluster: TestCluster
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [1, 1], joining: [1], shardmasters: 3 })
+  cluster = await TestCluster.start({
+    groups: [1, 1],
+    joining: [1],
+    shardmasters: 3,
+    shardmasterFlags: ['--shards', '8'],
+  })
   await until('the group in the configuration', async () => {
     return (await cluster.shardmasters().query()).groups['1'] !== undefined
   })
 })
 
-test.after(() => cluster.stop())
+test.after(() => Promise.all([cluster?.stop(), dead.close()]))
 
+const env = () => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' })
 const shardctl = (args: readonly string[], input: Uint8Array | null = null): Promise<Said> =>
-  runShardctl(args, cluster.shardctlEnv, input)
+  runShardctl(args, env(), input)
+
+function replay(name: string): Promise<void> {
+  const names = Object.fromEntries(
+    cluster.nodes.map(({ name, url }) => [name.replace('-0', ''), url]),
+  )
+  return replayShardctl(join(import.meta.dirname, `golden/${name}.golden`), { env: env(), names })
+}
 
 async function json(...args: string[]) {
   const { code, out, err } = await shardctl([...args, '--json'])
@@ -38,74 +55,20 @@ test('values go in and come out byte for byte', async () => {
   })
 })
 
-test('a missing key and a failed condition exit with 1', async () => {
-  assert.is((await shardctl(['get', 'nothing'])).code, 1)
-  assert.is((await shardctl(['del', 'nothing'])).code, 1)
-  await shardctl(['put', 'held', 'a'])
-  const refused = await shardctl(['put', 'held', 'b', '--if-version', '99'])
-  assert.is(refused.code, 1)
-  assert.match(refused.err, /condition-failed/)
-  assert.is((await shardctl(['put', 'held', 'b', '--if-absent'])).code, 1)
-  assert.is((await shardctl(['get', 'held'])).out.toString(), 'a')
-  assert.is((await shardctl(['del', 'held'])).code, 0)
-  assert.is((await shardctl(['get', 'held'])).code, 1)
-})
-
-test('shardctl sets TTLs and adds to numbers', async () => {
-  assert.is((await shardctl(['put', 'short', 'x', '--ttl', '1h'])).code, 0)
-  const listed = JSON.parse((await shardctl(['export', 'short'])).out.toString())
-  assert.ok(listed.ttl > 3_000 && listed.ttl <= 3_600, String(listed.ttl))
-  assert.is((await shardctl(['touch', 'short', '5min'])).code, 0)
-  assert.is((await shardctl(['touch', 'absent', '5min'])).code, 1)
-  assert.is((await shardctl(['put', 'short', 'x', '--ttl', 'soon'])).code, 2)
-  assert.is((await shardctl(['add', 'sum'])).out.toString(), '1\n')
-  assert.is((await shardctl(['add', 'sum', '--', '-5'])).out.toString(), '-4\n')
-  assert.is((await shardctl(['add', 'short'])).code, 4)
-})
-
-test('a command runs under a lock, and ends with its own code', async () => {
-  const ran = await shardctl([
-    'lock',
-    'job',
-    '--',
-    'sh',
-    '-c',
-    'echo $SHARDGLASS_LOCK_VERSION; exit 7',
-  ])
-  assert.equal([ran.code, ran.out.toString()], [7, '1\n'])
-  assert.is((await shardctl(['get', 'job'])).code, 1, 'and gives it back')
-  assert.is((await shardctl(['lock', 'job', 'no-such-command'])).code, 127)
-})
-
-test('puthash prints the previous value', async () => {
-  assert.is((await shardctl(['puthash', 'h', 'hello'])).out.toString(), '')
-  assert.is((await shardctl(['puthash', 'h', 'x'])).out.toString(), '1335831723')
-})
-
-test('wrong calls end with 2 and a sentence', async () => {
-  const calls = [[], ['nonsense'], ['get'], ['move', 'x', '1'], ['get', 'k', '--timeout', 'soon']]
-  for (const args of [...calls, ['--shardmasters', 'nonsense', 'config']]) {
-    const { code, err } = await shardctl(args)
-    assert.is(code, 2, `${args.join(' ')}: ${err}`)
-    assert.ok(err.length > 0)
-  }
-  const help = await shardctl(['--help'])
-  assert.is(help.code, 0)
-  assert.match(help.out.toString(), /Examples:[\s\S]*Exit codes:/)
+test('the commands on keys print their results, and exit with the documented codes', async () => {
+  await replay('keys')
+  const { ttl } = await json('export', 'short')
+  assert.ok(ttl > 100 && ttl <= 300, String(ttl))
+  await json('put', 'long', 'x', '--ttl', '1h')
+  assert.is(Math.ceil((await json('export', 'long')).ttl / 600), 6)
 })
 
 test('a cluster that does not answer ends with 3, a wrong token with 4', async () => {
-  const nobody = ['--shardmasters', 'http://127.0.0.1:9', '--timeout', '0.5']
+  const nobody = ['--shardmasters', dead.url, '--timeout', '0.5']
   assert.is((await shardctl([...nobody, 'get', 'k'])).code, 3)
   const denied = await shardctl(['--token', 'wrong', 'put', 'k', 'v', '--json'])
   assert.is(denied.code, 4)
   assert.is(JSON.parse(denied.err).code, 'unauthorized')
-  assert.is((await shardctl(['leave', '99'])).code, 4)
-})
-
-test('status says why it cannot read the configuration', async () => {
-  const { out } = await shardctl(['status', '--token', 'not-a-token-of-this-cluster'])
-  assert.match(out.toString(), 'the configuration cannot be read: unauthorized')
 })
 
 test('a plan changes nothing; the change is what the plan said', async () => {
@@ -138,14 +101,9 @@ test('after --wait the shards have arrived', async () => {
   }
 })
 
-test('a change that changes nothing says so', async () => {
-  const { shards } = await json('config')
-  const shard = shards.indexOf(2)
-  const moved = await shardctl(['move', String(shard), '2', '--wait'])
-  assert.is(moved.code, 0, moved.err)
-  assert.match(moved.out.toString(), `group 2 already owns shard ${shard}: nothing changes\n`)
-  const joined = await shardctl(['join', '1', ...cluster.group(1).map(({ url }) => url)])
-  assert.match(joined.out.toString(), 'group 1 has already joined: nothing changes\n')
+test('a change that changes nothing says so, and is not in the history', async () => {
+  assert.is((await json('move', '7', '2', '--wait')).num, 3)
+  await replay('changes')
 })
 
 test('history shows who did what and why, newest first', async () => {
@@ -153,15 +111,11 @@ test('history shows who did what and why, newest first', async () => {
   const ops = history.map((config: { cause: { op: string } }) => config.cause.op)
   assert.equal(ops.slice(0, 3), ['move', 'join', 'join'])
   assert.is(history[1].cause.reason, 'more room')
-  assert.match(
-    (await shardctl(['history'])).out.toString(),
-    /join of group 2 by test \(more room\)/,
-  )
   assert.is((await json('config', '1')).num, 1)
 })
 
 test('keys can be reached through endpoints alone', async () => {
-  const endpoints = ['http://127.0.0.1:9', ...cluster.group(1).map(({ url }) => url)].join(',')
+  const endpoints = [dead.url, ...cluster.group(1).map(({ url }) => url)].join(',')
   const args = ['--endpoints', endpoints, 'get', 'm1']
   const { code, out } = await runShardctl(args, { SHARDGLASS_TOKEN: TOKEN })
   assert.equal([code, out.toString()], [0, 'v1'])

@@ -1,4 +1,4 @@
-// Hot keys, contention and failures as an operator sees them on real processes: `shardctl top` and `/metrics`.
+// Hot keys, contention and failures as an operator sees them: `shardctl top` and `/metrics`.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -84,11 +84,6 @@ test('16 transactions on one key are reported as contention, not as overload', a
   )
   assert.is(await metric(home, 'requests_total.*code="overloaded".'), 0)
   assert.ok((await metric(home, `shard_operations_total.shard="${shared.shard}".`)) >= 16)
-})
-
-test('a shard that does not exist is a usage error', async () => {
-  const { code, err } = await top('--shard', '64')
-  assert.equal([code, err], [2, 'shardctl: --shard must be 0 to 63\n'])
 })
 
 test('the node that forwards to a dead group counts errors, and top says who is missing', async () => {
