@@ -3,9 +3,11 @@ import { getEventListeners } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, type ClerkOptions, ShardglassError } from '../../../server/client/clerk.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, type Said, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('clerk')
+runInVirtualTime(test)
 const OK: Said = { status: 204, headers: { etag: '"7"' } }
 let open: { close(): Promise<void> }[] = []
 

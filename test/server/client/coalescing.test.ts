@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { Clerk, type ClerkOptions, ShardglassError } from '../../../server/client/clerk.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { Random } from '../../support/random.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import {
   configOf,
   type Got,
@@ -16,6 +17,7 @@ import {
 } from './scripted-node.ts'
 
 const test = suite('coalescing')
+runInVirtualTime(test)
 let open: { close(): Promise<void> }[] = []
 
 test.after.each(async () => {

@@ -1,6 +1,7 @@
 // Every public call of the Clerk and the ShardmasterClient, against an abort, a deadline, an unreachable cluster and a
 // wrong CA. A method that is in no table fails the first test.
 
+import '../../support/steady-clock.ts'
 import { once } from 'node:events'
 import { createServer } from 'node:https'
 import { suite } from 'uvu'
@@ -9,9 +10,12 @@ import { Clerk, ShardglassError, ShardmasterClient } from '../../../server/clien
 import { Connections } from '../../../server/client/connections.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { selfSigned } from '../../support/network/tls-files.ts'
+import { sized } from '../../support/size.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('every call of the client library')
+runInVirtualTime(test)
 const PUT = { op: 'put', key: 'k', value: 'v' }
 const LEAVE = { op: 'leave', gid: 1 }
 const SERVERS = ['http://127.0.0.1:1']
@@ -111,9 +115,13 @@ test('the tables list every method', () => {
 
 /**
  * Starts all calls, each on its own client and `width` at a time, with the broken node `url` in each place where a
- * client meets one.
+ * client meets one. With a `stride` of n, only every nth call starts.
  */
-async function startAll(url, run, { width = Number.POSITIVE_INFINITY, ...clientOptions } = {}) {
+async function startAll(
+  url,
+  run,
+  { width = Number.POSITIVE_INFINITY, stride = 1, ...clientOptions } = {},
+) {
   const master = await scriptedNode(({ target }) =>
     target === '/v1/config' ? configOf(1, [1, 1], { 1: [url] }) : refusal(404, 'not-found'),
   )
@@ -139,7 +147,7 @@ async function startAll(url, run, { width = Number.POSITIVE_INFINITY, ...clientO
     await client.close()
     return { name, error }
   }
-  for (const row of rows) {
+  for (const row of rows.filter((_, index) => index % stride === 0)) {
     const turn = ending.at(-width) ?? Promise.resolve()
     ending.push(turn.then(() => start(row)))
   }
@@ -172,12 +180,8 @@ test('an abort ends a call that waits for a response', () =>
     const { ended, count } = await startAll(node.url, call => call({ signal: abort.signal }))
     await until('the calls wait', () => node.got.length >= count)
     abort.abort()
-    const calls = (await ended).filter(({ name, error }) => !isStall(name, error))
-    expectAll(calls, ({ code }) => code === 'aborted')
+    expectAll(await ended, ({ code }) => code === 'aborted')
   }))
-
-/** On a busy machine a watch may report the silence before the abort. */
-const isStall = (name, error) => name.endsWith('watch') && error.code === 'timeout'
 
 test('at its deadline a call says that no response came', () =>
   withSilentNode(async node => {
@@ -185,24 +189,12 @@ test('at its deadline a call says that no response came', () =>
     expectAll(await ended, ({ code, detail }) => code === 'timeout' && !/no.group/.test(detail))
   }))
 
-/** Doubles the deadline while the machine is too busy for a single attempt to end. */
-async function withOneAttempt(call) {
-  for (let timeoutMs = 250; ; timeoutMs *= 2) {
-    const error = await call({ timeoutMs })
-    if (
-      timeoutMs > 10_000 ||
-      !/no response|not responding|responded yet|attempt timed out|respond in time|exceeded$/.test(
-        error.detail,
-      )
-    )
-      return error
-  }
-}
+const briefly = call => call({ timeoutMs: 100 })
 
 test('a call that reaches nobody names the refused connection, and had no effect', async () => {
   const gone = await scriptedNode(() => 'silence')
   await gone.close()
-  const { ended } = await startAll(gone.url, withOneAttempt)
+  const { ended } = await startAll(gone.url, briefly)
   expectAll(
     await ended,
     ({ code, detail, outcome }) =>
@@ -219,7 +211,7 @@ async function withUntrustedNode(work) {
 
 test('a call with a wrong CA names the certificate, and had no effect', () =>
   withUntrustedNode(async (url, trust) => {
-    const { ended } = await startAll(url, withOneAttempt, { ...trust, width: 6 })
+    const { ended } = await startAll(url, briefly, { ...trust, width: 6, stride: sized(5, 1) })
     expectAll(
       await ended,
       ({ code, detail, outcome }) =>

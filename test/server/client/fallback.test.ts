@@ -8,6 +8,7 @@ import { lock } from '../../../ops/shardctl/lock.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('fallback on endpoints')
@@ -65,6 +66,7 @@ prepare(test, async () => {
 
 test.after.each(() => Promise.all(open.splice(0).map(one => one.close())))
 test.after(() => cluster?.stop())
+runInVirtualTime(test)
 
 /** A Clerk that got its configuration before the outage. */
 async function outdated(groups, options) {

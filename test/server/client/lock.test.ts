@@ -11,8 +11,10 @@ import { newEntryKey, queuePrefix } from '../../../server/client/lock-keys.ts'
 import { keyBytes } from '../../../server/client/operation.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import { until } from '../../support/cluster/cluster.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('locks')
+runInVirtualTime(test)
 const failure = (code, status = null) =>
   new ShardglassError({ code, status, detail: code, outcome: 'not_applied' })
 const outcomeOf = call =>

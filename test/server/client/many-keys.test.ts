@@ -7,9 +7,11 @@ import { transact } from '../../../server/client/atomic.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { Transaction } from '../../../server/client/transaction.ts'
 import { until } from '../../support/cluster/cluster.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('many keys by the Clerk')
+runInVirtualTime(test)
 const COUNTED = { status: 200, body: '{"count":7,"next":null}' }
 const open: { close(): Promise<void> }[] = []
 test.after.each(async () => void (await Promise.all(open.splice(0).map(one => one.close()))))

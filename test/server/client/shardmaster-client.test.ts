@@ -3,9 +3,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { ShardmasterDiscovery } from '../../../server/client/shardmaster-discovery.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('shardmaster client')
+runInVirtualTime(test)
 let open: { close(): Promise<void> }[] = []
 
 test.after.each(async () => {

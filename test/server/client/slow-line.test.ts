@@ -1,6 +1,7 @@
 // A value of 1 MiB over a connection of 250 kB/s, both ways: four seconds each, far more than a
 // silent node is given. By the Clerk, by shardctl, and by curl where it is installed.
 
+import '../../support/steady-clock.ts'
 import { spawn } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

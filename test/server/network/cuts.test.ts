@@ -11,15 +11,19 @@ import type { Message } from '../../../server/base/contract.ts'
 import { PEER_CONNECT_MS, PEER_PING_MS, PEER_SUSPECT_BYTES } from '../../../server/base/limits.ts'
 import { hasProc } from '../../support/cluster/process-cost.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('transport over a network with cuts')
+runInVirtualTime(test)
 
 const BALLOT = { round: 3, replica: 0, incarnation: 'aa' }
 const open: { close(): unknown }[] = []
 
-test.after.each(async () => {
+async function closeAll(): Promise<void> {
   for (const each of open.splice(0)) await each.close()
-})
+}
+
+test.after.each(closeAll)
 
 const beat = (decided: number): Message => ({
   type: 'heartbeat',
@@ -380,7 +384,13 @@ function unanswered(port: number): number {
     .filter(([, , peer = '', state]) => peer.endsWith(remote) && state === '02').length
 }
 
-test('a dial whose first packet was lost does not wait for TCP to send another', async () => {
+test.run()
+
+// Not in virtual time: it waits for another process.
+const kernel = suite('transport to a full accept queue')
+kernel.after.each(closeAll)
+
+kernel('a dial whose first packet was lost does not wait for TCP to send another', async () => {
   if (!hasProc('a lost first packet')) return
   const { child, port } = await startSleeper()
   const a = await startPeer({ replica: 0 })
@@ -396,4 +406,4 @@ test('a dial whose first packet was lost does not wait for TCP to send another',
   await until(() => a.transport.counters.failures.refused > 0, 'it ends what it accepts')
 })
 
-test.run()
+kernel.run()

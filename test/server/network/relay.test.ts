@@ -8,8 +8,10 @@ import { RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from '../../../server/network/d
 import { peerHeaders } from '../../../server/network/identity.ts'
 import { startPeer, until } from '../../support/network/peer-node.ts'
 import { SilentLinks } from '../../support/network/silent-links.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('relayed channels')
+runInVirtualTime(test)
 const CUT = { from: 'kv1-0', to: 'kv1-1' }
 const GET = { type: 'get', key: 'k', consistency: 'linearizable' }
 const REPLY = { type: 'notLeader', leader: 2 }

@@ -1,6 +1,7 @@
 // A collector on loopback that answers as collectors do, and the variables that name it: what the
 // specifications of OTLP and of its exporter say is to happen.
 
+import '../../support/steady-clock.ts'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'

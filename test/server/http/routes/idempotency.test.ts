@@ -8,8 +8,10 @@ import { VERSION_CATCH_UP_MS } from '../../../../server/base/limits.ts'
 import { createAuth, hashToken } from '../../../../server/http/gate/auth.ts'
 import { DirectedShards } from '../../../support/core/directed-shards.ts'
 import { KvNode } from '../../../support/http/kv-node.ts'
+import { runInVirtualTime } from '../../../support/steady-clock.ts'
 
 const test = suite('idempotency keys')
+runInVirtualTime(test)
 const UUID = '6f1c2a9e-3b7d-4c58-9a10-2e4f8d7b6c01'
 const tokens = [
   { name: 'all', role: 'writer', hash: hashToken('all') },

@@ -1,3 +1,4 @@
+import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../../server/base/bytes.ts'
@@ -13,8 +14,10 @@ import {
 } from '../../../../server/shardkv/wire/batch-form.ts'
 import { KvBackend } from '../../../support/http/kv-backend.ts'
 import { KvNode, type RequestOptions, TOKENS } from '../../../support/http/kv-node.ts'
+import { runInVirtualTime } from '../../../support/steady-clock.ts'
 
 const test = suite('kv batch')
+runInVirtualTime(test)
 
 function send(node: KvNode, body: unknown, more: RequestOptions = {}): Promise<Response> {
   const headers = { 'content-type': 'application/json', ...more.headers }

@@ -9,9 +9,11 @@ import { UNKNOWN } from '../../../../server/http/watch/cursor.ts'
 import { GroupPoller } from '../../../../server/http/watch/group-poller.ts'
 import { KeyListener } from '../../../../server/http/watch/key-listener.ts'
 import { until } from '../../../support/cluster/cluster.ts'
+import { runInVirtualTime } from '../../../support/steady-clock.ts'
 import { cursorAt, deferred, endClients, Groups } from './groups.ts'
 
 const test = suite('followed shards')
+runInVirtualTime(test)
 test.after.each(endClients)
 const VALUE = 'v'.repeat(256)
 
