@@ -1,9 +1,9 @@
 import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { until } from '../support/cluster/cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { until } from '../support/until.ts'
 
 /** Listeners that are no streams. */
 const RECORDERS = 1

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Child, restartDelayMs } from '../../../ops/agent/child.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite("an agent's child")
 

@@ -20,9 +20,9 @@ import {
   startIntroductions,
 } from '../../../server/runtime/discovery/introductions.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { prepare } from '../../support/prepare.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite("an agent's connections")
 const folder = mkdtempSync(join(tmpdir(), 'forward-'))

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CircuitBreaker } from '../../../ops/archive/circuit-breaker.ts'
 import type { Found } from '../../../ops/archive/client.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('circuit breaker of the archive client')
 

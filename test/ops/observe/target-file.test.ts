@@ -9,7 +9,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followTargets, newestTargets } from '../../../ops/observe/target-file.ts'
 import { CONFIG_HEADER } from '../../../server/runtime/discovery/targets-route.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('one list of targets')
 const folder = mkdtempSync(join(tmpdir(), 'targets-'))

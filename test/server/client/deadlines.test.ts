@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type CallOptions, Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('deadlines and abort signals')

@@ -5,8 +5,8 @@ import { Group } from '../../../ops/backup/capture/group.ts'
 import { AdminCalls, jsonPost } from '../../../ops/restore/admin-calls.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('a client that cannot reach a leader')

@@ -8,10 +8,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { selfSigned } from '../../support/network/tls-files.ts'
 import { sized } from '../../support/size.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('every call of the client library')

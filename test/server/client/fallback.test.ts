@@ -6,9 +6,9 @@ import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { lock } from '../../../ops/shardctl/lock.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('fallback on endpoints')

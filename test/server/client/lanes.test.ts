@@ -8,9 +8,9 @@ import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { RetryBudget } from '../../../server/client/retry-budget.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { slowLine } from '../../support/network/slow-line.ts'
 import { useVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 import { scriptedNode } from './scripted-node.ts'
 
 const test = suite('lanes')

@@ -10,8 +10,8 @@ import { takeLock } from '../../../server/client/lock.ts'
 import { newEntryKey, queuePrefix } from '../../../server/client/lock-keys.ts'
 import { keyBytes } from '../../../server/client/operation.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('locks')
 runInVirtualTime(test)

@@ -6,8 +6,8 @@ import * as assert from 'uvu/assert'
 import { transact } from '../../../server/client/atomic.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { Transaction } from '../../../server/client/transaction.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('many keys by the Clerk')

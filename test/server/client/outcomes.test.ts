@@ -4,8 +4,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk } from '../../../server/client/clerk.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
+import { until } from '../../support/until.ts'
 import { refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 
 const test = suite('outcomes of the Clerk')

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Router } from '../../../server/client/router.ts'
 import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('a Clerk whose shardmasters are gone')
 const CONFIG = { shards: [1], groups: { 1: ['http://a'] }, partitioner: 'hash', cause: {}, at: 0 }

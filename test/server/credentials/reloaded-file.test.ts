@@ -10,7 +10,7 @@ import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../../../server/credentials/reloaded-file.ts'
 import { readSecret } from '../../../server/credentials/secrets.ts'
 import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('reloaded files')
 const folder = mkdtempSync(join(tmpdir(), 'reloaded-'))

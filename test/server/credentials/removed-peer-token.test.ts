@@ -15,8 +15,8 @@ import {
 } from '../../../server/credentials/peer-tokens.ts'
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { KvNode, withServer } from '../../support/http/kv-node.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('a removed peer token')
 const folder = mkdtempSync(join(tmpdir(), 'removed-token-'))

@@ -10,8 +10,8 @@ import { followArchive } from '../../../server/credentials/services-file.ts'
 import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { openExports } from '../../../server/telemetry/traces/receivers.ts'
 import { made } from '../../../server/telemetry/traces/span.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { MockCollector } from '../../support/traces/mock-collector.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('the services file')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))

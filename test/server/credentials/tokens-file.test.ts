@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { changeTokens, followTokens, readTokens } from '../../../server/credentials/tokens-file.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('tokens file')
 const OLD = 'old-token-0123456789'

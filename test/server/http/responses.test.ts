@@ -13,9 +13,9 @@ import { Traffic } from '../../../server/http/traffic.ts'
 import { readChanges } from '../../../server/http/watch/change-page.ts'
 import { parseCursor } from '../../../server/http/watch/cursor.ts'
 import { keyEvents } from '../../../server/http/watch/key-events.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { LiveApi } from '../../support/http/live-api.ts'
+import { until } from '../../support/until.ts'
 import { cursorAt, Groups, ORIGIN } from './watch/groups.ts'
 
 const test = suite('the budget for responses')

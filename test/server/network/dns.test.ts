@@ -7,9 +7,9 @@ import * as assert from 'uvu/assert'
 import { PEER_CONNECT_MS } from '../../../server/base/limits.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { lookupHost } from '../../../server/client/host-lookup.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { startPeer } from '../../support/network/peer-node.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('DNS')
 runInVirtualTime(test)

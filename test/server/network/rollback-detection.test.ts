@@ -12,8 +12,8 @@ import {
   type StartCounts,
 } from '../../../server/network/rollback-detection.ts'
 import { openStartCounts } from '../../../server/node/start-counts.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { introduce, type PeerNode, startPeer } from '../../support/network/peer-node.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('start counts of data directories')
 const nodes: PeerNode[] = []

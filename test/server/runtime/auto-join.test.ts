@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
 import { type AutoJoinOptions, startAutoJoin } from '../../../server/runtime/discovery/auto-join.ts'
-import { until } from '../../support/cluster/cluster.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('auto-join')
 const GROUP = { gid: 1, name: 'kv', peers: ['kv'] }

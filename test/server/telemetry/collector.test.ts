@@ -15,10 +15,10 @@ import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { openExports, receiversOf } from '../../../server/telemetry/traces/receivers.ts'
 import { made } from '../../../server/telemetry/traces/span.ts'
 import type { SpanExport } from '../../../server/telemetry/traces/span-export.ts'
-import { until } from '../../support/cluster/cluster.ts'
 import { selfSigned } from '../../support/network/tls-files.ts'
 import { answers, closes, hangs, MockCollector } from '../../support/traces/mock-collector.ts'
 import { decodeRequest } from '../../support/traces/otlp-definitions.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('a collector')
 const NAMED = { cluster: 'c', kind: 'shardkv', name: 'kv1a' } as const

@@ -10,6 +10,7 @@ import { freePorts, reservePort } from '../../../ops/local/ports.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { withFlags } from '../../lab/chaos/newcomer.ts'
+import { until } from '../until.ts'
 import { built, Child, ROOT } from './child.ts'
 import { InProcessNode } from './in-process-node.ts'
 import {
@@ -72,8 +73,6 @@ export type ClusterNode = {
   readonly ended: string | null
 }
 
-/** On a slow machine; what a planted bug keeps from coming true is not waited for so long. */
-const READY_MS_MAX = Number(process.env.READY_MS_MAX ?? 120_000)
 const CALL_MS_MAX = 30_000
 export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
 export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
@@ -433,18 +432,7 @@ class Member implements ClusterNode {
   }
 }
 
-/** Waits for a condition, not for a time; throws with its name when it does not come true. */
-export async function until(
-  what: string,
-  condition: () => boolean | Promise<boolean>,
-  timeoutMs = READY_MS_MAX,
-): Promise<void> {
-  const deadline = performance.now() + timeoutMs
-  while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`not in ${timeoutMs} ms: ${what}`)
-    await new Promise(done => setTimeout(done, 30))
-  }
-}
+export { until }
 
 /** A base port whose local cluster finds all its ports free. */
 export async function freeBase(): Promise<number> {

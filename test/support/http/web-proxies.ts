@@ -4,7 +4,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
-import { until } from '../cluster/cluster.ts'
+import { until } from '../until.ts'
 
 export type WebProxy = { readonly url: string; readonly stop: () => Promise<void> }
 

@@ -4,10 +4,10 @@ import '../../../support/steady-clock.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { until } from '../../../support/cluster/cluster.ts'
 import { KvNode } from '../../../support/http/kv-node.ts'
 import { LiveApi } from '../../../support/http/live-api.ts'
 import { prepare } from '../../../support/prepare.ts'
+import { until } from '../../../support/until.ts'
 
 const test = suite('lock routes')
 const LONG = { ttlMs: 600_000 }

@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { readChanges } from '../../../../server/http/watch/change-page.ts'
 import { parseCursor } from '../../../../server/http/watch/cursor.ts'
-import { until } from '../../../support/cluster/cluster.ts'
+import { until } from '../../../support/until.ts'
 import { cursorAt, deferred, Groups, ORIGIN } from './groups.ts'
 
 const test = suite('change page')

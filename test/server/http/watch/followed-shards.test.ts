@@ -8,8 +8,8 @@ import { FEED_WAIT_MS } from '../../../../server/base/limits.ts'
 import { UNKNOWN } from '../../../../server/http/watch/cursor.ts'
 import { GroupPoller } from '../../../../server/http/watch/group-poller.ts'
 import { KeyListener } from '../../../../server/http/watch/key-listener.ts'
-import { until } from '../../../support/cluster/cluster.ts'
 import { runInVirtualTime } from '../../../support/steady-clock.ts'
+import { until } from '../../../support/until.ts'
 import { cursorAt, deferred, endClients, Groups } from './groups.ts'
 
 const test = suite('followed shards')

@@ -5,8 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clusterTag, VersionVector } from '../../../../server/http/watch/cursor.ts'
-import { until } from '../../../support/cluster/cluster.ts'
 import { runInVirtualTime } from '../../../support/steady-clock.ts'
+import { until } from '../../../support/until.ts'
 import { cursorAt, deferred, endClients, Groups, ORIGIN } from './groups.ts'
 
 const test = suite('events of keys')

@@ -4,8 +4,8 @@ import '../../../support/steady-clock.ts'
 import { setTimeout as pause } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { until } from '../../../support/cluster/cluster.ts'
 import { Random } from '../../../support/random.ts'
+import { until } from '../../../support/until.ts'
 import { deferred, endClients, Groups } from './groups.ts'
 
 const test = suite('listing of a watch')

@@ -5,10 +5,10 @@ import * as assert from 'uvu/assert'
 import { ResponseBudget } from '../../../../server/http/responses/budget.ts'
 import { UNKNOWN } from '../../../../server/http/watch/cursor.ts'
 import { KeyListener } from '../../../../server/http/watch/key-listener.ts'
-import { until } from '../../../support/cluster/cluster.ts'
 import { KvNode } from '../../../support/http/kv-node.ts'
 import { LiveApi } from '../../../support/http/live-api.ts'
 import { prepare } from '../../../support/prepare.ts'
+import { until } from '../../../support/until.ts'
 
 const test = suite('waiting requests')
 let api: LiveApi

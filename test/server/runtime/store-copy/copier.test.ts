@@ -13,7 +13,6 @@ import { type CopierOptions, copyStore } from '../../../../server/runtime/store-
 import { BEGIN, BUSY_HEADER, CHUNK, OFFER } from '../../../../server/runtime/store-copy/protocol.ts'
 import { FILE_FORM, type LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { openWal } from '../../../../server/storage/log/log-writer.ts'
-import { until } from '../../../support/cluster/cluster.ts'
 import { prepare } from '../../../support/prepare.ts'
 import { list } from '../../../support/storage/both-stores.ts'
 import {
@@ -24,6 +23,7 @@ import {
   openStore,
   TestDonor,
 } from '../../../support/storage/test-donor.ts'
+import { until } from '../../../support/until.ts'
 
 const test = suite('copying a store')
 const folder = fs.mkdtempSync(join(tmpdir(), 'shardglass-copy-'))
