@@ -15,6 +15,7 @@ import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { ChainWriter, chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot, verify } from '../../../ops/backup/snapshot.ts'
 import { cutAt, del, fill, ORIGIN, put, stateOf, writeBackup } from '../../support/backup-files.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('encrypted backups')
 let dir = ''
@@ -124,7 +125,7 @@ test('truncation and damage are found without the key, except in the MAC', async
   const { bytes } = await toFile([put('a', '1')])
   const macEnd = ageHeaderOf(bytes).length - 1
   const isRefusal = error => error.name === 'BackupError'
-  for (let at = 0; at < bytes.length; at++) {
+  for (let at = 0; at < bytes.length; at += sized(5, 1)) {
     const [short, changed] = [bytes.subarray(0, at), bytes.with(at, bytes[at] ^ 4)]
     const isInMac = at >= macEnd - 43 && at < macEnd
     await assert.rejects(opened(WITHOUT_KEY, short), { code: 'backup-truncated' })
@@ -175,7 +176,9 @@ test('an encrypted chain restores to each cut, and a gap in it is found without 
 })
 
 test('a slow sink holds back the writer, and a slow consumer the reader', async () => {
-  const megabytes = Array.from({ length: 12 }, (_, index) => put(`k${index}`, randomBytes(2 ** 20)))
+  const megabytes = Array.from({ length: sized(7, 12) }, (_, index) =>
+    put(`k${index}`, randomBytes(2 ** 20)),
+  )
   let stored = 0
   const write = bytes => {
     stored += bytes.length

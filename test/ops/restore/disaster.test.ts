@@ -73,9 +73,7 @@ async function untilStatus(token, status) {
   }
 }
 
-/** Kills every node and starts it with nothing but a tokens file with these admins. */
-async function createAnew(admins) {
-  await Promise.all(cluster.nodes.map(({ name }) => cluster.kill(name)))
+function writeTokens(admins) {
   const record = (name, role, secret) => ({
     name,
     role,
@@ -88,11 +86,21 @@ async function createAnew(admins) {
     join(cluster.folder, 'tokens.json'),
     JSON.stringify([...records, record('job', 'backup', JOB)]),
   )
+}
+
+/** Kills every node and starts it with nothing but a tokens file with these admins. */
+async function createAnew(admins) {
+  await Promise.all(cluster.nodes.map(({ name }) => cluster.kill(name)))
+  writeTokens(admins)
   for (const { name } of cluster.nodes) {
     fs.rmSync(join(cluster.folder, name), { recursive: true })
     cluster.restart(name)
   }
   await cluster.ready()
+  return identityOnceJoined()
+}
+
+async function identityOnceJoined() {
   await until(
     'both groups have joined',
     async () => (await cluster.shardmasters().query()).num === 2,
@@ -116,7 +124,10 @@ test.after(async () => {
 })
 
 test('a nightly job and a follower back up keys, tokens and revocations with the role backup', async () => {
-  await createAnew({ admin: FIRST_ADMIN })
+  writeTokens({ admin: FIRST_ADMIN })
+  for (const { name } of cluster.nodes) cluster.signal(name, 'SIGHUP')
+  await untilStatus(FIRST_ADMIN, 200)
+  await identityOnceJoined()
   const [clerk, { tokens }] = [cluster.clerk(), cluster.shardmasters()]
   await clerk.batch(Object.entries(KEYS).map(([key, value]) => ({ op: 'put', key, value })))
   await clerk.put('session', 's', { ttlMs: HOUR })

@@ -12,11 +12,9 @@ import { dashboardOptions } from '../../../dashboard/options.ts'
 import { ARCHIVE_FLAGS } from '../../../ops/archive/archive-options.ts'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { localCluster } from '../../../ops/local/defaults.ts'
-import { declareCommands } from '../../../ops/shardctl/commands.ts'
-import { optionsInContext } from '../../../ops/shardctl/context.ts'
-import { openSession } from '../../../ops/shardctl/session.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../../server/runtime/options.ts'
 import { freeBase } from '../../support/cluster/cluster.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('default addresses')
@@ -75,37 +73,9 @@ test.after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-/** Runs shardctl in this process. Resolves to its exit code or error, and its output. */
-async function shardctl(flags, command) {
-  const result = { end: null, output: '' }
-  const run =
-    work =>
-    async (...parts) => {
-      const session = openSession(optionsInContext(program))
-      result.end = await work(session, ...parts).catch(error => error)
-      await session.close()
-    }
-  const program = declareCommands(run, assert.unreachable)
-  const words = [
-    ...flags,
-    '--token',
-    cluster.access.token,
-    '--timeout',
-    '60',
-    ...command.split(' '),
-  ]
-  const writes = [process.stdout, process.stderr].map(stream => [stream, stream.write])
-  for (const [stream] of writes) {
-    stream.write = (text, ...more) => {
-      result.output += text
-      more.find(one => typeof one === 'function')?.()
-      return true
-    }
-  }
-  await program.parseAsync(words, { from: 'user' }).finally(() => {
-    for (const [stream, write] of writes) stream.write = write
-  })
-  return result
+function shardctl(flags, command) {
+  const terms = ['--token', cluster.access.token, '--timeout', '60']
+  return runShardctl([...flags, ...terms, ...command.split(' ')])
 }
 
 test('shardctl contacts no default address, however the cluster is named', async () => {
@@ -120,7 +90,8 @@ test('shardctl contacts no default address, however the cluster is named', async
     [['--archive', refusing], []],
   ]) {
     for (const command of [...commands, ...ARCHIVE_COMMANDS]) {
-      await shardctl(flags, command)
+      const { err } = await shardctl(flags, command)
+      assert.not.match(err, 'see shardctl --help')
       if (contacted.splice(0).length > 0) leaks.push(`${flags[0]} ${command}`)
     }
   }
@@ -129,11 +100,14 @@ test('shardctl contacts no default address, however the cluster is named', async
 
 test('with only --endpoints, commands for the shardmasters reach those of that cluster', async () => {
   const flags = ['--endpoints', cluster.access.url]
-  assert.is((await shardctl(flags, 'token create found')).end, 0)
-  assert.match((await shardctl(flags, 'token list')).output, 'found')
-  assert.match((await shardctl(flags, 'status --json')).output, cluster.access.shardmasters[0])
-  assert.match((await shardctl(flags, 'trace status')).end.message, 'pass --archive')
-  assert.is((await shardctl(['--endpoints', refusing], 'token list')).end.status, 401)
+  assert.is((await shardctl(flags, 'token create found')).code, 0)
+  assert.match(String((await shardctl(flags, 'token list')).out), 'found')
+  assert.match(String((await shardctl(flags, 'status --json')).out), cluster.access.shardmasters[0])
+  assert.match((await shardctl(flags, 'trace status')).err, 'pass --archive')
+  assert.is(
+    JSON.parse((await shardctl(['--endpoints', refusing], 'token list --json')).err).status,
+    401,
+  )
 })
 
 test('the defaults serve the local cluster, named or not', async () => {

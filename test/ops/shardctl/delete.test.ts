@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import { deleteKeys } from '../../../ops/shardctl/delete-prefix.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
 import { Clerk, type ListOptions, ShardglassError } from '../../../server/client/clerk.ts'
+import { printed } from '../../support/printed.ts'
 
 const test = suite('shardctl del --prefix')
 const { deletePrefix } = Clerk.prototype
@@ -35,16 +36,9 @@ test('an interrupted delete says how many keys are gone', async () => {
   }
   const clerk = { deletePrefix, list, batch: async () => [], router: { ready: async () => null } }
   const session = { clerk, isJson: true } as unknown as Session
-  const { write } = process.stderr
-  let said = ''
-  process.stderr.write = text => {
-    said += String(text)
-    return true
-  }
-  const code = await deleteKeys(session, 'many/', { yes: true }).catch(String)
-  process.stderr.write = write
+  const { code, err } = await printed(() => deleteKeys(session, 'many/', { yes: true }))
   assert.is(code, CODE.unavailable)
-  const { outcome, detail } = JSON.parse(said)
+  const { outcome, detail } = JSON.parse(err)
   assert.is(outcome, 'unknown')
   assert.match(detail, /^timeout: no next page; at least 200 keys are deleted/)
 })

@@ -1,6 +1,7 @@
 // What shardctl and shardglass say to people. The texts are in golden/; the flags of each command are
 // in docs/reference/, which test/docs/references.test.ts compares.
 
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import '../../support/steady-clock.ts'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -62,6 +63,8 @@ function responseOf(target: string) {
 
 test('shardctl and shardglass print their help', async () => {
   await replayShardctl(golden('help'), setting)
+  const { code, err } = await runShardctl([], env)
+  assert.deepEqual([code, err.startsWith('Usage: shardctl')], [2, true])
   const script = join(import.meta.dirname, '../../../ops/shardglass.sh')
   const usage = execFileSync('sh', [script, 'help'], { encoding: 'utf8' })
   matchGolden(golden('shardglass'), { 'shardglass help': usage })
