@@ -7,10 +7,8 @@ import { LIST_STREAMS_MAX } from '../../../../server/http/gate/bounds.ts'
 import type { ShardkvRequest } from '../../../../server/shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
 import { KvNode, TOKENS, withServer } from '../../../support/http/kv-node.ts'
-import { runInVirtualTime } from '../../../support/steady-clock.ts'
 
 const test = suite('lists of keys')
-runInVirtualTime(test)
 
 type Page = { readonly keys: { key: string; value?: unknown }[]; readonly next: string | null }
 
