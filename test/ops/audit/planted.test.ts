@@ -37,7 +37,13 @@ let archive: Child
 
 prepare(test, async () => {
   const flags = ['--archive', archiveUrl]
-  cluster = await TestCluster.start({ shardmasters: 1, groups: [2, 1], joining: [], flags })
+  cluster = await TestCluster.start({
+    processes: true,
+    shardmasters: 1,
+    groups: [2, 1],
+    joining: [],
+    flags,
+  })
   archive = await cluster.startArchive(archiveAt)
   for (const gid of [1, 2]) {
     const { code, text } = await shardctl(
