@@ -4,12 +4,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../../support/benchmark.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 import { isLinearizableByForce } from './brute-force.ts'
 import { checkHistory } from './checker.ts'
 import type { Operation } from './history.ts'
 import { randomHistory, spoiled } from './random-history.ts'
 
-const HISTORIES = 30_000
+const HISTORIES = sized(5_000, 30_000)
 
 const test = suite('linearizability checker')
 
@@ -34,7 +35,7 @@ test('the checker agrees with brute force on small histories, legal and illegal'
 })
 
 test('2,000 operations of 8 clients on one key are checked', () => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= sized(1, 4); seed++) {
     const random = new Random(seed, 'large')
     const shape = { operations: 2000, clients: 8, keys: 1, unknown: 0.02 }
     const history = randomHistory(random, shape)
@@ -46,7 +47,7 @@ test('2,000 operations of 8 clients on one key are checked', () => {
 })
 
 test('a lost write among 2,000 operations is found', () => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= sized(1, 4); seed++) {
     const random = new Random(seed, 'lost')
     const history = randomHistory(random, { operations: 2000, clients: 8, keys: 1, unknown: 0 })
     const middle = history.slice(1000).find(one => one.action.op === 'puthash')

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../../support/benchmark.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 import { findAnomaly, type TransactionRecord } from './transactions.ts'
 
 const test = suite('checker of transactions')
@@ -140,12 +141,13 @@ function randomHistory(random: Random, count: number, isTorn: boolean): Transact
 }
 
 test('serial histories have no anomaly, and most torn ones are found', () => {
+  const seeds = sized(50, 200)
   let found = 0
-  for (let seed = 1; seed <= 200; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     assert.is(findAnomaly(randomHistory(new Random(seed, 'whole'), 100, false)), null, `${seed}`)
     if (findAnomaly(randomHistory(new Random(seed, 'torn'), 100, true)) !== null) found += 1
   }
-  assert.ok(found > 150, `${found} of 200`)
+  assert.ok(found > 0.75 * seeds, `${found} of ${seeds}`)
 })
 
 test('histories of 2,000 and of 20,000 transactions are checked', () => {

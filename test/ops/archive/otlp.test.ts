@@ -9,6 +9,7 @@ import { Block, BlockEncoder } from '../../../ops/archive/span-block.ts'
 import { BadBody } from '../../../server/telemetry/otlp/otlp-span.ts'
 import { microsOf } from '../../../server/telemetry/otlp/protobuf.ts'
 import * as fc from '../../support/property.ts'
+import { sized } from '../../support/size.ts'
 import {
   event,
   handoffSpans,
@@ -165,7 +166,7 @@ test('any spans: protobuf, JSON and blocks agree', () => {
       const block = new Block(encoder.encode(read))
       assert.equal(read.map((_, index) => block.span(index)).map(plain), read.map(plain))
     }),
-    { numRuns: 150 },
+    { numRuns: sized(40, 150) },
   )
 })
 
@@ -191,7 +192,7 @@ test('mutated protobuf is read, or refused as a bad body: nothing else happens',
           isReadOrRefused(() => decoder.decode(bytes))
       },
     ),
-    { numRuns: 3_000 },
+    { numRuns: sized(500, 3_000) },
   )
 })
 
@@ -201,7 +202,7 @@ test('any bytes, and any JSON, are read or refused as a bad body', () => {
       isReadOrRefused(() => decoder.decode(Buffer.from(bytes)))
       isReadOrRefused(() => decodeJsonSpans(Buffer.from(bytes)))
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(200, 1_000) },
   )
   const known = fc.constantFrom(
     'resourceSpans',
@@ -223,7 +224,7 @@ test('any bytes, and any JSON, are read or refused as a bad body', () => {
     fc.property(tree, value => {
       isReadOrRefused(() => decodeJsonSpans(Buffer.from(JSON.stringify(value))))
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(200, 1_000) },
   )
 })
 

@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { classOf, SHARES } from '../../../ops/archive/retention.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
+import { sized } from '../../support/size.ts'
 import { storedSpan, storedSpans } from '../../support/traces/stored-spans.ts'
 import { DAY_MS, TestSegmentStore } from '../../support/traces/test-segment-store.ts'
 
@@ -45,13 +46,13 @@ test('spans are classified by name, outcome and duration', () => {
   }
 })
 
-test('after ordinary instances have filled the archive ten times, the first election is there', () => {
+test('after ordinary instances have filled the archive several times, the first election is there', () => {
   const startMicros = rig.nowMs * 1000
   const left = plant()
-  rig.flood(['ordinary'], 5)
+  rig.flood(['ordinary'], sized(1.5, 5))
   rig.nowMs += DAY_MS // seals the election's segment
   rig.open()
-  rig.flood(['ordinary'], 5)
+  rig.flood(['ordinary'], sized(1.5, 5))
   assert.ok(rig.diskBytes <= rig.bytesMax, `${rig.diskBytes} bytes`)
   assert.equal(left(), ['election', 'failed', 'slow'])
   assert.is(rig.retention.rare.oldestMicros, startMicros)

@@ -19,6 +19,7 @@ import { MIGRATIONS, openForReading, versionOf } from '../../../ops/archive/segm
 import { SegmentStore, type SegmentStoreOptions } from '../../../ops/archive/segment-store.ts'
 import { extentOf, SegmentWriter } from '../../../ops/archive/segment-writer.ts'
 import type { OtlpSpan } from '../../../server/telemetry/otlp/otlp-span.ts'
+import { sized } from '../../support/size.ts'
 import { instanceSpan, protobufBody } from '../../support/traces/archive-spans.ts'
 
 const test = suite('segment store')
@@ -98,8 +99,9 @@ test('a batch sent again is known although its segment is full and closed', () =
 
 test('the oldest segments are evicted beyond the size limit, and their disk space is freed', () => {
   const bytesMax = 2 * 1024 ** 2
+  const total = sized(20_000, 60_000)
   const open = opened({ bytesMax })
-  for (let slot = 1; slot < 60_000; slot += 2_000) {
+  for (let slot = 1; slot < total; slot += 2_000) {
     nowMs += 10_000
     open.store([spans(slot, 2_000)])
     open.maintain()
@@ -107,7 +109,7 @@ test('the oldest segments are evicted beyond the size limit, and their disk spac
   }
   const kept = open.segments()
   assert.ok(kept.length > 2)
-  assert.ok(count(open) > 4_000 && count(open) < 59_000, String(count(open)))
+  assert.ok(count(open) > 4_000 && count(open) < total - 1_000, String(count(open)))
   assert.is(kept.at(-1)?.startMax, nowMs * 1000 + 1_999, 'the newest is there')
   assert.not(existsSync(join(folder, 'spans-00000001.db')))
   assert.is(readdirSync(folder).filter(name => /^spans-.*\.db$/.test(name)).length, kept.length)

@@ -11,6 +11,7 @@ import { CALM } from '../../simulation/network.ts'
 import { drawOptions } from '../../simulation/options.ts'
 import { playSeed } from '../../simulation/play.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('the audit of simulated clusters')
 const LIGHT = { isSingle: false, isLight: true, seconds: 4 }
@@ -116,7 +117,7 @@ test('a leader attests no later time than a quorum has confirmed', () => {
 
 for (const hasOperator of [false, true]) {
   test(`the audit finds nothing through ${hasOperator ? 'disasters and their repair' : 'faults'}`, async () => {
-    for (const seed of [1, 2]) {
+    for (const seed of sized([1], [1, 2])) {
       const { violation, counters } = await playSeed(seed, {
         ...LIGHT,
         hasOperator,

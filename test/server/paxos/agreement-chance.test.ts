@@ -3,10 +3,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UnluckyGroup } from '../../support/core/unlucky-group.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('agreement under random faults')
 
-const SEEDS = Number(process.env.SEEDS ?? 200)
+const SEEDS = Number(process.env.SEEDS ?? sized(30, 200))
 const FROM = Number(process.env.FROM ?? 1)
 
 /** How many disks were emptied in all. */

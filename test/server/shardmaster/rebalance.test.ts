@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { countMoves, countShards, rebalance } from '../../../server/shardmaster/rebalance.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import * as fc from '../../support/property.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('rebalance')
 
@@ -50,7 +51,7 @@ test('a rebalance is even within one and gives every shard to an existing group'
       assert.ok(next.every(gid => gids.includes(gid)))
       assert.ok(spread(next, gids) <= 1)
     }),
-    { numRuns: 500 },
+    { numRuns: sized(100, 500) },
   )
 })
 
@@ -87,7 +88,7 @@ test('a rebalance is also minimal with six shards and more uneven starts', () =>
     fc.property(small, ({ shards, gids }) => {
       assert.is(countMoves(shards, rebalance(shards, gids)), fewestMoves(shards, gids))
     }),
-    { numRuns: 60 },
+    { numRuns: sized(15, 60) },
   )
 })
 

@@ -23,6 +23,7 @@ import { previewExpiry, readSession } from '../../../server/shardmaster/sessions
 import { MemoryStore } from '../../../server/storage/memory.ts'
 import * as fc from '../../support/property.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 import { Group } from './group.ts'
 
 const test = suite('shardmaster sessions')
@@ -187,7 +188,7 @@ test('the steps of an expiry go from session to session and leave none out', () 
 })
 
 test('the same commands give byte-equal stores, whatever the options and restarts', () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= sized(3, 10); seed++) {
     const group = new Group({ replicas: 3, shardCount: 16 }).begin()
     const random = new Random(seed, 'commands')
     const pick = (count: number) => random.word() % count
@@ -296,7 +297,7 @@ test('a command is read from the log as it was written, and no part of it passes
       }
       assert.throws(() => decodeCommand(Buffer.concat([bytes, Buffer.from([0])])), /trailing/)
     }),
-    { numRuns: 100 },
+    { numRuns: sized(25, 100) },
   )
 })
 

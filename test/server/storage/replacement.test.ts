@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { DurableStore } from '../../../server/storage/durable-store.ts'
 import * as fc from '../../support/property.ts'
+import { sized } from '../../support/size.ts'
 import {
   bytes,
   list,
@@ -123,7 +124,7 @@ on('any mixture of transactions, flushes, snapshots and replacements behaves lik
       store.beginReplacement().commit()
       await compareWithMap(store, steps)
     }),
-    { numRuns: 60 },
+    { numRuns: sized(20, 60) },
   ),
 )
 

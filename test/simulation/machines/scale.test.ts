@@ -2,9 +2,11 @@
 
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { sized } from '../../support/size.ts'
 import { type Costs, measure } from './scale.ts'
 
-/** Longer names and numbers, and a cluster's fixed costs. Quadratic growth would be a factor of 10. */
+const FLEETS = sized([10, 30], [10, 30, 100])
+/** Longer names and numbers, and a cluster's fixed costs. Quadratic growth would be a factor of 3 or 10. */
 const SLACK = 1.25
 
 /** For each machine, and for each round of the controller. */
@@ -13,9 +15,9 @@ function perMachine({ messages, bytes, reads, rounds }: Costs, machines: number)
   return { messages: share(messages), bytes: share(bytes), reads: share(reads) }
 }
 
-test('the costs per machine stay level from 10 to 100 machines, at rest and in a repair', async () => {
+test(`the costs per machine stay level from 10 to ${FLEETS.at(-1)} machines, at rest and in a repair`, async () => {
   const results = new Map()
-  for (const machines of [10, 30, 100]) {
+  for (const machines of FLEETS) {
     const result = await measure(machines)
     results.set(machines, result)
     const { rest, repair, roundMicros } = result

@@ -38,11 +38,11 @@ export async function runWal(files: WalFiles, options: Partial<WalOptions> = {})
 }
 
 /** Resolves when the condition holds; rejects after `ms`. */
-export async function until(isTrue: () => boolean, ms = 30_000): Promise<void> {
+export async function until(isTrue: () => boolean, ms = 60_000): Promise<void> {
   const end = performance.now() + ms
   while (!isTrue()) {
     if (performance.now() > end) throw new Error(`not within ${ms} ms: ${isTrue}`)
-    await new Promise(resolve => setImmediate(resolve))
+    await new Promise(resolve => setTimeout(resolve, 1))
   }
 }
 

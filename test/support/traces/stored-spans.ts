@@ -23,9 +23,17 @@ export function storedSpan(
   made += 1
   const id = made.toString(16).padStart(12, '0')
   return {
-    ...{ traceId: id.padEnd(32, 'a'), spanId: id.padEnd(16, 'b'), parentSpanId: '', kind: 1 },
-    ...{ startMicros: startMs * 1000, durationMicros: 900, status: 1, statusMessage: '' },
-    ...{ events: [], links: [], author: AUTHOR },
+    traceId: id.padEnd(32, 'a'),
+    spanId: id.padEnd(16, 'b'),
+    parentSpanId: '',
+    kind: 1,
+    startMicros: startMs * 1000,
+    durationMicros: 900,
+    status: 1,
+    statusMessage: '',
+    events: [],
+    links: [],
+    author: AUTHOR,
     ...KINDS[kind],
     ...more,
   }

@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import { KvNode } from '../../../support/http/kv-node.ts'
 import { LiveApi } from '../../../support/http/live-api.ts'
 import { prepare } from '../../../support/prepare.ts'
+import { sized } from '../../../support/size.ts'
 import { until } from '../../../support/until.ts'
 
 const test = suite('lock routes')
@@ -71,7 +72,7 @@ test('the node does not renew a lock that it has granted', async () => {
   assert.is((await acquire('brief', {}, 30)).status, 200)
 })
 
-test('50 HTTP waiters and 50 Clerks pass through one lock in order of arrival, and through a move', async () => {
+test('HTTP waiters and Clerks pass through one lock in order of arrival, and through a move', async () => {
   const first = await acquire('crowd')
   const overHttp = async (body, index) => {
     const held = await acquire('crowd', {
@@ -83,11 +84,11 @@ test('50 HTTP waiters and 50 Clerks pass through one lock in order of arrival, a
     return { release: () => release('crowd', held, index % 3 === 0 ? 0 : 1) }
   }
   const byClerk = value => api.newClerk().lock('crowd', { ...LONG, value })
-  const labels = Array.from({ length: 100 }, (_, index) => String(index))
+  const labels = Array.from({ length: sized(16, 100) }, (_, index) => String(index))
   const history = []
   const hold = async (label, lock) => {
     history.push(label)
-    await (label === '50' ? api.move('crowd') : sleep(1))
+    await (label === labels[labels.length / 2] ? api.move('crowd') : sleep(1))
     history.push(label)
     await lock.release()
   }

@@ -8,6 +8,7 @@ import {
   put,
   type Tally,
 } from '../../../simulation/overload/rig.ts'
+import { sized } from '../../../support/size.ts'
 
 const test = suite('overload in the simulation')
 
@@ -20,7 +21,7 @@ function assertAllGood(tally: Tally): void {
 
 test('at five times the capacity, 0.8 of it is served, the rest is refused, and the leader stays', () =>
   OverloadRig.play(async rig => {
-    const seconds = 10
+    const seconds = sized(5, 10)
     const capacity = Math.max(await rig.capacity(64), await rig.capacity(256))
     const tally = await rig.send(5 * capacity * seconds, seconds * 1_000)
     console.log(`capacity ${capacity} a second, then for ${seconds} s: ${summary(tally)}`)

@@ -4,6 +4,7 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { COPY_PIECE_BYTES, COPY_REST } from '../../../../server/base/limits.ts'
@@ -14,6 +15,7 @@ import { BEGIN, BUSY_HEADER, CHUNK, OFFER } from '../../../../server/runtime/sto
 import { FILE_FORM, type LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { openWal } from '../../../../server/storage/log/log-writer.ts'
 import { prepare } from '../../../support/prepare.ts'
+import { sized } from '../../../support/size.ts'
 import { list } from '../../../support/storage/both-stores.ts'
 import {
   DECIDED,
@@ -68,7 +70,7 @@ async function assertWhole({ storeDir }: { storeDir: string }): Promise<void> {
   const copy = await openStore(storeDir)
   const found = list(copy)
   await copy.close()
-  assert.ok(JSON.stringify(found) === JSON.stringify(LARGE), 'it has all entries')
+  assert.ok(isDeepStrictEqual(found, LARGE), 'it has all entries')
 }
 
 function ask({ lender }: TestDonor, type: string, more: object = {}): Promise<PeerResponse> {
@@ -135,7 +137,7 @@ test('the next chunk is requested before the last one is reported as written', a
 })
 
 test("while the leader has clients, the copy pauses for a share of each chunk's time", async () => {
-  const slowMs = 3_000
+  const slowMs = sized(500, 3_000)
   const { lender, counters } = await leaderWith()
   const answer = lender.respond.bind(lender)
   const answeredAt: number[] = []
@@ -287,7 +289,7 @@ test('chunks are served for the latest copy only, one at a time, and say whether
 test('a file that nobody asks for any more is closed', async () => {
   const leader = await leaderWith(store, 200)
   const { loan } = await begin(leader)
-  await until('it is let go', () => leader.calls.includes('close'), 10_000)
+  await until('it is let go', () => leader.calls.includes('close'))
   assert.is((await ask(leader, CHUNK, { loan, at: 0 })).status, 410)
 })
 
@@ -295,7 +297,7 @@ test('the log is kept however long a chunk takes', async () => {
   const leader = await leaderWith()
   await begin(leader)
   const isKeptAgain = () => leader.calls.filter(call => call === 'lend').length > 1
-  await until('the core is told again', isKeptAgain, 9_000)
+  await until('the core is told again', isKeptAgain)
 })
 
 test.run()

@@ -10,10 +10,11 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { recordCancelled } from '../../../../server/shardmaster/change.ts'
 import { DirectedShards, KEYS, type Passing } from '../../../support/core/directed-shards.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 
 const test = suite('handoffs under random faults')
 
-const SEEDS = Number(process.env.SEEDS ?? 100)
+const SEEDS = Number(process.env.SEEDS ?? sized(20, 100))
 const STEPS = 250
 
 /** One client of one key: each link of its chain is tried anywhere until it is answered. */

@@ -19,6 +19,7 @@ import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
 import { type Config, initialConfig } from '../../../../server/shardmaster/config.ts'
 import { fixedRules } from '../../../support/core/fixed-rules.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 import { TinyStore } from '../../../support/storage/tiny-store.ts'
 
 const test = suite('sessions over a transaction')
@@ -99,7 +100,7 @@ function randomRuns(random: Random, count: number): readonly Run[] {
 
 test('applying all commands in one store transaction equals applying each in its own', () => {
   const seen = new Set<string | undefined>()
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= sized(15, 60); seed++) {
     const runs = randomRuns(new Random(seed, 'sessions'), 80)
     const single = ran(runs, 1, true)
     for (const size of [1, 2, 7, runs.length]) assert.equal(ran(runs, size), single, `seed ${seed}`)

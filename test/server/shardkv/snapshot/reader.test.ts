@@ -7,6 +7,7 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { Scenario } from '../../../simulation/backup/scenario.ts'
 import { ALL_KEYS, SnapshotClient, selectionOf } from '../../../simulation/snapshot-client.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 
 const test = suite('snapshot reads')
 const condition = { type: 'none' }
@@ -185,7 +186,7 @@ test('a group that is down fails only the reads that need it', () =>
     assert.is(await read(), 'timeout')
   }))
 
-test('the sum of 200 accounts is right in 50 reads beside ceaseless transfers', () =>
+test('the sum of 200 accounts is right in every read beside ceaseless transfers', () =>
   play(async ({ scenario, client, read }) => {
     const random = new Random(1, 'transfers')
     const accounts = Array.from({ length: 200 }, (_, n) => String.fromCharCode(n % 4) + n)
@@ -199,7 +200,8 @@ test('the sum of 200 accounts is right in 50 reads beside ceaseless transfers', 
     })
     slowDown(client)
     client.timeoutMs = 150
-    for (let turn = 0; turn < 50; turn++) {
+    const reads = sized(10, 50)
+    for (let turn = 0; turn < reads; turn++) {
       const values = await read(turn % 2 === 0 ? ALL_KEYS : selectionOf(accounts))
       assert.instance(values, Array)
       assert.is(
@@ -207,7 +209,7 @@ test('the sum of 200 accounts is right in 50 reads beside ceaseless transfers', 
         0,
       )
     }
-    assert.ok(load.done > 500, `${load.done} transfers`)
+    assert.ok(load.done > 10 * reads, `${load.done} transfers`)
   }))
 
 test('ceaseless puts do not starve a read, and only those of its keys wait', () =>

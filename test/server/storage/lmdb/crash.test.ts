@@ -9,6 +9,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { openLmdbFile } from '../../../../server/storage/lmdb/file.ts'
 import { type LmdbStore, openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
+import { sized } from '../../../support/size.ts'
 import { list, put } from '../../../support/storage/both-stores.ts'
 import { until } from '../../../support/storage/wal-run.ts'
 
@@ -59,7 +60,7 @@ test('a file without runs, of the format before, is read and gets the new one', 
 for (const kind of ['tree', 'runs']) {
   test(`kill -9 at any moment leaves one whole transaction, not older than the last flush (${kind})`, async () => {
     const dir = makeFolder()
-    for (const lines of [2, 5, 9]) {
+    for (const lines of sized([5], [2, 5, 9])) {
       const flushed = await writeUntilKilled([dir, kind], lines)
       const store = await open(dir)
       const values = Array.from(store.range({ from: 'key', to: 'l' }), ([, value]) => String(value))
@@ -90,7 +91,7 @@ async function writeUntilKilled(flags: readonly string[], lines: number): Promis
     said = text.split('\n').slice(0, -1)
   })
   const exited = once(child, 'exit')
-  await until(() => said.length >= lines, 20_000)
+  await until(() => said.length >= lines)
   child.kill('SIGKILL')
   await exited
   return Number(said.at(-1))

@@ -14,6 +14,7 @@ import { openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { packedChanges, packPieces, unpacked } from '../../../../server/storage/lmdb/piece.ts'
 import { FileReserve } from '../../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 
 const test = suite('store on a full disk')
 
@@ -38,7 +39,7 @@ function drawRound(random: Random): Layer {
 
 for (const pageBytes of PAGES_BYTES) {
   test(`the space reserved for a flush covers all that LMDB writes in it (pages of ${pageBytes})`, () => {
-    for (let seed = 1; seed <= 3; seed++) writeRounds(seed, pageBytes)
+    for (let seed = 1; seed <= sized(1, 3); seed++) writeRounds(seed, pageBytes)
   })
 }
 

@@ -24,10 +24,13 @@ import {
   packPieces,
 } from '../../../../server/storage/lmdb/piece.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 import { bytes, list, numbered, put, text } from '../../../support/storage/both-stores.ts'
 import { until } from '../../../support/storage/wal-run.ts'
 
 const MAP_BYTES = 2 ** 30
+/** Every thirtieth of them is more than the 1,024 changes that a run needs. */
+const LARGE_KEYS = sized(32_000, 60_000)
 const test = suite('runs of a store')
 
 type Rig = { readonly store: LmdbStore; readonly file: LmdbFile; readonly runs: () => number }
@@ -89,19 +92,9 @@ test('blocks fit into a page, except for an oversized change, and keep the order
   assert.equal(keys, [...keys].sort())
 })
 
-/** Two keys with the same hash. */
-function twins(): readonly [string, string] {
-  const seen = new Map<number, string>()
-  for (let index = 0; ; index++) {
-    const key = `twin ${index}`
-    const other = seen.get(hashOf(key))
-    if (other !== undefined) return [other, key]
-    seen.set(hashOf(key), key)
-  }
-}
-
 on('keys with the same hash are told apart', { isAlways: true }, async ({ store }) => {
-  const [one, other] = twins()
+  const [one, other] = ['costarring', 'liquid']
+  assert.is(hashOf(one), hashOf(other))
   put(store, [[one, '1']])
   await store.flush()
   assert.is(store.get(other), undefined)
@@ -141,7 +134,7 @@ on('a later page looks into no run that has nothing for it', { isAlways: true },
 
 on('few changes among many keys stay beside the tree, and neighbours go into it', {}, async rig => {
   const { store, runs } = rig
-  const all = numbered(60_000, 'v'.repeat(100))
+  const all = numbered(LARGE_KEYS, 'v'.repeat(100))
   put(store, all)
   await store.flush()
   put(store, all.slice(20_000, 22_000))
@@ -160,7 +153,7 @@ on('few changes among many keys stay beside the tree, and neighbours go into it'
 })
 
 on('a key that a run deletes is not found in the tree below it', {}, async ({ store, runs }) => {
-  const all = numbered(60_000, 'v'.repeat(100))
+  const all = numbered(LARGE_KEYS, 'v'.repeat(100))
   put(store, all)
   await store.flush()
   const deleted = all.filter((_, index) => index % 30 === 7)
@@ -176,7 +169,7 @@ on('a key that a run deletes is not found in the tree below it', {}, async ({ st
 })
 
 on('while there are runs, no flush goes into the tree below them', {}, async ({ store, runs }) => {
-  const all = numbered(60_000, 'v'.repeat(100))
+  const all = numbered(LARGE_KEYS, 'v'.repeat(100))
   put(store, all)
   await store.flush()
   const scattered = all.filter((_, index) => index % 30 === 7)
@@ -238,7 +231,7 @@ on(
     const random = new Random(1, 'runs')
     const model = new Map(numbered(3_000, 'old'))
     put(store, [...model])
-    for (let round = 0; round < 24; round++) {
+    for (let round = 0; round < sized(9, 24); round++) {
       store.transact(each => {
         for (let count = 0; count < 100; count++) {
           const key = `key ${String(random.between(0, 3_100)).padStart(8, '0')}`
@@ -254,7 +247,7 @@ on(
       await store.flush()
       for (const [key] of numbered(3_100, '')) assert.is(text(store.get(key)), model.get(key))
       if (round % 8 !== 0) continue
-      await until(() => runs() < 4 && blocksIn(rig) < 40, 20_000)
+      await until(() => runs() < 4 && blocksIn(rig) < 40)
       const sorted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
       assert.equal(list(store), sorted)
     }
@@ -276,8 +269,8 @@ on(
       put(store, numbered(2_000, `round ${round}`))
       await store.flush()
     }
-    await until(() => runs() < 3, 20_000)
-    await until(() => blocksIn(rig) < 60, 20_000)
+    await until(() => runs() < 3)
+    await until(() => blocksIn(rig) < 60)
     assert.equal(list(snapshot), seen)
     assert.is(text(snapshot.get('key 00000999')), 'round 2')
     assert.is(text(snapshot.get('key 00001000')), 'round 1')

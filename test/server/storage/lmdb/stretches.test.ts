@@ -8,6 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type LmdbStore, openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
 import { bytes, list, text } from '../../../support/storage/both-stores.ts'
 
 const test = suite('stretches of a flush')
@@ -108,7 +109,7 @@ on('a stretch among more keys of runs than it has becomes a run', async rig => {
 
 async function comeAndGo(rig: Rig): Promise<void> {
   const random = new Random(22, 'stretches')
-  for (let round = 0; round < 40; round++) {
+  for (let round = 0; round < sized(10, 40); round++) {
     const drawn = (count: number): Changes => {
       const value = random.chance(0.5) ? null : `round ${round}`
       return stretch(random.pick(['a', 'b', 'c']), random.between(0, 6_000), count, value)
