@@ -1,6 +1,6 @@
 import * as assert from 'uvu/assert'
 import type { Clerk } from '../../../server/client/clerk.ts'
-import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
+import { COURSE_LOSS } from '../../support/network/course-network.ts'
 import { courseSuite, isFull } from './course-suite.ts'
 import { completes, failureOf, link, pause, Recorder, together } from './recorder.ts'
 

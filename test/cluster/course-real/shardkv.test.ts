@@ -3,7 +3,7 @@ import type { Clerk } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
 import { SHARDS } from '../../support/cluster/course-cluster.ts'
-import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
+import { COURSE_LOSS } from '../../support/network/course-network.ts'
 import { courseSuite, isFull } from './course-suite.ts'
 import { completes, link, pause, Recorder, together } from './recorder.ts'
 

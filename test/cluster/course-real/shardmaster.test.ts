@@ -1,7 +1,7 @@
 import * as assert from 'uvu/assert'
 import type { ConfigView, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { SHARDS } from '../../support/cluster/course-cluster.ts'
-import { COURSE_LOSS } from '../../support/network/faulty-proxy.ts'
+import { COURSE_LOSS } from '../../support/network/course-network.ts'
 import { courseSuite } from './course-suite.ts'
 import { completes, together } from './recorder.ts'
 

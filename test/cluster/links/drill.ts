@@ -16,7 +16,7 @@ import {
   nodesOf,
   writeCredentials,
 } from '../../support/cluster/topology.ts'
-import { CLIENT, type Cut, SilentLinks } from '../../support/network/silent-links.ts'
+import { CLIENT, type Cut, FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { useVirtualTime } from '../../support/steady-clock.ts'
 import { SHARDS, Workload } from './workload.ts'
 
@@ -27,7 +27,7 @@ export const ENDS = [CLIENT, ...[0, 1, 2].flatMap(gid => ROLES.map(role => `${gi
 
 export class Drill {
   private readonly folder = mkdtempSync(join(tmpdir(), 'shardglass-links-'))
-  private readonly links = new SilentLinks()
+  private readonly links = new FaultyProxy()
   private readonly nodes: NodeAddress[] = []
   private readonly running: { stop(): Promise<void> }[] = []
   /** The pairs of node and peer that are relayed now, according to the logs. */

@@ -7,12 +7,12 @@ import { callNode } from '../../../server/client/call-node.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
-import { CLIENT, type Cut, SilentLinks } from '../../support/network/silent-links.ts'
+import { CLIENT, type Cut, FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { prepare } from '../../support/prepare.ts'
 import { SHARDS, Workload } from './workload.ts'
 
 const test = suite('a cut link between processes')
-const links = new SilentLinks()
+const links = new FaultyProxy()
 let cluster: TestCluster
 
 prepare(test, async () => {

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cut } from '../../support/network/silent-links.ts'
+import type { Cut } from '../../support/network/faulty-proxy.ts'
 import { prepare } from '../../support/prepare.ts'
 import { Drill, PAUSE_MS_MAX } from './drill.ts'
 

@@ -8,12 +8,11 @@ import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { joined } from '../../support/cluster/joined.ts'
 import { assertRecovered, keyPerShard, settled } from '../../support/cluster/recovered.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
-import { CLIENT } from '../../support/network/faulty-proxy.ts'
-import { PartitionProxy } from '../../support/network/partition-proxy.ts'
+import { CLIENT, FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('recovering a group that has missed moves')
-const network = new PartitionProxy()
+const network = new FaultyProxy()
 const [SURVIVOR, ...MAJORITY] = ['kv1-0', 'kv1-1', 'kv1-2']
 const headers = { authorization: `Bearer ${TOKEN}` }
 let cluster: TestCluster

@@ -16,9 +16,9 @@ import {
   nodesOf,
   writeCredentials,
 } from '../../support/cluster/topology.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { commandOf } from '../launcher.ts'
 import { eventually } from './command.ts'
-import { SlowDoor } from './delay-proxy.ts'
 import { Disk } from './disk.ts'
 import type { Room } from './isolation.ts'
 import { type Ending, Member } from './member.ts'
@@ -51,7 +51,7 @@ export class ChaosCluster {
   readonly room: Room
   readonly token = `chaos-${randomBytes(24).toString('hex')}`
   readonly members: Member[] = []
-  readonly doors = new Map<string, SlowDoor>()
+  readonly doors = new Map<string, FaultyProxy>()
   /** Processes that ended and were not meant to. */
   readonly endings: Ending[] = []
   network: Network | null = null
@@ -254,8 +254,9 @@ export class ChaosCluster {
     if (!hasDoor) return `http://${listen.host}:${listen.port}`
     const host = this.network === null ? '127.0.0.1' : hubAddress
     const [port = 0] = await freePorts(1, { host })
-    this.doors.set(name, await SlowDoor.open({ host, port }, listen))
-    return `http://${host}:${port}`
+    const door = new FaultyProxy()
+    this.doors.set(name, door)
+    return door.open(listen, { host, port })
   }
 
   private commonFlags(hosts: ReadonlySet<string>): string[] {

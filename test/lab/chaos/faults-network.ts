@@ -105,10 +105,10 @@ export const NETWORK_FAULTS: readonly Fault[] = [
       const { random } = arena
       for (const door of arena.cluster.doors.values()) {
         const maxMs = random.chance(0.5) ? random.between(5, 200) : 0
-        door.delay = () => (maxMs === 0 ? 0 : (maxMs * (3 + Math.random())) / 4)
+        door.delayMs = () => (maxMs === 0 ? 0 : (maxMs * (3 + Math.random())) / 4)
       }
       const restore = arena.later(() => {
-        for (const door of arena.cluster.doors.values()) door.delay = () => 0
+        for (const door of arena.cluster.doors.values()) door.delayMs = () => 0
       })
       await arena.hold(2_000, 6_000)
       await restore()

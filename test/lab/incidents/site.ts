@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { PartitionProxy } from '../../support/network/partition-proxy.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 import { Disk } from '../chaos/disk.ts'
 import { areSettled } from '../load/settled.ts'
@@ -30,7 +30,7 @@ const CLIENT_TIMEOUT_MS = 2_000
 const KEYS = 200
 
 export class Site extends TestCluster {
-  readonly firewall = new PartitionProxy()
+  readonly firewall = new FaultyProxy()
   archive: ClusterArchive
   watched: Dashboard
   unattended: Dashboard

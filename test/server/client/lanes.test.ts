@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { RetryBudget } from '../../../server/client/retry-budget.ts'
-import { slowLine } from '../../support/network/slow-line.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { useVirtualTime } from '../../support/steady-clock.ts'
 import { until } from '../../support/until.ts'
 import { scriptedNode } from './scripted-node.ts'
@@ -73,14 +73,14 @@ const LEASE_CALLS = {
 async function withSlowClerk(work) {
   const cluster = await DevCluster.start({ groups: 1 })
   const { url, token } = cluster.access
-  const line = await slowLine(Number(new URL(url).port), 2_000_000)
+  const line = await FaultyProxy.before(Number(new URL(url).port), { bytesPerSecond: 2_000_000 })
   const clerks = [line.url, url].map(base => new Clerk({ endpoints: [base], token }))
   const endVirtualTime = useVirtualTime()
   try {
     await work(...clerks)
   } finally {
     await Promise.all(clerks.map(clerk => clerk.close()))
-    await line.close()
+    line.close()
     await cluster.stop()
     endVirtualTime()
   }

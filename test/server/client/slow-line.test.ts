@@ -8,21 +8,21 @@ import * as assert from 'uvu/assert'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
-import { type SlowLine, slowLine } from '../../support/network/slow-line.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { configOf, scriptedNode } from './scripted-node.ts'
 
 const test = suite('slow connection')
 const BYTES_PER_SECOND = 250_000
 const VALUE = Buffer.alloc(1024 * 1024, 'shardglass ')
 
-async function withLine(work: (line: SlowLine, kv: KvNode) => Promise<void>): Promise<void> {
+async function withLine(work: (line: FaultyProxy, kv: KvNode) => Promise<void>): Promise<void> {
   const kv = new KvNode()
   await withServer(kv.app, async ({ port }) => {
-    const line = await slowLine(port, BYTES_PER_SECOND)
+    const line = await FaultyProxy.before(port, { bytesPerSecond: BYTES_PER_SECOND })
     try {
       await work(line, kv)
     } finally {
-      await line.close()
+      line.close()
     }
   })
 }

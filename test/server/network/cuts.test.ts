@@ -4,12 +4,13 @@
 import '../../support/steady-clock.ts'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { connect, createServer, type Socket } from 'node:net'
+import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../server/base/contract.ts'
 import { PEER_CONNECT_MS, PEER_PING_MS, PEER_SUSPECT_BYTES } from '../../../server/base/limits.ts'
 import { hasProc } from '../../support/cluster/process-cost.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 
@@ -45,94 +46,10 @@ function firstAfter(node: PeerNode, decided: number): number | undefined {
   )[0]
 }
 
-/** Carries bytes to a port, until it is told that those of the open connections go nowhere. */
-class CutProxy {
-  url = ''
-  connections = 0
-  /** False: whoever connects is turned away. */
-  isTaking = true
-  /** True: whoever connects is taken, and hears nothing. */
-  isMute = false
-  /** Of each byte, on connections from now on. */
-  delayMs = 0
-  /** If set, new connections wait here until the test accepts them. */
-  acceptQueue: (() => void)[] | null = null
-  private readonly pairs: [Socket, Socket][] = []
-  private readonly mute: Socket[] = []
-  private readonly server = createServer(socket => {
-    if (this.acceptQueue === null) return this.carry(socket)
-    this.mute.push(socket.on('error', () => socket.destroy()))
-    this.acceptQueue.push(() => this.carry(socket))
-  })
-  private readonly port: number
-
-  constructor(port: number) {
-    this.port = port
-  }
-
-  async start(): Promise<this> {
-    const port = await new Promise<number>(resolve => {
-      this.server.listen(0, '127.0.0.1', () => {
-        const address = this.server.address()
-        resolve(typeof address === 'object' && address !== null ? address.port : 0)
-      })
-    })
-    this.url = `http://127.0.0.1:${port}`
-    return this
-  }
-
-  cut(): void {
-    for (const [from, to] of this.pairs) {
-      for (const socket of [from, to]) socket.unpipe().removeAllListeners('data').resume()
-    }
-  }
-
-  /** Who was connected to hears nothing any more, and is heard. */
-  deafen(): void {
-    for (const [from] of this.pairs) from.unpipe().removeAllListeners('data').resume()
-  }
-
-  /** What is sent from now on arrives at the release, none of it lost. */
-  hold(): void {
-    for (const [from, to] of this.pairs) for (const socket of [from, to]) socket.unpipe().pause()
-  }
-
-  release(): void {
-    for (const [from, to] of this.pairs) {
-      from.pipe(to)
-      to.pipe(from)
-    }
-  }
-
-  close(): void {
-    for (const socket of [...this.pairs.flat(), ...this.mute]) socket.destroy()
-    this.server.close()
-  }
-
-  private carry(from: Socket): void {
-    if (!this.isTaking) return void from.destroy()
-    this.connections += 1
-    if (this.isMute) return void this.mute.push(from)
-    const to = connect(this.port, '127.0.0.1')
-    this.pairs.push([from, to])
-    this.join(from, to)
-    this.join(to, from)
-    for (const socket of [from, to]) socket.on('error', () => socket.destroy())
-    from.on('close', () => to.destroy())
-    to.on('close', () => from.destroy())
-  }
-
-  private join(from: Socket, to: Socket): void {
-    const { delayMs } = this
-    if (delayMs === 0) from.pipe(to)
-    else from.on('data', chunk => setTimeout(() => to.write(chunk), delayMs))
-  }
-}
-
 /** Two replicas, of which the first reaches the second through the proxy, and has done so. */
-async function pair(): Promise<{ a: PeerNode; b: PeerNode; proxy: CutProxy }> {
+async function pair(): Promise<{ a: PeerNode; b: PeerNode; proxy: FaultyProxy }> {
   const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
-  const proxy = await new CutProxy(b.port).start()
+  const proxy = await FaultyProxy.before(b.port)
   open.push(a, b, proxy)
   introduce(a, b)
   a.urls.set('1/1', proxy.url)
@@ -153,13 +70,13 @@ async function sayUntil(a: PeerNode, b: PeerNode, isOver: () => boolean): Promis
 /** As long as it takes until a connection of two others, cut now and spoken over, is replaced. */
 async function anotherIsReplaced(): Promise<void> {
   const { a, b, proxy } = await pair()
-  proxy.cut()
+  proxy.stall()
   await sayUntil(a, b, () => proxy.connections === 2)
 }
 
 test('a connection that carries nothing any more is replaced within half a second or so', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
+  proxy.stall()
   const tookMs = await sayUntil(a, b, () => newest(b) > 1)
   assert.ok(tookMs < 1_500, `${tookMs} ms, which is as long as pings take`)
   assert.is(proxy.connections, 2)
@@ -168,7 +85,7 @@ test('a connection that carries nothing any more is replaced within half a secon
 
 test('a message sent while a connection is suspect arrives over the new one', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
+  proxy.stall()
   let sent = 1
   let sentBefore = 0
   const timer = setInterval(() => {
@@ -182,8 +99,8 @@ test('a message sent while a connection is suspect arrives over the new one', as
 
 test('a ping does not carry a waiting message onto a connection that is still suspect', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
-  proxy.isTaking = false
+  proxy.stall()
+  proxy.refusesDials = true
   let sent = 1
   const timer = setInterval(() => a.transport.send([b.self], beat(++sent)), 20)
   // Doubted before the first look, at which a ping may ride along; another is due at the third.
@@ -191,7 +108,7 @@ test('a ping does not carry a waiting message onto a connection that is still su
   const sentBefore = sent
   await new Promise(resolve => setTimeout(resolve, 2 * PEER_PING_MS))
   assert.is(a.transport.counters.failures.silent, 0, 'it is not given up yet')
-  proxy.isTaking = true
+  proxy.refusesDials = false
   await until(() => newest(b) > 1, 'the fresh one').finally(() => clearInterval(timer))
   const first = firstAfter(b, 1)
   assert.ok(first !== undefined && first <= sentBefore, `${first} of ${sentBefore} sent before`)
@@ -199,7 +116,7 @@ test('a ping does not carry a waiting message onto a connection that is still su
 
 test('a request forwarded over a cut connection is known to be lost at once', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
+  proxy.stall()
   const get = { type: 'get', key: 'k', consistency: 'linearizable' } as const
   const asked = a.transport.call(b.self, get, 60_000)
   await sayUntil(a, b, () => newest(b) > 1)
@@ -216,7 +133,7 @@ test('a replica that hears a peer on another connection checks its own connectio
   const { a, b, proxy } = await pair()
   b.transport.send([a.self], beat(1))
   await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
-  proxy.cut()
+  proxy.stall()
   a.transport.send([b.self], beat(2))
   await anotherIsReplaced()
   assert.is(proxy.connections, 1, 'nothing is said, nothing is missed')
@@ -227,7 +144,7 @@ test('a replica that hears a peer on another connection checks its own connectio
 test('a connection that carries only responses to earlier pings is replaced too', async () => {
   const { a, b, proxy } = await pair()
   b.urls.delete('1/0')
-  proxy.deafen()
+  proxy.stall('requests')
   const pings = a.transport.counters.sent.ping ?? 0
   const tookMs = await sayUntil(a, b, () => {
     if ((a.transport.counters.sent.ping ?? 0) > pings) b.transport.send([a.self], beat(1))
@@ -242,14 +159,14 @@ test('a round trip that spanned an outage does not lengthen the next timeout', a
   const { a, b, proxy } = await pair()
   const roundTrip = (): number => a.transport.peers()[0]?.roundTripMicros ?? 0
   await sayUntil(a, b, () => roundTrip() > 0)
-  proxy.hold()
+  proxy.stall()
   const pings = a.transport.counters.sent.ping ?? 0
   a.transport.send([b.self], beat(1))
   await until(() => (a.transport.counters.sent.ping ?? 0) > pings, 'a ping')
   await new Promise(resolve => setTimeout(resolve, PEER_PING_MS))
-  proxy.release()
+  proxy.heal()
   await until(() => roundTrip() > PEER_PING_MS * 900, 'its answer')
-  proxy.cut()
+  proxy.stall()
   const tookMs = await sayUntil(a, b, () => proxy.connections === 2)
   assert.ok(
     tookMs < 1_000,
@@ -259,13 +176,13 @@ test('a round trip that spanned an outage does not lengthen the next timeout', a
 
 test('while the outgoing connection is suspect, a live incoming one is used', async () => {
   const { a, b, proxy } = await pair()
-  const way = await new CutProxy(a.port).start()
+  const way = await FaultyProxy.before(a.port)
   open.push(way)
   b.urls.set('1/0', way.url)
   b.transport.send([a.self], beat(1))
   await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
-  way.cut()
-  way.isTaking = false
+  way.stall()
+  way.refusesDials = true
   await sayUntil(b, a, () => b.transport.counters.dials === 2)
   const tookMs = await sayUntil(b, a, () => {
     a.transport.send([b.self], beat(1))
@@ -278,13 +195,13 @@ test('while the outgoing connection is suspect, a live incoming one is used', as
 
 test('an incoming connection that is silent too is not used instead', async () => {
   const { a, b, proxy } = await pair()
-  const way = await new CutProxy(a.port).start()
+  const way = await FaultyProxy.before(a.port)
   open.push(way)
   b.urls.set('1/0', way.url)
   b.transport.send([a.self], beat(1))
   await until(() => newest(a) === 1 && b.transport.peers()[0]?.isConnected === true, 'the way back')
-  proxy.cut()
-  way.cut()
+  proxy.stall()
+  way.stall()
   let sent = 1
   let sentBefore = 0
   const timer = setInterval(() => {
@@ -298,8 +215,8 @@ test('an incoming connection that is silent too is not used instead', async () =
 
 test('a high-latency connection is given two round trips', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
-  proxy.delayMs = 250
+  proxy.stall()
+  proxy.delayMs = () => 250
   await sayUntil(a, b, () => (a.transport.peers()[0]?.roundTripMicros ?? 0) > 400_000)
   const pongs = a.transport.counters.received.pong ?? 0
   const arePongs = (more: number) => () => (a.transport.counters.received.pong ?? 0) >= pongs + more
@@ -311,14 +228,14 @@ test('a high-latency connection is given two round trips', async () => {
 
 test('a dial that was connected and is not answered is not waited for', async () => {
   const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
-  const proxy = await new CutProxy(b.port).start()
+  const proxy = await FaultyProxy.before(b.port)
   open.push(a, b, proxy)
   introduce(a, b)
   a.urls.set('1/1', proxy.url)
-  proxy.isMute = true
+  proxy.blocksDial = () => true
   a.transport.send([b.self], beat(1))
   await until(() => proxy.connections === 1, 'the dial')
-  proxy.isMute = false
+  proxy.blocksDial = () => false
   const startedAt = performance.now()
   await until(() => newest(b) === 1, 'the message')
   const tookMs = performance.now() - startedAt
@@ -327,21 +244,25 @@ test('a dial that was connected and is not answered is not waited for', async ()
 
 test('dials do not keep the accept queue of a busy peer full', async () => {
   const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
-  const proxy = await new CutProxy(b.port).start()
+  const proxy = await FaultyProxy.before(b.port)
   // Others have connected before, and each connection takes one slow turn of the event loop.
-  proxy.acceptQueue = Array.from({ length: 6 }, () => () => {})
-  const turns = setInterval(() => proxy.acceptQueue.shift()?.(), PEER_CONNECT_MS / 4)
-  open.push(a, b, proxy, { close: () => clearInterval(turns) })
+  const turnMs = PEER_CONNECT_MS / 4
+  let lastAt = performance.now() + 6 * turnMs
+  proxy.acceptMs = () => {
+    lastAt = Math.max(lastAt, performance.now()) + turnMs
+    return lastAt - performance.now()
+  }
+  open.push(a, b, proxy)
   introduce(a, b)
   a.urls.set('1/1', proxy.url)
   const { failures } = a.transport.counters
   await sayUntil(a, b, () => newest(b) > 0 || failures.timeout > 3)
-  assert.ok(newest(b) > 0, `${proxy.acceptQueue.length} connections wait`)
+  assert.ok(newest(b) > 0, `after ${proxy.connections} dials`)
 })
 
 test('a large amount of data in flight is given the time that it needs', async () => {
   const { a, b, proxy } = await pair()
-  proxy.cut()
+  proxy.stall()
   const value = Buffer.alloc(PEER_SUSPECT_BYTES + 1)
   const entries = { type: 'entries', from: 1, entries: [{ slot: 1, value }], first: 1, decided: 1 }
   a.transport.send([b.self], entries as Message)

@@ -6,8 +6,8 @@ import * as assert from 'uvu/assert'
 import { Connections } from '../../../server/client/connections.ts'
 import { RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from '../../../server/network/dial.ts'
 import { peerHeaders } from '../../../server/network/identity.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { startPeer, until } from '../../support/network/peer-node.ts'
-import { SilentLinks } from '../../support/network/silent-links.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('relayed channels')
@@ -26,7 +26,7 @@ function accept(bytes = 1) {
 }
 
 async function triangle(...options) {
-  const links = new SilentLinks()
+  const links = new FaultyProxy()
   const [nodes, urls] = [[], []]
   for (const replica of [0, 1, 2]) {
     const node = await startPeer({ replica, groups: () => [urls], ...options[replica] })

@@ -24,7 +24,7 @@ import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { archiveSender } from '../../../server/telemetry/traces/archive-sender.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
-import { SlowProxy } from '../../support/network/slow-tls.ts'
+import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { useVirtualTime } from '../../support/steady-clock.ts'
 
@@ -89,7 +89,7 @@ async function group() {
       onUpgrade: (...args) => transport.handleUpgrade(...args),
       onPeerPost: (...args) => transport.handlePost(...args),
     })
-    proxies.push(keep(await SlowProxy.open(keep(server).port)))
+    proxies.push(keep(await FaultyProxy.before(keep(server).port, { scheme: 'https' })))
     urls.push(proxies[replica].url)
     transports.push(transport)
   }
@@ -174,7 +174,7 @@ const CALLERS = {
   'a batch of spans': [
     1,
     async ({ urls, proxies, paths }) => {
-      proxies[0].acceptMs = 4_000
+      proxies[0].acceptMs = () => 4_000
       const receiver = { url: urls[0], peerTokens: () => [TOKENS.peer] }
       const send = archiveSender(receiver, { version: '1' })([])
       await polled(() => send().then(() => hasSeen(paths, 'traces')))
@@ -204,7 +204,7 @@ const CALLERS = {
 for (const [name, [connectionsMax, work]] of Object.entries(CALLERS)) {
   test(`${name} gets through although each handshake begins 2.6 s late`, async () => {
     const nodes = await group()
-    for (const proxy of nodes.proxies) proxy.acceptMs = 2_600
+    for (const proxy of nodes.proxies) proxy.acceptMs = () => 2_600
     await work(nodes)
     assert.ok(nodes.connections() <= connectionsMax, `${nodes.connections()} connections`)
   })
@@ -213,7 +213,7 @@ for (const [name, [connectionsMax, work]] of Object.entries(CALLERS)) {
 test('a request that times out while it waits for a handshake is never sent', async () => {
   const { urls, proxies, paths } = await group()
   const connections = keep(new Connections({ perNode: 1 }))
-  proxies[0].acceptMs = 1_000
+  proxies[0].acceptMs = () => 1_000
   const answer = await connections.exchange(
     urls[0],
     { ...HEALTH, path: '/late' },
@@ -257,7 +257,7 @@ test('requests get as many connections as the pool allows, and fail once the nod
 
 test('the new Clerks of a process take turns at a node, and stay while it makes progress', async () => {
   const { urls, proxies, connections } = await group()
-  proxies[0].acceptMs = 300
+  proxies[0].acceptMs = () => 300
   const clerks = Array.from({ length: 4 * HANDSHAKES_MAX }, () =>
     keep(new Clerk({ endpoints: urls, ...ACCESS })),
   )
@@ -272,7 +272,7 @@ test('the new Clerks of a process take turns at a node, and stay while it makes 
 
 test('a connection is handed to no Clerk that trusts another CA, and outlives its first Clerk', async () => {
   const { urls, proxies } = await group()
-  proxies[0].acceptMs = 300
+  proxies[0].acceptMs = () => 300
   const clerkWith = more => keep(new Clerk({ endpoints: [urls[0]], ...ACCESS, ...more }))
   const get = clerk =>
     clerk.get('k').then(
@@ -316,10 +316,10 @@ test('the search for a relay to a dead peer keeps its connections to the living'
 test('a kept connection does not vouch for a peer that cannot be dialled', async () => {
   const { urls, proxies, transports } = await group()
   // Only the first node knows the peer by a path that will refuse new connections.
-  const own = keep(await SlowProxy.open(Number(new URL(urls[1]).port)))
+  const own = keep(await FaultyProxy.before(Number(new URL(urls[1]).port), { scheme: 'https' }))
   const { relay } = transports[0].channels
   assert.ok(await relay.probe(own.url, null))
-  own.server.close()
+  own.stopListening()
   assert.ok(await relay.probe(own.url, null))
   await transports[0].call({ url: own.url }, GET, 1_000)
   // The search that follows the failed dial has probes of its own.

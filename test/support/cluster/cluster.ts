@@ -19,6 +19,7 @@ import {
   nodeFlags,
   nodeProgram,
   nodesOf,
+  PEER_TOKEN,
   writeCredentials,
 } from './topology.ts'
 
@@ -75,7 +76,7 @@ export type ClusterNode = {
 
 const CALL_MS_MAX = 30_000
 export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
-export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
+export { PEER_TOKEN }
 
 export class TestCluster {
   readonly folder: string

@@ -1,10 +1,10 @@
 // The course's cluster of real processes: shardmasters and groups with 10 shards and the first-byte
 // partitioner, whose every request to another node, and every client's, goes through a network that
-// can fail (faulty-proxy.ts). Groups join when a test says so.
+// can fail (course-network.ts). Groups join when a test says so.
 
 import { constants } from 'node:os'
 import { Clerk, type ConfigView, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { FaultyNetwork } from '../network/faulty-proxy.ts'
+import { FaultyNetwork } from '../network/course-network.ts'
 import { TestCluster, TOKEN, until } from './cluster.ts'
 
 export const SHARDS = 10
@@ -102,6 +102,6 @@ export class CourseCluster extends TestCluster {
 
   override async stop(): Promise<void> {
     await super.stop()
-    await this.network.close()
+    this.network.close()
   }
 }

@@ -4,6 +4,8 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
+export const PEER_TOKEN = 'peer-token-0123456789abcdef0123456789abcdef'
+
 export type NodeId = { readonly name: string; readonly gid: number; readonly replica: number }
 
 export type NodeAddress = NodeId & {

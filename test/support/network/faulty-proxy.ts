@@ -1,230 +1,241 @@
-// A network between real processes that loses requests and replies, cuts pairs and makes nodes
-// deaf. Each node is known to all others, and to clients, by the URL of a proxy of its own in here;
-// the sender is identified by the peer headers. HTTP requests are lost as in the course: the connection
-// ends without an answer, before the request arrived or after it was carried out. A peer channel
-// loses single frames.
+// A TCP proxy in front of one node or many, which delays, throttles, stalls and resets connections.
+// Its rules apply to pairs of ends. Who connects to a named node is read from the headers of the
+// first request; whoever connects to an unnamed one, which may speak TLS, is CLIENT.
 
-import {
-  createServer,
-  Agent as HttpAgent,
-  request as httpRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-} from 'node:http'
-import { type AddressInfo, connect, type Socket } from 'node:net'
-import { CHANNEL_PATH } from '../../../server/network/dial.ts'
-import { FrameReader } from '../../../server/network/frame.ts'
-import { PAXOS_MESSAGES } from '../../../server/paxos/message.ts'
-import { SHARDKV_MESSAGES } from '../../../server/shardkv/wire/message.ts'
-import { nodeName } from '../cluster/topology.ts'
-import { Random } from '../random.ts'
+import { once } from 'node:events'
+import { connect, createServer, type Server, type Socket } from 'node:net'
+import { nodeName, PEER_TOKEN } from '../cluster/topology.ts'
 
-/** The course's unreliable server: 10 % of requests are lost, and 18 % of all replies. */
-export const COURSE_LOSS: Loss = { request: 0.1, reply: 0.2 }
-const NO_LOSS: Loss = { request: 0, reply: 0 }
-
-/** Probabilities; `reply` is of those requests that arrive. */
-export type Loss = { readonly request: number; readonly reply: number }
-
-/** Clients all have this name. */
 export const CLIENT = 'client'
+/** A node that does not name itself, as in a poll for addresses. Any cut between nodes may hit it. */
+const SOME_NODE = 'some node'
+const TICK_MS = 20
 
-/** The frame kinds of accepted, heartbeatReply and callReply. */
-const BINARY_REPLIES = [2, 4, 6]
-const REPLIES = [
-  'callReply',
-  ...Object.values({ ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES }).flatMap(({ answers }) => answers),
-]
+export type Target = { readonly port: number; readonly host?: string; readonly name?: string }
 
-type Target = { readonly name: string; readonly port: number }
+/** With `isOneWay`, open connections still deliver from `to` to `from`. */
+export type Cut = { readonly from: string; readonly to: string; readonly isOneWay?: boolean }
 
-export class FaultyNetwork {
-  /** Requests carried, and requests and replies lost, for tests that must have had faults. */
-  readonly counts = { carried: 0, lostRequests: 0, lostReplies: 0, blocked: 0 }
-  private readonly random: Random
-  private readonly agent = new HttpAgent({ keepAlive: true, maxFreeSockets: 64 })
+export type Connection = {
+  readonly socket: Socket
+  /** The sender of the request, even if another node relays it. */
+  origin: string
+  readonly to: string
+  stalled: 'requests' | 'both' | null
+}
+
+/** Returns the bytes to pass on, or null to reset the connection. */
+export type Filter = (chunk: Buffer) => Buffer | null
+
+export class FaultyProxy {
+  /** Of the target that was opened last. */
+  url = ''
+  connections = 0
+  /** How long a chunk takes; Infinity blocks its connection. Later chunks wait behind it. */
+  delayMs = (_from: string, _to: string, _bytes: number): number => 0
+  /** How long a new connection waits before any of its bytes pass. */
+  acceptMs = (): number => 0
+  /** A firewall that drops new connections, and lets all others work in both directions. */
+  blocksDial = (_from: string, _to: string): boolean => false
+  /** Closes new connections at once, and does not count them. */
+  refusesDials = false
   private readonly servers: Server[] = []
   private readonly sockets = new Set<Socket>()
-  /** Connections whose request gets no answer until the network heals. */
-  private readonly hung = new Set<Socket>()
-  /** The open channels, by the socket of the node that dialled. */
-  private readonly channels = new Map<Socket, readonly [from: string, to: string]>()
-  private loss = NO_LOSS
-  private isBlocked: (from: string, to: string) => boolean = () => false
-  private blockedHow: 'refused' | 'hung' = 'refused'
+  private readonly carried = new Set<Connection>()
+  private readonly lanes: readonly Lane[]
+  private cuts: readonly Cut[] = []
+  private held: (() => void)[] = []
+  protected isBlocked = (_origin: string, _to: string): boolean => false
+  private blockedDials: 'refused' | 'hung' = 'refused'
 
-  constructor(seed: number) {
-    this.random = new Random(seed, 'network')
+  /** `bytesPerSecond` is for each direction, and shared by all connections. */
+  constructor({ bytesPerSecond }: { readonly bytesPerSecond?: number } = {}) {
+    this.lanes = bytesPerSecond ? [new Lane(bytesPerSecond), new Lane(bytesPerSecond)] : []
   }
 
-  /** Opens the proxy of a node. Returns the base URL that others are to use. */
-  async open(target: Target): Promise<string> {
-    const server = createServer({ keepAliveTimeout: 120_000 }, (incoming, outgoing) =>
-      this.carry(target, incoming, outgoing),
-    )
-    server.on('upgrade', incoming => this.carryChannel(target, incoming))
-    server.on('connection', socket => {
-      this.sockets.add(socket)
-      socket.on('close', () => this.sockets.delete(socket))
+  /** A proxy for one unnamed server. */
+  static async before(port: number, { scheme = 'http', ...options } = {}): Promise<FaultyProxy> {
+    const proxy = new FaultyProxy(options)
+    proxy.url = (await proxy.open({ port })).replace('http', scheme)
+    return proxy
+  }
+
+  /** Returns the base URL that others are to use. */
+  readonly open = async (target: Target, at = { host: '127.0.0.1', port: 0 }): Promise<string> => {
+    const server = createServer({ noDelay: true, allowHalfOpen: true }, socket => {
+      this.keep(socket)
+      if (this.refusesDials) return void socket.destroy()
+      this.connections += 1
+      if (target.name === undefined) return this.dial(socket, target, Buffer.alloc(0))
+      const onEnd = () => socket.destroy()
+      socket
+        .on('end', onEnd)
+        .once('data', head => this.dial(socket.off('end', onEnd), target, head))
     })
     this.servers.push(server)
-    await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-    const { port } = server.address() as AddressInfo
-    return `http://127.0.0.1:${port}`
+    await once(server.listen(at), 'listening')
+    this.url = `http://${at.host}:${server.address().port}`
+    return this.url
   }
 
-  /** All traffic, that of clients too. */
-  lose(loss: Loss): void {
-    this.loss = loss
+  /** As dropped packets do: nothing is refused or reset, and sent bytes arrive after `heal`. */
+  cut(cut: Cut): void {
+    this.cuts = [...this.cuts, cut, ...(cut.isOneWay ? [] : [{ from: cut.to, to: cut.from }])]
   }
 
-  /** Only nodes of one part reach each other; nodes in no part, and clients, reach everyone. */
+  /** Cuts the connections that are open. New ones work. */
+  stall(direction: 'requests' | 'both' = 'both'): void {
+    for (const connection of this.carried) connection.stalled = direction
+  }
+
+  /** Resets and refuses connections between parts. Whoever is in no part reaches everyone. */
   partition(...parts: readonly (readonly string[])[]): void {
-    const partOf = new Map(parts.flatMap((part, index) => part.map(name => [name, index])))
-    this.block((from, to) => {
-      const [left, right] = [partOf.get(from), partOf.get(to)]
-      return left !== undefined && right !== undefined && left !== right
+    const partOf = (name: string) => parts.findIndex(part => part.includes(name))
+    this.block((origin, to) => {
+      const [one, other] = [partOf(origin), partOf(to)]
+      return one >= 0 && other >= 0 && one !== other
     })
   }
 
-  /** Nobody's requests arrive, `clients` included or not; its own do, and their replies. */
-  deafen(names: readonly string[], options: { clients: boolean; how?: 'refused' | 'hung' }): void {
-    this.block((from, to) => names.includes(to) && (options.clients || from !== CLIENT))
-    this.blockedHow = options.how ?? 'refused'
-  }
-
-  /** Nothing gets to these nodes, and nothing from them anywhere. */
-  isolate(names: readonly string[]): void {
-    this.block((from, to) => names.includes(to) || names.includes(from))
-  }
-
-  /** All arrives again, and nothing is lost. */
-  heal(): void {
-    this.loss = NO_LOSS
-    this.block(() => false)
-  }
-
-  async close(): Promise<void> {
-    for (const socket of this.sockets) socket.destroy()
-    this.agent.destroy()
-    await Promise.all(this.servers.map(server => new Promise(done => server.close(done))))
-  }
-
-  private block(isBlocked: (from: string, to: string) => boolean): void {
+  /** Replaces the former rule, and resets the open connections that either rule blocks. */
+  block(isBlocked: (origin: string, to: string) => boolean, dials: 'refused' | 'hung' = 'refused') {
+    for (const { socket, origin, to } of this.carried)
+      if (this.isBlocked(origin, to) || isBlocked(origin, to)) socket.destroy()
     this.isBlocked = isBlocked
-    this.blockedHow = 'refused'
-    for (const socket of this.hung) socket.destroy()
-    this.hung.clear()
-    for (const [socket, ends] of this.channels) if (isBlocked(...ends)) socket.destroy()
+    this.blockedDials = dials
   }
 
-  /** Refuses or holds the connection if its way is cut. */
-  private blocks(from: string, to: string, socket: Socket): boolean {
-    if (!this.isBlocked(from, to)) return false
-    this.counts.blocked += 1
-    if (this.blockedHow === 'hung') this.hung.add(socket)
-    else socket.destroy()
-    return true
+  /** Ends all cuts, stalls and blocks. */
+  heal(): void {
+    this.cuts = []
+    for (const connection of this.carried) connection.stalled = null
+    this.block(() => false)
+    for (const deliver of this.held.splice(0)) deliver()
   }
 
-  private carryChannel({ name, port }: Target, { url, headers, socket }: IncomingMessage): void {
-    const from = senderOf(headers)
-    socket.on('error', () => undefined).on('end', () => socket.destroy())
-    // A relay would lead around the cut.
-    if (url !== CHANNEL_PATH) return void socket.destroy()
-    if (this.blocks(from, name, socket)) return
-    this.channels.set(socket, [from, name])
-    const node = connect({ host: '127.0.0.1', port, noDelay: true })
-    const lines = Object.entries(headers).map(([field, value]) => `${field}: ${value}\r\n`)
-    node.write(`GET ${url} HTTP/1.1\r\n${lines.join('')}\r\n`)
-    node.on('error', () => undefined).on('close', () => socket.end())
-    socket.on('close', () => {
-      this.channels.delete(socket)
-      node.destroy()
+  /** Open connections stay. */
+  stopListening(): void {
+    for (const server of this.servers) server.close()
+  }
+
+  close(): void {
+    this.stopListening()
+    for (const lane of this.lanes) lane.stop()
+    for (const socket of this.sockets) socket.destroy()
+  }
+
+  /** For a subclass that loses messages: the filters of a connection's requests and replies. */
+  protected filters(_connection: Connection): readonly [Filter, Filter] {
+    return [chunk => chunk, chunk => chunk]
+  }
+
+  private dial(socket: Socket, target: Target, head: Buffer): void {
+    const { name: to = 'server', host = '127.0.0.1', port } = target
+    const from = hopOf(String(head))
+    const connection: Connection = { socket, origin: originOf(String(head)), to, stalled: null }
+    this.carried.add(connection)
+    socket.on('close', () => this.carried.delete(connection))
+    const isBlocked = this.isBlocked(connection.origin, to)
+    if (isBlocked && this.blockedDials === 'refused') return void socket.destroy()
+    // A TCP handshake needs both directions.
+    if (isBlocked || this.drops(from, to) || this.drops(to, from) || this.blocksDial(from, to))
+      return void socket.on('end', () => socket.destroy()).resume()
+    const [requests, replies] = this.filters(connection)
+    const first = head.length > 0 ? requests(head) : head
+    if (first === null) return void socket.destroy()
+    const node = this.keep(connect({ host, port, noDelay: true, allowHalfOpen: true }))
+    if (first.length > 0) node.write(first)
+    const acceptedAt = performance.now() + this.acceptMs()
+    this.carry(socket, node, requests, this.lanes[0], {
+      delayMs: bytes => this.delayMs(from, to, bytes),
+      isCut: () => connection.stalled !== null || this.drops(from, to),
+      acceptedAt,
     })
-    socket.on('data', this.framesTo(node))
-    node.once('data', bytes => {
-      const isOpen = String(bytes).startsWith('HTTP/1.1 101')
-      const onData = isOpen ? this.framesTo(socket) : rest => socket.write(rest)
-      const headBytes = bytes.indexOf('\r\n\r\n') + 4
-      socket.write(bytes.subarray(0, headBytes))
-      onData(bytes.subarray(headBytes))
-      node.on('data', onData)
+    this.carry(node, socket, replies, this.lanes[1], {
+      delayMs: bytes => this.delayMs(to, from, bytes),
+      isCut: () => connection.stalled === 'both' || this.drops(to, from),
+      acceptedAt,
     })
   }
 
-  /** Returns a listener for a channel's bytes, which passes on the frames that are not lost. */
-  private framesTo(socket: Socket): (bytes: Buffer) => void {
-    const reader = new FrameReader()
-    const onFrame = (frame: Buffer): void => {
-      if (this.isLost(frame)) return
-      const length = Buffer.alloc(4)
-      length.writeUInt32LE(frame.length)
-      socket.write(Buffer.concat([length, frame]))
+  private carry(from: Socket, to: Socket, filter: Filter, lane: Lane | undefined, rules: Rules) {
+    let queue: Promise<unknown> | null = null
+    const pass = (deliver: () => unknown, delayMs = 0): void => {
+      const ms = Math.max(delayMs, rules.acceptedAt - performance.now())
+      const arrive = () => (rules.isCut() ? this.held.push(deliver) : deliver())
+      if (ms <= 0 && queue === null && lane === undefined) return void arrive()
+      const due = ms > 0 && new Promise(done => Number.isFinite(ms) && setTimeout(done, ms).unref())
+      queue = Promise.all([queue, due]).then(arrive)
     }
-    return bytes => reader.push(bytes, onFrame)
-  }
-
-  /** Pings belong to the connection, and arrive as long as it stands. */
-  private isLost(frame: Buffer): boolean {
-    const headerBytes = frame.readUInt32LE(0)
-    const { type } = headerBytes > 0 ? JSON.parse(frame.toString('utf8', 4, 4 + headerBytes)) : {}
-    if (type === 'ping' || type === 'pong') return false
-    const isReply = type === undefined ? BINARY_REPLIES.includes(frame[4]) : REPLIES.includes(type)
-    const isLost = this.random.chance(isReply ? this.loss.reply : this.loss.request)
-    if (isLost) this.counts[isReply ? 'lostReplies' : 'lostRequests'] += 1
-    return isLost
-  }
-
-  private carry(target: Target, incoming: IncomingMessage, outgoing: ServerResponse): void {
-    const from = senderOf(incoming.headers)
-    const { socket } = incoming
-    if (this.blocks(from, target.name, socket)) return
-    if (this.random.chance(this.loss.request)) {
-      this.counts.lostRequests += 1
-      socket.destroy()
-      return
-    }
-    const { method, url: path, headers } = incoming
-    const { port } = target
-    const options = { agent: this.agent, host: '127.0.0.1', port, method, path, headers }
-    const forwarded = httpRequest(options, answer => {
-      this.answer({ from, to: target.name }, answer, outgoing)
+    from.on('data', chunk => {
+      const bytes = filter(chunk)
+      if (bytes === null) return void from.destroy()
+      const deliver = () =>
+        lane ? lane.carry(bytes, to).then(() => from.resume()) : to.write(bytes)
+      if (lane) from.pause()
+      pass(deliver, rules.delayMs(bytes.length))
     })
-    forwarded.on('error', () => socket.destroy())
-    outgoing.on('close', () => {
-      if (!outgoing.writableFinished) forwarded.destroy()
-    })
-    incoming.pipe(forwarded)
+    from.on('end', () => pass(() => to.end()))
+    from.on('close', () => pass(() => to.destroySoon()))
   }
 
-  /** A reply that comes when its way is cut is lost too. */
-  private answer(
-    link: { readonly from: string; readonly to: string },
-    answer: IncomingMessage,
-    outgoing: ServerResponse,
-  ): void {
-    const isCut = this.isBlocked(link.from, link.to)
-    if (isCut || this.random.chance(this.loss.reply)) {
-      this.counts.lostReplies += 1
-      answer.resume()
-      answer.on('end', () => outgoing.destroy())
-      answer.on('error', () => outgoing.destroy())
-      return
-    }
-    this.counts.carried += 1
-    answer.on('error', () => outgoing.destroy())
-    outgoing.writeHead(answer.statusCode ?? 502, answer.rawHeaders)
-    answer.pipe(outgoing)
+  private drops(from: string, to: string): boolean {
+    const is = (name: string, end: string) => name === end || (name === SOME_NODE && end !== CLIENT)
+    return this.cuts.some(cut => is(from, cut.from) && is(to, cut.to))
+  }
+
+  private keep(socket: Socket): Socket {
+    this.sockets.add(socket)
+    return socket.on('error', () => undefined).on('close', () => this.sockets.delete(socket))
   }
 }
 
-/** `sm0`, `kv1-0` … of a peer, else CLIENT. */
-function senderOf(headers: IncomingHttpHeaders): string {
-  const gid = headers['shardglass-gid']
-  const replica = headers['shardglass-replica']
-  if (gid === undefined || replica === undefined) return CLIENT
-  return nodeName(Number(gid), Number(replica))
+/** Of one direction of a connection. */
+type Rules = { delayMs(bytes: number): number; isCut(): boolean; readonly acceptedAt: number }
+
+/** One direction of a line with limited bandwidth. Chunks leave in the order of their arrival. */
+class Lane {
+  private readonly bytesPerTick: number
+  private readonly waiting: { chunk: Buffer; readonly to: Socket; done(): void }[] = []
+  private readonly timer = setInterval(() => this.tick(), TICK_MS)
+
+  constructor(bytesPerSecond: number) {
+    this.bytesPerTick = Math.ceil((bytesPerSecond * TICK_MS) / 1000)
+  }
+
+  carry(chunk: Buffer, to: Socket): Promise<void> {
+    return new Promise(done => this.waiting.push({ chunk, to, done }))
+  }
+
+  stop(): void {
+    clearInterval(this.timer)
+  }
+
+  private tick(): void {
+    for (let left = this.bytesPerTick; left > 0 && this.waiting.length > 0; ) {
+      const [first] = this.waiting
+      const part = first.chunk.subarray(0, left)
+      first.to.write(part)
+      left -= part.length
+      first.chunk = first.chunk.subarray(part.length)
+      if (first.chunk.length === 0) this.waiting.shift().done()
+    }
+  }
+}
+
+const headerOf = (head: string, name: string) =>
+  new RegExp(`^shardglass-${name}: *(\\S+)`, 'im').exec(head)?.[1]
+
+/** `sm0`, `kv1-0` … for a peer that names itself, else CLIENT. */
+export function originOf(head: string): string {
+  const [gid, replica] = [headerOf(head, 'gid'), headerOf(head, 'replica')]
+  return gid === undefined ? CLIENT : nodeName(Number(gid), Number(replica))
+}
+
+/** Who has opened the connection: the relay, if there is one. */
+function hopOf(head: string): string {
+  const [gid, replica] = headerOf(head, 'via')?.split('/') ?? []
+  if (gid !== undefined) return nodeName(Number(gid), Number(replica))
+  const origin = originOf(head)
+  return origin === CLIENT && head.includes(PEER_TOKEN) ? SOME_NODE : origin
 }

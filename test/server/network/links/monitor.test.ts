@@ -4,8 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXAMINING_PING, PADDED_PING } from '../../../../server/network/messages.ts'
+import { FaultyProxy } from '../../../support/network/faulty-proxy.ts'
 import { startPeer } from '../../../support/network/peer-node.ts'
-import { SilentLinks } from '../../../support/network/silent-links.ts'
 import { useVirtualTime } from '../../../support/steady-clock.ts'
 
 const test = suite('measured links')
@@ -21,7 +21,7 @@ test.after.each(() => Promise.all(open.splice(0).map(one => one.close())))
 
 /** The nodes form one group, or with `isApart` a group each. */
 async function triangle({ isApart = false } = {}) {
-  const links = new SilentLinks()
+  const links = new FaultyProxy()
   const [nodes, groups, aheadMs, offsets] = [[], {}, [0, 0, 0], []]
   for (const index of [0, 1, 2]) {
     const [gid, replica] = isApart ? [index + 1, 0] : [1, index]
