@@ -351,7 +351,7 @@ test('a frozen shard counts only if its destination reports that it never had it
   const holderOf = (...records) => {
     const reports = records.map((record, index) => {
       const state = new GroupState(index + 1)
-      state.setShard(0, { ...ABSENT, ...record })
+      state.shards.set(0, { ...ABSENT, ...record })
       return [state.gid, { shards: encodeShardTable(state, 0) }]
     })
     return holdersOf(new Map(reports)).byShard.get(0)?.gid
