@@ -4,7 +4,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark, isBenchmark } from '../support/benchmark.ts'
-import { IdleCluster, type IdleCost } from '../support/cluster/idle-cluster.ts'
+import { type IdleCost, idleCostOf } from '../support/cluster/idle-cost.ts'
+import { LocalStart } from '../support/cluster/local.ts'
 import { hasProc } from '../support/cluster/process-cost.ts'
 
 const test = suite('idle cluster')
@@ -18,10 +19,11 @@ const WINDOWS_MAX = isBenchmark ? 10 : 1
 
 test('a cluster that nobody uses keeps its thirty processes', async () => {
   if (!hasProc('the idle cluster')) return
-  const cluster = await IdleCluster.start()
+  const cluster = await LocalStart.plan()
   try {
+    await cluster.start()
     const seen: IdleCost[] = []
-    do seen.push(await cluster.measure(WINDOW_SECONDS))
+    do seen.push(await idleCostOf(cluster, WINDOW_SECONDS))
     while ((seen.at(-1)?.percent ?? 0) >= PERCENT_MAX && seen.length < WINDOWS_MAX)
     const last = seen.at(-1)!
     benchmark('idle cluster, % of a core', last.percent, PERCENT_MAX)

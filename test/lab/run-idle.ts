@@ -3,7 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { IdleCluster } from '../support/cluster/idle-cluster.ts'
+import { diskBytesOf, idleCostOf } from '../support/cluster/idle-cost.ts'
+import { LocalStart } from '../support/cluster/local.ts'
 
 const { values } = parseArgs({
   options: {
@@ -11,10 +12,11 @@ const { values } = parseArgs({
     after: { type: 'string', default: '30' },
   },
 })
-const cluster = await IdleCluster.start()
+const cluster = await LocalStart.plan()
 try {
+  await cluster.start()
   await sleep(Number(values.after) * 1000)
-  const { percent, seconds, processes } = await cluster.measure(Number(values.seconds))
+  const { percent, seconds, processes } = await idleCostOf(cluster, Number(values.seconds))
   for (const share of processes) {
     const megabytes = Math.round(share.rssBytes / 1e6)
     console.log(`${share.name.padEnd(16)} ${share.percent.toFixed(2)} %  ${megabytes} MB`)
@@ -22,7 +24,7 @@ try {
   const count = `${processes.length} processes`
   const span = `${seconds.toFixed(1)} s, from ${values.after} s after the start`
   console.log(`${count}: ${percent.toFixed(2)} % of one core over ${span}`)
-  console.log(`${Math.round(cluster.diskBytes() / 1e6)} MB on disk`)
+  console.log(`${Math.round(diskBytesOf(cluster) / 1e6)} MB on disk`)
 } finally {
   await cluster.stop()
 }

@@ -1,41 +1,36 @@
-// The package as a user installs it: npm packs a copy of the tree that was never built, as it does
-// for an installation from git, and installs the result in an empty folder. Install scripts are
-// left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
+// The package as a user installs it: npm packs a copy of the tree, and installs the result in an empty
+// folder. In the full form that copy was never built, as in an installation from git. Install scripts
+// are left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
 
-import {
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { LocalStart } from '../support/cluster/local.ts'
 import { assertStartServes, copySqlite, copyTree, install, run } from '../support/installed.ts'
 import { prepare } from '../support/prepare.ts'
+import { isFullSize } from '../support/size.ts'
 
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 const PACKED_BYTES_MAX = 1_600_000
-const folder = mkdtempSync(join(tmpdir(), 'package-'))
+const local = await LocalStart.plan('app/data')
+const { folder } = local
 const app = join(folder, 'app')
 let tarball = ''
 
 prepare(test, () => {
   const tree = join(folder, 'tree')
   copyTree(tree)
+  if (!isFullSize) cpSync(join(ROOT, 'dist'), join(tree, 'dist'), { recursive: true })
   symlinkSync(join(ROOT, 'node_modules'), join(tree, 'node_modules'))
   run('npm', ['pack', '--pack-destination', folder], tree)
   tarball = join(folder, readdirSync(folder).find(name => name.endsWith('.tgz')) ?? '')
   install(app, '--ignore-scripts', tarball)
 })
 
-test.after(() => rmSync(folder, { recursive: true, force: true }))
+test.after(() => local.stop())
 
 test('the package has its runtime files, and no sources, tests or maps', () => {
   assert.ok(statSync(tarball).size < PACKED_BYTES_MAX, `${statSync(tarball).size} bytes`)
@@ -94,7 +89,7 @@ test("the manual's test with startCluster passes without a build of SQLite", () 
 
 test('shardglass start serves, with its data where it was called', async () => {
   copySqlite(app)
-  await assertStartServes(app)
+  await assertStartServes(local)
 })
 
 test.run()

@@ -9,6 +9,7 @@ import { classOf } from '../../ops/archive/retention.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { unpack } from '../support/releases/packed.ts'
 import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases/releases.ts'
+import { isFullSize } from '../support/size.ts'
 import { storedSpan } from '../support/traces/stored-spans.ts'
 import { ANY_TIME, DAY_MS, TestSegmentStore } from '../support/traces/test-segment-store.ts'
 
@@ -75,17 +76,19 @@ for (const release of RELEASES) {
     assert.equal(found, await readBy(release), 'as that release reads the untouched files')
   })
 
-  test(`the elections that ${release} archived outlive their segment`, () => {
-    copyArchive(release)
-    rig.bytesMax *= 2
-    const rare = everySpan(rig.open().search).filter(span => classOf(span) === 'rare')
-    assert.ok(rare.some(span => span.name === SPAN.election))
-    rig.nowMs = Math.ceil(rare[0].startMicros / 1000) + 600_000
-    rig.flood(['ordinary'], 1.2)
-    assert.is(rig.retention.unclassified.spans, 0)
-    assert.is(rig.retention.rare.spans, rare.length)
-    for (const span of rare) assert.ok(rig.has(span), span.name)
-  })
+  if (isFullSize || release === RELEASES[0]) {
+    test(`the elections that ${release} archived outlive their segment`, () => {
+      copyArchive(release)
+      rig.bytesMax *= 2
+      const rare = everySpan(rig.open().search).filter(span => classOf(span) === 'rare')
+      assert.ok(rare.some(span => span.name === SPAN.election))
+      rig.nowMs = Math.ceil(rare[0].startMicros / 1000) + 600_000
+      rig.flood(['ordinary'], 1.2)
+      assert.is(rig.retention.unclassified.spans, 0)
+      assert.is(rig.retention.rare.spans, rare.length)
+      for (const span of rare) assert.ok(rig.has(span), span.name)
+    })
+  }
 }
 
 test.run()

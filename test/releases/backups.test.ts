@@ -7,9 +7,8 @@ import { RULES } from '../../server/base/rules.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
-import { spawnShardctl } from '../support/cluster/shardctl-process.ts'
 import { backupPaths, contentsOf } from '../support/releases/kept-backups.ts'
-import { setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
+import { setClock, unpackData } from '../support/releases/kept-data.ts'
 import { CLUSTER_VERSION, releasesSince } from '../support/releases/releases.ts'
 
 const test = suite('backups of earlier releases')
@@ -20,7 +19,7 @@ test.after(() => cluster?.stop())
 for (const release of releasesSince(3)) {
   const { folder, facts } = unpackData(release)
   const { file, followed } = backupPaths(folder, false)
-  const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv, spawnShardctl)
+  const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv)
 
   const deleteAll = async () => {
     const clerk = cluster.clerk(60_000)
@@ -29,7 +28,7 @@ for (const release of releasesSince(3)) {
 
   test(`${release}: an empty cluster of this release starts`, async () => {
     await cluster?.stop()
-    setClockOfChildren(facts)
+    await setClock(facts)
     const shardmasterFlags = ['--shards', '5']
     cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], shardmasterFlags })
     await reachVersion(cluster, RULES.length - 1)

@@ -11,6 +11,7 @@ import { built, Child, ROOT } from '../support/cluster/child.ts'
 import { freeBase, until } from '../support/cluster/cluster.ts'
 import { runShardctl, shardctlSays } from '../support/cluster/shardctl.ts'
 import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
+import { isFullSize } from '../support/size.ts'
 
 const test = suite('deployment folders of earlier releases')
 
@@ -41,21 +42,23 @@ for (const release of RELEASES.filter(one => CLUSTER_VERSION[one] === 3)) {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test(`${release}: its machine runs, and its context reaches the nodes and the archive`, async () => {
-    // With npm_command, `shardglass run` stops when this process is gone.
-    machine.run(built('ops/deploy.js', ['run', join(out, '127.0.0.1')]), { npm_command: 'test' })
-    await until('the machine serves', async () => {
-      assert.ok(machine.isRunning, machine.output)
-      return (await runShardctl([...context, 'put', 'greeting', 'hello'], {})).code === 0
+  if (isFullSize) {
+    test(`${release}: its machine runs, and its context reaches the nodes and the archive`, async () => {
+      // With npm_command, `shardglass run` stops when this process is gone.
+      machine.run(built('ops/deploy.js', ['run', join(out, '127.0.0.1')]), { npm_command: 'test' })
+      await until('the machine serves', async () => {
+        assert.ok(machine.isRunning, machine.output)
+        return (await runShardctl([...context, 'put', 'greeting', 'hello'], {})).code === 0
+      })
+      assert.is(await shardctlSays([...context, 'get', 'greeting'], {}), 'hello')
+      await until('the archive responds', async () => {
+        return (await runShardctl([...context, 'trace', 'status'], {})).code === 0
+      })
+      await machine.kill('SIGTERM')
+      assert.is(machine.ended, 'code 0')
+      assert.not.match(machine.output, 'restarting in')
     })
-    assert.is(await shardctlSays([...context, 'get', 'greeting'], {}), 'hello')
-    await until('the archive responds', async () => {
-      return (await runShardctl([...context, 'trace', 'status'], {})).code === 0
-    })
-    await machine.kill('SIGTERM')
-    assert.is(machine.ended, 'code 0')
-    assert.not.match(machine.output, 'restarting in')
-  })
+  }
 
   test(`${release}: renewing its certificates and adding a machine keep its secrets`, () => {
     const before = secrets()

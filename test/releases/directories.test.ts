@@ -1,5 +1,5 @@
 // Directories that earlier releases wrote (see pack-data.ts) open whole, can be rolled back, and can be
-// upgraded.
+// upgraded. The small form rolls back only to the last release.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,11 +8,11 @@ import * as library from '../../server/client/clerk.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
-import { spawnShardctl } from '../support/cluster/shardctl-process.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
-import { recordedEvents, setClockOfChildren, unpackData } from '../support/releases/kept-data.ts'
+import { recordedEvents, setClock, unpackData } from '../support/releases/kept-data.ts'
 import { addToSums, type Facts, factsOf, writesOf } from '../support/releases/kept-facts.ts'
 import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
+import { isFullSize } from '../support/size.ts'
 import { differences } from './programs/differences.ts'
 import { featuresProgram } from './programs/features-program.ts'
 import { asked } from './programs/http-requests.ts'
@@ -26,6 +26,7 @@ test.after(() => kept?.stop())
 
 for (const release of RELEASES) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
+  const isRolledBack = isFullSize || release === RELEASES.at(-1)
   let before: Facts & { readonly locked: readonly string[] }
   let keys: readonly string[]
   let recordedBefore: readonly { id: string; at: number }[]
@@ -36,7 +37,7 @@ for (const release of RELEASES) {
     before = facts
     recordedBefore = recordedEvents(folder)
     keys = before.keys.map(([key]) => key)
-    setClockOfChildren(before)
+    await setClock(before)
     kept = await KeptCluster.start(folder)
   })
 
@@ -116,11 +117,7 @@ for (const release of RELEASES) {
       const { cluster } = kept
       assert.ok((await cluster.shardmasters(60_000).query()).identity.id)
       const lasting = before.jobs.jobs.map(({ isOverdue: _, ...job }) => job)
-      const jobs = await shardctlSays(
-        ['backup', 'jobs', '--json'],
-        cluster.shardctlEnv,
-        spawnShardctl,
-      )
+      const jobs = await shardctlSays(['backup', 'jobs', '--json'], cluster.shardctlEnv)
       assert.equal(differences(lasting, JSON.parse(jobs).jobs, 'values'), [])
       const { url } = cluster.node('kv1-0')
       for (const token of Object.values(before.jobTokens)) {
@@ -130,26 +127,29 @@ for (const release of RELEASES) {
     })
   }
 
-  test(`${release}: the old release goes on with what was written since`, async () => {
-    const [clerk, shardmasters] = [kept.cluster.clerk(60_000), kept.cluster.shardmasters(60_000)]
-    await Promise.all(MORE.map(key => clerk.put(key, Buffer.from(`${key}\0\xff`, 'latin1'))))
-    await clerk.delete('versions')
-    await clerk.putHash('hashes', 'd')
-    const { shards } = await shardmasters.query()
-    for (const shard of [0, 1]) await shardmasters.move(shard, shards[shard] === 1 ? 2 : 1)
-    keys = [...keys, ...MORE]
-    const then = await factsNow()
-    await kept.changeBuild(releaseRoot(release))
-    includes(await factsNow(), then)
-  })
+  if (isRolledBack) {
+    test(`${release}: the old release goes on with what was written since`, async () => {
+      const [clerk, shardmasters] = [kept.cluster.clerk(60_000), kept.cluster.shardmasters(60_000)]
+      await Promise.all(MORE.map(key => clerk.put(key, Buffer.from(`${key}\0\xff`, 'latin1'))))
+      await clerk.delete('versions')
+      await clerk.putHash('hashes', 'd')
+      const { shards } = await shardmasters.query()
+      for (const shard of [0, 1]) await shardmasters.move(shard, shards[shard] === 1 ? 2 : 1)
+      keys = [...keys, ...MORE]
+      const then = await factsNow()
+      await kept.changeBuild(releaseRoot(release))
+      includes(await factsNow(), then)
+    })
+  }
 
   test(`${release}: after the upgrade has finished, retries still run once and every feature works`, async () => {
     const then = await factsNow()
-    await kept.changeBuild()
+    if (isRolledBack) await kept.changeBuild()
     await reachVersion(kept.cluster, RULES.length - 1)
     if (hasTransactions) assert.is(await addToSums(kept), 200)
     includes(await factsNow(), then)
-    await featuresProgram(library, { shardmasters: kept.cluster.shardmasterUrls, token: TOKEN })
+    if (isRolledBack)
+      await featuresProgram(library, { shardmasters: kept.cluster.shardmasterUrls, token: TOKEN })
   })
 }
 

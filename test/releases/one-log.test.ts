@@ -11,9 +11,10 @@ import { Random } from '../support/random.ts'
 import { releaseCore, today } from '../support/releases/core-build.ts'
 import { DrawnCommands } from '../support/releases/drawn-commands.ts'
 import { TwinCluster } from '../support/releases/twin-cluster.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('one log, two builds')
-const SEEDS = Number(process.env.SEEDS ?? 10)
+const SEEDS = Number(process.env.SEEDS ?? sized(2, 10))
 const FIRST = Number(process.env.SEED ?? 1)
 const STEPS = 400
 const KINDS = ['config', 'expire', 'storeChunk', 'release', 'sweep', 'write', 'writes']
@@ -60,6 +61,8 @@ const CASES = [
 
 for (const { release, rules, expected, masters } of CASES) {
   test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
+    // Large shards and sessions take most of the time.
+    const mayBeLarge = sized(release === '5bd4582' || release === '5b299278', true)
     const builds = [await releaseCore(release), today]
     const [kinds, mastersKinds] = [new Map<string, number>(), new Map<string, number>()]
     for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
@@ -69,7 +72,7 @@ for (const { release, rules, expected, masters } of CASES) {
         seen.set(type, (seen.get(type) ?? 0) + 1)
       }
       try {
-        run(seed, { builds, rules, onCommand })
+        run(seed, mayBeLarge && seed % 5 === 1, { builds, rules, onCommand })
       } catch (cause) {
         throw new Error(`SEED=${seed} SEEDS=1: ${cause}`, { cause })
       }
@@ -86,13 +89,13 @@ for (const { release, rules, expected, masters } of CASES) {
 
 function run(
   seed: number,
+  isLarge: boolean,
   given: Pick<ConstructorParameters<typeof TwinCluster>[0], 'builds' | 'rules' | 'onCommand'>,
 ): void {
   const random = new Random(seed, 'one log')
   const partitioner = seed % 2 === 0 ? 'hash' : 'first-byte'
   const cluster = new TwinCluster({ ...given, random, shardCount: 8, partitioner })
   const commands = new DrawnCommands(cluster, random)
-  const isLarge = seed % 5 === 1
   if (given.rules.hasIdentity) commands.found()
   if (given.rules.restores) commands.restore()
   for (let step = 0; step < STEPS; step++) {

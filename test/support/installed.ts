@@ -1,12 +1,11 @@
 // Steps of the tests that install the whole package into an application's folder.
 
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { ROOT } from './cluster/child.ts'
-import { freeBase, until } from './cluster/cluster.ts'
+import type { LocalStart } from './cluster/local.ts'
 
 const SQLITE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
 
@@ -40,41 +39,31 @@ export function copySqlite(app: string): void {
   cpSync(join(ROOT, SQLITE), join(app, SQLITE))
 }
 
-/** Runs `shardglass start`, uses it through the library and shardctl, and stops it. */
-export async function assertStartServes(app: string): Promise<void> {
-  const env = { SHARDGLASS_BASE_PORT: String(await freeBase()), SHARDGLASS_DATA: '' }
-  const child = spawn(join(app, 'node_modules/.bin/shardglass'), ['start'], {
-    cwd: app,
-    env: { ...process.env, ...env },
-  })
-  const exited = once(child, 'exit')
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk: Buffer) => {
-      output += chunk
-    })
-  }
+/** Runs `shardglass start` in `local`'s folder `app`, uses it through the library and shardctl, and stops it. */
+export async function assertStartServes(local: LocalStart): Promise<void> {
+  const app = join(local.folder, 'app')
+  const env = { ...local.env, SHARDGLASS_DATA: '' }
   try {
-    const isUp = () => output.includes('Ctrl-C stops')
-    await until('the welcome', isUp, 120_000).catch(cause => {
-      throw new Error(output.slice(-3_000), { cause })
-    })
+    await local.start([join(app, 'node_modules/.bin/shardglass'), 'start'], env, app)
     assert.ok(existsSync(join(app, 'data/kv1a/identity.json')))
     const program = `import { readFileSync } from 'node:fs'
     import { Clerk } from 'shardglass'
     const token = readFileSync('data/admin.token', 'utf8')
-    const clerk = new Clerk({ shardmasters: [process.argv[2]], token: token.trim() })
+    const clerk = new Clerk({ shardmasters: [process.argv[2]], token: token.trim(), timeoutMs: 60000 })
     await clerk.put('greeting', 'hello')
     console.log((await clerk.get('greeting')).value.toString())
     await clerk.close()`
     writeFileSync(join(app, 'plain.js'), program)
-    const master = `http://127.0.0.1:${Number(env.SHARDGLASS_BASE_PORT) + 1}`
+    const [master] = local.layout.shardmasters
     assert.is(run('node', ['plain.js', master], app), 'hello\n')
-    assert.is(run('node_modules/.bin/shardctl', ['get', 'greeting'], app, env), 'hello')
+    assert.is(
+      run('node_modules/.bin/shardctl', ['--timeout', '60', 'get', 'greeting'], app, env),
+      'hello',
+    )
+    await local.untilLoginLink()
     assert.match(readFileSync(join(app, 'data/dashboard/login.link'), 'utf8'), /login\?once=/)
   } finally {
-    child.kill('SIGINT')
-    await exited
+    await local.starter.kill('SIGINT')
   }
-  assert.is(child.exitCode, 0)
+  assert.is(local.starter.ended, 'code 0')
 }

@@ -11,6 +11,8 @@ export const GO_MODULE = join(ROOT, 'ops/clients/go')
 export const OFFLINE = {
   ...process.env,
   no_proxy: '*',
+  // Shared by all tests: with an empty cache, Go first compiles its standard library.
+  GOCACHE: join(ROOT, 'node_modules/.cache/go-build'),
   ...{ PIP_NO_INDEX: '1', PIP_DISABLE_PIP_VERSION_CHECK: '1', PYTHONDONTWRITEBYTECODE: '1' },
   ...{ GOPROXY: 'off', GOFLAGS: '-buildvcs=false', GOPATH: join(tmpdir(), 'no-go-path') },
 }

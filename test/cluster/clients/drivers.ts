@@ -39,7 +39,7 @@ export async function preparePythonDriver(folder: string): Promise<(token: strin
 }
 
 export async function buildGoDriver(folder: string): Promise<(token: string) => Driver> {
-  await shell(`go build -o ${folder}/driver .`, DRIVERS, { GOCACHE: join(folder, 'cache') })
+  await shell(`go build -o ${folder}/driver .`, DRIVERS)
   return token => childDriver(join(folder, 'driver'), [], { SHARDGLASS_TOKEN: token })
 }
 

@@ -12,9 +12,10 @@ import { benchmark } from '../../support/benchmark.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { isInstalled } from '../../support/languages.ts'
 import { prepare } from '../../support/prepare.ts'
+import { sized } from '../../support/size.ts'
 import { buildGoDriver, clerkDriver, preparePythonDriver } from './drivers.ts'
 import { Front } from './front.ts'
-import { freeze, OUTAGES, problem, trickle } from './outages.ts'
+import { OUTAGES as ALL_OUTAGES, freeze, problem, trickle } from './outages.ts'
 
 const test = suite('three clients in outages')
 const folder = mkdtempSync(join(tmpdir(), 'outages-'))
@@ -22,6 +23,12 @@ const folder = mkdtempSync(join(tmpdir(), 'outages-'))
 const CASES_MAX = 80
 const BUSY_MAX = 0.7
 const WAIT_MS = 120_000
+/** One outage for each way in which a client has to react. */
+const SAMPLE = /closed|untrusted|frozen|broken|overloaded|404|disk-full|unauthorized/
+const OUTAGES = sized(
+  ALL_OUTAGES.filter(({ name }) => SAMPLE.test(name)),
+  ALL_OUTAGES,
+)
 const clients = { Clerk: clerkDriver }
 let cluster: DevCluster
 let store: Clerk

@@ -12,13 +12,13 @@ import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
 import { loopbackCertificate } from '../../support/network/tls-files.ts'
+import { isFullSize } from '../../support/size.ts'
 
 const test = suite('the Python and Go packages')
 const folder = mkdtempSync(join(tmpdir(), 'packages-'))
 symlinkSync(join(ROOT, 'ops/shardglass.sh'), join(folder, 'shardglass'))
 test.after(() => rmSync(folder, { recursive: true, force: true }))
 
-const GO_CACHE = { GOCACHE: join(folder, 'go-cache') }
 const read = path => readFileSync(join(ROOT, path), 'utf8')
 
 /** A page's shell commands without its exports, its examples, and its code that starts a cluster. */
@@ -53,7 +53,7 @@ function assertPrinted(output, examples) {
 
 test('each package passes its own tests against shardglass dev', async () => {
   if (!isInstalled('python3') || !isInstalled('go')) return
-  const variables = { ...GO_CACHE, PATH: `${folder}:${process.env.PATH}` }
+  const variables = { PATH: `${folder}:${process.env.PATH}` }
   // Both run at once, since they mostly wait for the renewals of a lock.
   const [python, go] = await Promise.all([
     shell('python3 -m unittest -v', PYTHON_PACKAGE, variables),
@@ -71,7 +71,7 @@ for (const [program, script, cwd] of [
   ['go', 'go vet ./... && ! gofmt -l . | grep .', GO_MODULE],
 ]) {
   test(`the package passes ${script.split(' ', 2).join(' ')}`, async () => {
-    if (isInstalled(program)) await shell(script, cwd, GO_CACHE)
+    if (isInstalled(program)) await shell(script, cwd)
   })
 }
 
@@ -89,15 +89,17 @@ test("pip installs the package without an index, and the page's examples print w
   assert.match(shown, 'shardglass/py.typed')
 })
 
-test('pip installs the package from its source archive, and as editable', async () => {
-  if (!isInstalled('python3')) return
-  const build = `import build_backend; print(build_backend.build_sdist("${folder}"))`
-  const archive = (await shell(`python3 -c '${build}'`, PYTHON_PACKAGE)).trim()
-  const where = 'venv/bin/python -c "import shardglass; print(shardglass.__file__)"'
-  const pip = 'venv/bin/pip install -q --no-cache-dir --force-reinstall'
-  assert.match(await shell(`${pip} ${archive}; ${where}`, folder), 'site-packages')
-  assert.match(await shell(`${pip} -e ${PYTHON_PACKAGE}; ${where}`, folder), PYTHON_PACKAGE)
-})
+if (isFullSize) {
+  test('pip installs the package from its source archive, and as editable', async () => {
+    if (!isInstalled('python3')) return
+    const build = `import build_backend; print(build_backend.build_sdist("${folder}"))`
+    const archive = (await shell(`python3 -c '${build}'`, PYTHON_PACKAGE)).trim()
+    const where = 'venv/bin/python -c "import shardglass; print(shardglass.__file__)"'
+    const pip = 'venv/bin/pip install -q --no-cache-dir --force-reinstall'
+    assert.match(await shell(`${pip} ${archive}; ${where}`, folder), 'site-packages')
+    assert.match(await shell(`${pip} -e ${PYTHON_PACKAGE}; ${where}`, folder), PYTHON_PACKAGE)
+  })
+}
 
 test("a Go module takes the package by a replace, and the page's examples print what they say", async () => {
   if (!isInstalled('go')) return
@@ -125,9 +127,7 @@ test("a Go module takes the package by a replace, and the page's examples print 
     }`
   writeFileSync(join(app, 'more/main.go'), more)
   const script = `${install} go run . && go mod vendor && go run ./more`
-  const output = await withCluster(access =>
-    shell(script, app, { ...access, ...GO_CACHE, CLONE: ROOT }),
-  )
+  const output = await withCluster(access => shell(script, app, { ...access, CLONE: ROOT }))
   assertPrinted(output, examples)
 })
 
@@ -143,7 +143,7 @@ test('both packages trust the CA of SSL_CERT_FILE, and keep their connection', a
   writeFileSync(join(folder, 'ca.pem'), ca.cert)
   const variables = {
     ...{ SHARDGLASS_URL: `https://127.0.0.1:${node.address().port}`, SHARDGLASS_TOKEN: 't' },
-    ...{ SSL_CERT_FILE: join(folder, 'ca.pem'), PYTHONPATH: PYTHON_PACKAGE, ...GO_CACHE },
+    ...{ SSL_CERT_FILE: join(folder, 'ca.pem'), PYTHONPATH: PYTHON_PACKAGE },
   }
   const python = `python3 -c 'from shardglass import *; [print(get("a").decode()) for _ in range(20)]'`
   try {
@@ -160,7 +160,7 @@ test('programs that import the clients from docs/examples get the packages', asy
   const python = 'python3 -c "from shardglass import compare_and_set, request"'
   await shell(python, folder, { PYTHONPATH: join(ROOT, 'docs/examples/python') })
   const replace = `go mod edit -replace shardglass=${join(ROOT, 'docs/examples/go')}`
-  await shell(`${replace}; go build -mod=mod ./...`, join(folder, 'app'), GO_CACHE)
+  await shell(`${replace}; go build -mod=mod ./...`, join(folder, 'app'))
 })
 
 test.run()

@@ -4,6 +4,7 @@ import { incidentSuite } from './suite.ts'
 
 const test = incidentSuite([
   'leader-killed',
+  'majority-lost',
   'follower-frozen',
   'archive-down',
   'shardmasters-down',

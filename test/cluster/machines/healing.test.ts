@@ -6,9 +6,10 @@ import * as assert from 'uvu/assert'
 import { until } from '../../support/cluster/cluster.ts'
 import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { managedSteps, votersIn } from '../../support/cluster/managed-steps.ts'
+import { isFullSize, sized } from '../../support/size.ts'
 
-const steps = managedSteps('a cluster that heals itself', { machines: 4, groups: 2 })
-const GIDS = [1, 2]
+const GIDS = sized([1], [1, 2])
+const steps = managedSteps('a cluster that heals itself', { machines: 4, groups: GIDS.length })
 const ALL = [1, 2, 3, 4]
 const LONG_MS = 3_600_000
 /** The machine that dies, and what it had. */
@@ -38,21 +39,24 @@ async function untilServed(cluster: ManagedCluster, url: string, path: string): 
   return `${answer.body}`
 }
 
-steps.add('a reboot of one machine, or of all, moves nothing', async cluster => {
-  const before = await cluster.fullStrength(GIDS)
-  const places = view => view.machines.map(({ id, replicas, services }) => [id, replicas, services])
-  await cluster.kill(2)
-  await cluster.untilFleet('the controller waits for the machine', ({ work }) =>
-    work.some(({ purpose, reason }) => purpose === 'repair' && reason.includes(cluster.host(2))),
-  )
-  cluster.start(2)
-  await cluster.fullStrength(GIDS)
-  await Promise.all(ALL.map(number => cluster.kill(number)))
-  for (const number of ALL) cluster.start(number)
-  const after = await cluster.fullStrength(GIDS)
-  assert.equal(places(after), places(before))
-  assert.equal(votersIn(after), votersIn(before))
-})
+if (isFullSize) {
+  steps.add('a reboot of one machine, or of all, moves nothing', async cluster => {
+    const before = await cluster.fullStrength(GIDS)
+    const places = view =>
+      view.machines.map(({ id, replicas, services }) => [id, replicas, services])
+    await cluster.kill(2)
+    await cluster.untilFleet('the controller waits for the machine', ({ work }) =>
+      work.some(({ purpose, reason }) => purpose === 'repair' && reason.includes(cluster.host(2))),
+    )
+    cluster.start(2)
+    await cluster.fullStrength(GIDS)
+    await Promise.all(ALL.map(number => cluster.kill(number)))
+    for (const number of ALL) cluster.start(number)
+    const after = await cluster.fullStrength(GIDS)
+    assert.equal(places(after), places(before))
+    assert.equal(votersIn(after), votersIn(before))
+  })
+}
 
 steps.add(
   'when the machine with the dashboard dies, all it ran is restored elsewhere',
@@ -69,7 +73,7 @@ steps.add(
     await cluster.kill(number)
     const after = await cluster.fullStrength(GIDS)
     await cluster.repairAfter(LONG_MS)
-    assert.is(votersIn(after).length, 9)
+    assert.is(votersIn(after).length, 3 * (GIDS.length + 1))
     assert.not.match(await cluster.shardctl('members'), cluster.host(number))
     await untilServed(
       cluster,
@@ -77,7 +81,7 @@ steps.add(
       '/login',
     )
     const archive = cluster.url(hostOf(cluster, after, 'archive'), 'archive')
-    await cluster.untilFleet('both groups are traced again', async () => {
+    await cluster.untilFleet('all groups are traced again', async () => {
       const answers = await Promise.all(
         GIDS.map(gid => cluster.request(archive, `/v1/instances?gid=${gid}&limit=1`)),
       )
@@ -119,22 +123,24 @@ steps.add('programs and bookmarks that name its old ports keep working', async c
   assert.is((await cluster.request(cluster.url(number, 0), '/v1/status')).status, 503)
 })
 
-steps.add('a group is added by one command, and cleaned up when it has left', async cluster => {
-  const hasGroup = (number: number): boolean =>
-    directoriesOn(cluster, number).some(name => name.includes('kv3'))
-  await cluster.shardctl('group', 'add')
-  await cluster.fullStrength([...GIDS, 3])
-  await cluster.untilFleet('group 3 holds data', ({ machines }) =>
-    machines.some(({ last }) => last?.replicas.some(one => one.gid === 3 && one.observed?.bytes)),
-  )
-  await cluster.shardmasters.leave(3)
-  await cluster.repairAfter(10_000)
-  await cluster.untilFleet('group 3 is forgotten, and the controller at rest', view => {
-    const isListed = view.machines.some(({ replicas }) => replicas.some(({ gid }) => gid === 3))
-    return !isListed && view.work.length === 0
+if (isFullSize) {
+  steps.add('a group is added by one command, and cleaned up when it has left', async cluster => {
+    const hasGroup = (number: number): boolean =>
+      directoriesOn(cluster, number).some(name => name.includes('kv3'))
+    await cluster.shardctl('group', 'add')
+    await cluster.fullStrength([...GIDS, 3])
+    await cluster.untilFleet('group 3 holds data', ({ machines }) =>
+      machines.some(({ last }) => last?.replicas.some(one => one.gid === 3 && one.observed?.bytes)),
+    )
+    await cluster.shardmasters.leave(3)
+    await cluster.repairAfter(10_000)
+    await cluster.untilFleet('group 3 is forgotten, and the controller at rest', view => {
+      const isListed = view.machines.some(({ replicas }) => replicas.some(({ gid }) => gid === 3))
+      return !isListed && view.work.length === 0
+    })
+    await until('its data is gone', () => !ALL.some(hasGroup), PATIENCE_MS)
+    await cluster.fullStrength(GIDS)
   })
-  await until('its data is gone', () => !ALL.some(hasGroup), PATIENCE_MS)
-  await cluster.fullStrength(GIDS)
-})
+}
 
 steps.run()

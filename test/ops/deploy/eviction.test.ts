@@ -1,4 +1,4 @@
-// The procedure for a stolen machine, and the rotation of the peer token, in a running deployment.
+// A running deployment with TLS: the rotation of the peer token, and the procedure for a stolen machine.
 // Machine 3 is the one to lock out, and keeps running. The steps build on each other.
 
 import { once } from 'node:events'
@@ -11,7 +11,9 @@ import { Connections } from '../../../server/client/connections.ts'
 import { dashboardToken, hashToken, newToken } from '../../../server/http/gate/auth.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { callFromNewClerks } from '../../support/cluster/new-clerks.ts'
 import { prepare } from '../../support/prepare.ts'
+import { isFullSize, sized } from '../../support/size.ts'
 
 const test = suite('locking out a machine')
 const STAYING = [1, 2]
@@ -133,6 +135,12 @@ async function addFromMachine(name, role) {
   await until(`${name} is accepted`, isAccepted, PATIENCE_MS)
   return token
 }
+
+// `npm run lab -- handshakes` runs this with 500 Clerks, and counts their connections. That count
+// depends on the machine's speed here, so server/tls/slow-nodes.test.ts bounds it in virtual time.
+test('many new Clerks at once are all served', async () => {
+  assert.equal(await callFromNewClerks(sized(30, 100), () => cluster.clerk()), [])
+})
 
 test('an agent refuses a step towards a peer token that would cut it off', async () => {
   const before = read(cluster.home(1), 'peer.token')
@@ -269,14 +277,16 @@ test('the running machine learns of no further write', async () => {
   assert.not.match(read(cluster.home(3), 'data/kv1/cluster-tokens.json'), 'revoked')
 })
 
-test('a successor joins, and finds the whole history of a key', async () => {
-  await cluster.shardglass('replace', '--machine', cluster.host(3), '--with', cluster.host(4))
-  cluster.start(4)
-  await cluster.fullStrength()
-  for (const number of [1, 4]) {
-    const isWhole = async () => (await versionsInHistory(number)).length === 3
-    await until(`machine ${number} lists all three writes`, isWhole, PATIENCE_MS)
-  }
-})
+if (isFullSize) {
+  test('a successor joins, and finds the whole history of a key', async () => {
+    await cluster.shardglass('replace', '--machine', cluster.host(3), '--with', cluster.host(4))
+    cluster.start(4)
+    await cluster.fullStrength()
+    for (const number of [1, 4]) {
+      const isWhole = async () => (await versionsInHistory(number)).length === 3
+      await until(`machine ${number} lists all three writes`, isWhole, PATIENCE_MS)
+    }
+  })
+}
 
 test.run()

@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ArchiveClient } from '../../../ops/archive/client.ts'
 import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 import { panelsOf } from '../../../ops/observe/board.ts'
 import { BOARDS } from '../../../ops/observe/boards/all.ts'
@@ -40,10 +41,10 @@ if (hasPrometheus) {
     for (const file of ['alerts.yml', 'recording.yml']) {
       writeFileSync(join(rules, file), hurried(readFileSync(join(ROOT, 'ops', file), 'utf8')))
     }
-    const plan = { ...runningPlan(cluster.cluster, VALUES.cluster, rules), intervalSeconds: 1 }
+    const plan = { ...runningPlan(cluster.layout, VALUES.cluster, rules), intervalSeconds: 1 }
     prometheus = await Prometheus.start(cluster.folder, prometheusConfig(plan))
     const urls = [...cluster.group(1), ...cluster.group(2)].map(({ url }) => url)
-    load = new MixedLoad(cluster.connections, { urls, token: cluster.adminToken, clients: 6 })
+    load = new MixedLoad(cluster.connections, { urls, token: cluster.token, clients: 6 })
   })
 
   test.after(async () => {
@@ -73,7 +74,7 @@ async function disturb(): Promise<void> {
   await until('a leader without it', async () => (await cluster.leader(1, left)) !== killed)
   const before = load.answered
   await until('writes without it', () => load.answered > before + 300)
-  cluster.run(killed) // catches up
+  cluster.launch(killed) // catches up
   const paused = await cluster.leader(2)
   cluster.signal(paused, 'SIGSTOP') // comes back, and is told that others lead now
   const others = cluster.group(2).filter(({ name }) => name !== paused)
@@ -100,7 +101,7 @@ async function catchUp(gid: number): Promise<void> {
   await until('the log goes on', () => load.answered > before + 300)
   const others = cluster.group(gid).filter(({ name }) => name !== late.name)
   for (const { name } of others) cluster.signal(name, 'SIGSTOP')
-  cluster.run(late.name)
+  cluster.launch(late.name)
   const labels = `cluster="${VALUES.cluster}",group="${gid}",replica="${late.replica}"`
   const count = `shardglass_paxos_catch_up_duration_seconds_count{${labels}}`
   const started = `time() - process_start_time_seconds{${labels}} < 30`
@@ -145,7 +146,7 @@ if (!hasPrometheus) {
   test('the tests against Prometheus are skipped without it', () => assert.not(hasPrometheus))
 } else {
   test('every process is scraped, once, with its labels, and follows a join', async () => {
-    const { nodes } = cluster.cluster
+    const { nodes } = cluster.layout
     await until('every target up', async () => {
       const targets = await prometheus.targets()
       return targets.length > nodes.length + 1 && targets.every(({ isUp }) => isUp)
@@ -163,8 +164,8 @@ if (!hasPrometheus) {
     const targets = await prometheus.targets()
     const expected = [
       ...nodes.map(n => `${n.kind} ${n.gid}-${n.replica} ${n.url}/metrics`),
-      `archive 0-0 http://127.0.0.1:${cluster.cluster.ports.archive}/metrics`,
-      `dashboard 0-0 http://127.0.0.1:${cluster.cluster.ports.dashboard}/metrics`,
+      `archive 0-0 http://127.0.0.1:${cluster.layout.ports.archive}/metrics`,
+      `dashboard 0-0 http://127.0.0.1:${cluster.layout.ports.dashboard}/metrics`,
     ]
     const seen = targets.map(({ url, labels: { role, group, replica } }) => {
       return `${role} ${group}-${replica} ${url}`
@@ -220,7 +221,7 @@ if (!hasPrometheus) {
       .filter(({ hasExemplars }) => hasExemplars)
       .map(({ expr }) => filledIn(expr, VALUES))
     assert.ok(asked.length >= 2)
-    const archive = cluster.archive()
+    const archive = new ArchiveClient({ url: cluster.layout.archive.url, token: cluster.token })
     try {
       for (const expr of asked) {
         const found = await prometheus.exemplars(expr)
@@ -295,7 +296,7 @@ if (!hasPrometheus) {
     for (const { name } of [...cluster.group(1), ...cluster.group(3)]) {
       cluster.signal(name, 'SIGCONT')
     }
-    cluster.run('archive')
+    cluster.launch('archive')
     // Not FsyncSlow: where tests run, the disk may be slow by itself.
     const expected = ['ArchiveDown', 'HandoffStuck', 'NoLeader', 'QuorumLost', 'ReplicaDown']
     let left: readonly string[] = []

@@ -3,16 +3,13 @@
 // folder is adapted to later releases, but for requests that could be misunderstood and are refused.
 
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { execFile, execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { suite } from 'uvu'
-import { type LocalCluster, localCluster } from '../../../ops/local/defaults.ts'
 import { unreadyNodes } from '../../../ops/local/ports.ts'
-import { haveAdopted, nodeViews, progressOf } from '../../../ops/views/cluster-view.ts'
-import { freeBase, until } from '../../support/cluster/cluster.ts'
+import { ROOT } from '../../support/cluster/child.ts'
+import { LocalStart } from '../../support/cluster/local.ts'
 import { prepare } from '../../support/prepare.ts'
 import { configsProgram, keysProgram, type Place } from './clerk-program.ts'
 import * as http from './http-requests.ts'
@@ -21,62 +18,23 @@ import { Processes } from './processes.ts'
 import * as calls from './shardctl-calls.ts'
 
 const test = suite('compatibility')
-const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
-/** Fourteen processes, on a machine that has much else to do. */
-const READY_MS_MAX = 180_000
 const SHARDCTL = join(ROOT, 'dist/ops/shardctl.js')
-const folder = mkdtempSync(join(tmpdir(), 'compatible-'))
+const local = await LocalStart.plan()
+const { folder, layout: cluster } = local
+const env = { ...process.env, ...local.env }
 const processes = new Processes(ROOT)
-let env: NodeJS.ProcessEnv
-let cluster: LocalCluster
-let starter: ChildProcess
-let output = ''
 let place: Place
 
 prepare(test, async () => {
-  const base = String(await freeBase())
-  env = { ...process.env, SHARDGLASS_BASE_PORT: base, SHARDGLASS_DATA: join(folder, 'data') }
-  cluster = localCluster(env)
-  starter = spawn('npm', ['start'], { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] })
-  for (const stream of [starter.stdout, starter.stderr]) {
-    stream?.on('data', (chunk: Buffer) => {
-      output += chunk.toString()
-    })
-  }
-  await until('the cluster serves', isServing, READY_MS_MAX).catch(cause => {
-    throw new Error(output.slice(-5_000), { cause })
-  })
+  await local.start(['npm', 'start'])
+  await local.settled()
+  await local.until('all nodes ready', async () => (await unreadyNodes(cluster.nodes)).length === 0)
+  await local.untilLoginLink()
   const nodes = cluster.nodes.filter(({ gid }) => gid > 0).map(({ url }) => url)
-  const token = readFileSync(cluster.files.adminToken, 'utf8').trim()
-  place = { shardmasters: cluster.shardmasters, nodes, token }
+  place = { shardmasters: cluster.shardmasters, nodes, token: local.token }
 })
 
-/** Every node answers, and the shards of both groups are where they belong. */
-async function isServing(): Promise<boolean> {
-  if (starter.exitCode !== null) throw new Error('npm start has ended')
-  const { nodes, shardmasters, files, loginLink } = cluster
-  if ((await unreadyNodes(nodes)).length > 0 || !existsSync(loginLink)) return false
-  const token = readFileSync(files.adminToken, 'utf8').trim()
-  const latest = await http
-    .asked({ url: shardmasters[0] ?? '', token }, '/v1/config')
-    .catch(() => null)
-  if (latest?.status !== 200) return false
-  const { num, groups } = JSON.parse(latest.body.toString())
-  if (Object.keys(groups).length !== 2) return false
-  const members = nodes.filter(({ gid }) => gid === 1 || gid === 2)
-  const views = await nodeViews(
-    members.map(({ url }) => url),
-    token,
-  )
-  return haveAdopted(views, num) && progressOf(views, [1, 2])?.moving === 0
-}
-
-test.after(async () => {
-  processes.stop()
-  const ended = new Promise(done => starter.once('close', done))
-  if (starter.exitCode === null && starter.kill('SIGTERM')) await ended
-  rmSync(folder, { recursive: true, force: true })
-})
+test.after(() => Promise.all([processes.stop(), local.stop('SIGTERM')]))
 
 const site = (url = ''): http.Site => ({ url, token: place.token })
 
@@ -169,14 +127,10 @@ test('every command of shardctl has the results and exit codes that it had', asy
 test('the archive answers the queries that it did before', async () => {
   const archive = site(cluster.archive.url)
   // It runs behind all others, and nodes send what happened meanwhile when it is there.
-  await until(
-    'a move in the archive',
-    async () => {
-      const found = await http.asked(archive, '/v1/handoffs?limit=1').catch(() => null)
-      return found?.status === 200 && JSON.parse(found.body.toString()).handoffs.length > 0
-    },
-    READY_MS_MAX,
-  )
+  await local.until('a move in the archive', async () => {
+    const found = await http.asked(archive, '/v1/handoffs?limit=1').catch(() => null)
+    return found?.status === 200 && JSON.parse(found.body.toString()).handoffs.length > 0
+  })
   await http.archiveRequests(archive)
   await calls.traceCalls(shardctl)
 })

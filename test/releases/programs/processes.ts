@@ -2,13 +2,14 @@
 // the secrets, then one of each, with every flag that there was: two by flags, two by variables.
 
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
+import { Child } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { asked } from './http-requests.ts'
 
@@ -22,9 +23,8 @@ type Flags = Readonly<Record<string, string | true>>
 
 export class Processes {
   private readonly folder = mkdtempSync(join(tmpdir(), 'several-'))
-  private readonly children: ChildProcess[] = []
+  private readonly children: Child[] = []
   private readonly root: string
-  private output = ''
   private collector: Server | null = null
   private collected = 0
 
@@ -84,11 +84,15 @@ export class Processes {
     await until('spans at the collector', () => this.collected > 0)
   }
 
-  stop(): void {
-    for (const child of this.children) child.kill('SIGKILL')
+  async stop(): Promise<void> {
+    await Promise.all(this.children.map(child => child.kill()))
     this.collector?.closeAllConnections()
     this.collector?.close()
     rmSync(this.folder, { recursive: true, force: true })
+  }
+
+  private get output(): string {
+    return this.children.map(({ output }) => output).join('')
   }
 
   private async collect(): Promise<string> {
@@ -118,16 +122,6 @@ export class Processes {
 
   private run(script: string, flags: readonly string[], env: NodeJS.ProcessEnv): void {
     const words = [join(this.root, 'ops/node.sh'), join(this.root, 'dist', script), ...flags]
-    const child = spawn('sh', words, {
-      cwd: this.folder,
-      env: { ...process.env, SHARDGLASS_SUPERVISOR: String(process.pid), ...env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk: Buffer) => {
-        this.output += chunk.toString()
-      })
-    }
-    this.children.push(child)
+    this.children.push(new Child(script).run(['sh', ...words], env, { cwd: this.folder }))
   }
 }

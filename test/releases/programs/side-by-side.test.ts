@@ -9,6 +9,7 @@ import { RULES } from '../../../server/base/rules.ts'
 import * as library from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { readExposition } from '../../support/observe/exposition.ts'
 import { prepare } from '../../support/prepare.ts'
 import {
@@ -17,6 +18,7 @@ import {
   RELEASES,
   releaseRoot,
 } from '../../support/releases/releases.ts'
+import { sized } from '../../support/size.ts'
 import { differences, parsedOutput, type Strictness } from './differences.ts'
 import { featuresProgram } from './features-program.ts'
 import { asked } from './http-requests.ts'
@@ -29,11 +31,16 @@ type Side = {
 }
 
 const test = suite('compatibility with earlier releases')
-const olds: Side[] = RELEASES.slice(1).map(name => ({
+const released: Side[] = RELEASES.slice(1).map(name => ({
   name,
   root: releaseRoot(name),
   version: CLUSTER_VERSION[name],
 }))
+/**
+ * The releases that run a cluster. The last offers all that its predecessors did, which the full
+ * form shows and no later change can undo. The clients of all of them run in both forms.
+ */
+const olds = sized(released.slice(-1), released)
 const current: Side = {
   name: 'this release',
   root: resolve(import.meta.dirname, '../../..'),
@@ -42,7 +49,7 @@ const current: Side = {
 /** The current release's result comes first. */
 const onAll = <T>(work: (side: Side) => Promise<T>, sides = olds) =>
   Promise.all([current, ...sides].map(work))
-const since = (version: number) => olds.filter(side => side.version >= version)
+const since = (version: number, sides = olds) => sides.filter(side => side.version >= version)
 
 const ORIGIN = 'https://app.example.org'
 const RETRIED = { 'idempotency-key': '8e03978e-40d5-43e8-bc93-6894a57f9324' }
@@ -170,7 +177,7 @@ prepare(test, async () => {
     for (const gid of [1, 2])
       await side.cluster.shardmasters(60_000).join(gid, [side.cluster.group(gid)[0].url])
     await reachVersion(side.cluster, side.version)
-    await side.cluster.clerk(60_000).count() // waits for every shard
+    await settled(side.cluster)
   })
 })
 
@@ -264,7 +271,7 @@ test('administrative commands succeed with the same JSON members, also from the 
       assert.equal(code, 0, line)
       return output
     })
-    for (const { root } of olds)
+    for (const { root } of released)
       assert.equal((await shardctl({ ...current, root }, line)).code, 0, line)
   }
 })
@@ -284,7 +291,7 @@ test('commands for tokens, backups and history keep their JSON members', async (
 })
 
 test('the backup job of an earlier release still works, and its file is valid', async () => {
-  for (const { name, root } of since(3)) {
+  for (const { name, root } of since(3, released)) {
     const file = join(current.cluster.folder, `${name}.backup`)
     assert.equal((await shardctl({ ...current, root }, `backup ${file}`)).code, 0, name)
     assert.equal((await shardctl(current, `backup check ${file}`)).code, 0, name)
@@ -308,13 +315,14 @@ test('every route is still described, with its parameters and statuses', async (
 })
 
 test('a program runs with every client library against every release', async () => {
-  const oldLibraries = await Promise.all(olds.map(({ name }) => importRelease(name)))
+  const oldLibraries = await Promise.all(released.map(({ name }) => importRelease(name)))
   for (const [name, exported] of oldLibraries.flatMap(Object.entries)) {
     assert.equal(typeof Reflect.get(library, name), typeof exported, name)
   }
   await onAll(async ({ cluster }) => {
+    const libraries = cluster === current.cluster ? oldLibraries : sized([], oldLibraries)
     const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
-    for (const used of [...oldLibraries, library]) await featuresProgram(used, place)
+    for (const used of [...libraries, library]) await featuresProgram(used, place)
   })
 })
 

@@ -37,12 +37,13 @@ export class Child {
   run(
     [program = '', ...args]: readonly string[],
     env: NodeJS.ProcessEnv = {},
-    { detached = false } = {},
+    { detached = false, cwd = process.cwd() } = {},
   ): this {
     if (this.isRunning) throw new Error(`${this.name} is already running`)
     const child = spawn(program, args, {
       env: { ...process.env, ...env, SHARDGLASS_SUPERVISOR: String(process.pid) },
       detached,
+      cwd,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     this.process = child

@@ -1,53 +1,25 @@
-// The processes of the local cluster, as the Procfile names them, on ports and in a folder of a test,
-// without the supervisors that would start them again: the test decides who lives.
+// The processes of the local cluster without the supervisors that would start them again: the test
+// decides who lives.
 
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { ArchiveClient } from '../../../ops/archive/client.ts'
-import { type LocalCluster, localCluster } from '../../../ops/local/defaults.ts'
-import { unreadyNodes } from '../../../ops/local/ports.ts'
 import { ensureSecrets } from '../../../ops/local/setup.ts'
-import { haveAdopted, nodeViews, progressOf } from '../../../ops/views/cluster-view.ts'
-import { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { readSecret } from '../../../server/credentials/secrets.ts'
 import { built, Child } from './child.ts'
-import { freeBase, until } from './cluster.ts'
+import { freeBase } from './cluster.ts'
+import { LocalStart } from './local.ts'
 import { changeLeader } from './make-leader.ts'
 
-export class LocalProcesses {
-  readonly folder = mkdtempSync(join(tmpdir(), 'observed-'))
-  readonly clusterId: string
-  readonly cluster: LocalCluster
-  readonly adminToken: string
+export class LocalProcesses extends LocalStart {
   readonly connections = new Connections({ perNode: 8 })
-  readonly shardmasters: ShardmasterClient
   private readonly children = new Map<string, Child>()
-  private readonly env: NodeJS.ProcessEnv
-
-  private constructor(basePort: number) {
-    this.env = {
-      ...process.env,
-      SHARDGLASS_BASE_PORT: String(basePort),
-      SHARDGLASS_DATA: join(this.folder, 'data'),
-    }
-    this.cluster = localCluster(this.env)
-    this.clusterId = ensureSecrets(this.cluster)
-    this.adminToken = readSecret(this.cluster.files.adminToken)
-    const { shardmasters } = this.cluster
-    this.shardmasters = new ShardmasterClient({ shardmasters, token: this.adminToken })
-  }
 
   /** All nodes, the archive and the dashboard; resolves when groups 1 and 2 serve. */
   static async start(): Promise<LocalProcesses> {
-    const base = await freeBase()
-    const processes = new LocalProcesses(base)
+    const processes = new LocalProcesses(await freeBase())
     try {
-      processes.run('archive')
-      processes.run('dashboard')
-      for (const { name } of processes.cluster.nodes) processes.run(name)
-      await processes.settled([1, 2])
+      ensureSecrets(processes.layout)
+      const nodes = processes.layout.nodes.map(({ name }) => name)
+      for (const name of ['archive', 'dashboard', ...nodes]) processes.launch(name)
+      await processes.settled()
       return processes
     } catch (error) {
       await processes.stop()
@@ -56,7 +28,7 @@ export class LocalProcesses {
     }
   }
 
-  run(name: string): void {
+  launch(name: string): void {
     const script =
       name === 'archive' ? 'archive' : name.startsWith('sm') ? 'shardmaster' : 'shardkv'
     const command =
@@ -81,63 +53,15 @@ export class LocalProcesses {
     await this.children.get(name)?.kill()
   }
 
-  /** Every node is ready, these groups have joined, and no shard is on its way. */
-  async settled(gids: readonly number[]): Promise<void> {
-    await until(
-      `groups ${gids.join(', ')} serve`,
-      async () => {
-        if ((await unreadyNodes(this.cluster.nodes)).length > 0) return false
-        const config = await this.shardmasters.query(-1, { timeoutMs: 2_000 }).catch(() => null)
-        if (config === null || !gids.every(gid => config.groups[String(gid)])) return false
-        const urls = gids.flatMap(gid => this.group(gid)).map(({ url }) => url)
-        const views = await nodeViews(urls, this.adminToken)
-        return haveAdopted(views, config.num) && progressOf(views, gids)?.moving === 0
-      },
-      180_000,
-    )
-  }
-
   /** A group leaves, and is switched off once nothing is left there. */
   async leave(gid: number, others: readonly number[]): Promise<void> {
-    await this.shardmasters.leave(gid)
-    const { num } = await this.shardmasters.query(-1)
-    const gids = [...others, gid]
-    const urls = gids.flatMap(one => this.group(one)).map(({ url }) => url)
-    const isOver = async (): Promise<boolean> => {
-      const views = await nodeViews(urls, this.adminToken)
-      return haveAdopted(views, num) && progressOf(views, gids)?.moving === 0
-    }
-    await until(`group ${gid} has left`, isOver, 120_000)
+    await this.settled([...others, gid], await this.shardmasters.leave(gid))
     for (const { name } of this.group(gid)) await this.kill(name)
-  }
-
-  group(gid: number): LocalCluster['nodes'] {
-    return this.cluster.nodes.filter(node => node.gid === gid)
-  }
-
-  /** The name of the node that leads a group. */
-  async leader(gid: number, among = this.group(gid)): Promise<string> {
-    let found = ''
-    await until(`a leader of group ${gid}`, async () => {
-      for (const { name, url } of among) {
-        const headers = { authorization: `Bearer ${this.adminToken}` }
-        const request = { method: 'GET', path: '/v1/status', headers } as const
-        const answer = await this.connections.exchange(url, request, { timeoutMs: 1_000 })
-        if (answer.type === 'failed' || answer.status !== 200) continue
-        if (JSON.parse(answer.body.toString()).role === 'leader') found = name
-      }
-      return found !== ''
-    })
-    return found
-  }
-
-  archive(): ArchiveClient {
-    return new ArchiveClient({ url: this.cluster.archive.url, token: this.adminToken })
   }
 
   /** The leader gives its leadership to another replica. */
   stepDown(gid: number): Promise<void> {
-    const headers = { authorization: `Bearer ${this.adminToken}` }
+    const headers = { authorization: `Bearer ${this.token}` }
     const request = { method: 'POST', path: '/v1/leader/step-down', headers, body: '' } as const
     const ask = async (name: string): Promise<boolean> => {
       const url = this.group(gid).find(node => node.name === name)?.url ?? ''
@@ -147,10 +71,13 @@ export class LocalProcesses {
     return changeLeader(() => this.leader(gid), ask)
   }
 
-  async stop(): Promise<void> {
-    await this.shardmasters.close()
+  override async stop(): Promise<number> {
     await Promise.all([...this.children.keys()].map(name => this.kill(name)))
     await this.connections.close()
-    rmSync(this.folder, { recursive: true, force: true })
+    return super.stop()
+  }
+
+  protected override isUp(name: string): boolean {
+    return this.children.get(name)?.isRunning === true
   }
 }

@@ -2,12 +2,10 @@
 // three and of one, an archive and a dashboard. Its configurations name its nodes' addresses, so it
 // always has the same ones; nobody else uses that part of the loopback network.
 
-import { resolve } from 'node:path'
 import { reservePort } from '../../../ops/local/ports.ts'
-import type { Child } from '../cluster/child.ts'
+import { type Child, ROOT } from '../cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../cluster/cluster.ts'
 
-const ROOT = resolve(import.meta.dirname, '../../..')
 const HOST = '127.77.0.1'
 const NODES_PORT = 4200
 const ARCHIVE = `${HOST}:4210`
@@ -33,7 +31,13 @@ export class KeptCluster {
     reservation ??= until('the addresses free', () => reservePort(NODES_PORT, HOST), 240_000)
     await reservation
     const cluster = await TestCluster.start({
-      ...{ groups: [3, 1], shardmasters: 1, root, shardmasterFlags: ['--shards', '8'] },
+      ...{
+        groups: [3, 1],
+        shardmasters: 1,
+        root,
+        processes: false,
+        shardmasterFlags: ['--shards', '8'],
+      },
       ...{ place: { folder, host: HOST, port: NODES_PORT } },
       flags: ['--archive', `http://${ARCHIVE}`],
     })
@@ -71,9 +75,10 @@ export class KeptCluster {
   }
 
   private async startServices(root: string): Promise<void> {
-    this.services.push(
-      await this.cluster.startArchive(ARCHIVE, KEEP, root),
-      await this.cluster.startDashboard(DASHBOARD, ['--archive', this.archiveUrl], root),
-    )
+    const starting = [
+      this.cluster.startArchive(ARCHIVE, KEEP, root),
+      this.cluster.startDashboard(DASHBOARD, ['--archive', this.archiveUrl], root),
+    ]
+    this.services.push(...(await Promise.all(starting)))
   }
 }

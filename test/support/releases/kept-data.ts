@@ -14,10 +14,14 @@ export function unpackData(release: Release) {
   return { folder, facts: JSON.parse(readFileSync(join(folder, 'facts.json'), 'utf8')) }
 }
 
-/** Sessions, TTLs and history expire by the wall clock, so processes run shortly after the data was written. */
-export function setClockOfChildren({ configs }: Facts): void {
+/**
+ * Sessions, TTLs and history expire by the wall clock, so this process and its children run shortly
+ * after the data was written.
+ */
+export async function setClock({ configs }: Facts): Promise<void> {
   const preload = new URL('./shifted-clock.mjs', import.meta.url)
-  process.env.NODE_OPTIONS = `--import=${preload}?ms=${configs[0].at + 600_000 - Date.now()}`
+  const { setNow } = await import(preload.href)
+  process.env.NODE_OPTIONS = `--import=${preload}?ms=${setNow(configs[0].at + 600_000)}`
 }
 
 /** The lines of the dashboard's event files. */

@@ -2,9 +2,15 @@
 
 import { subscribe } from 'node:diagnostics_channel'
 
-const shiftMs = Number(new URL(import.meta.url).searchParams.get('ms'))
 const { now } = Date
+let shiftMs = Number(new URL(import.meta.url).searchParams.get('ms'))
 Date.now = () => now() + shiftMs
+
+/** Sets this process's clock, and returns the shift. */
+export function setNow(wallMs) {
+  shiftMs = wallMs - now()
+  return shiftMs
+}
 
 // A restore reads the cluster's time from this header, which Node does not take from Date.now.
 subscribe('http.server.request.start', ({ response }) => {

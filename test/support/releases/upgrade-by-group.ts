@@ -16,7 +16,11 @@ const KEYS = Array.from({ length: 24 }, (_, at) => `key-${at}`)
 /** Throws unless shards move, every feature works and a replica is added afterwards. */
 export async function upgradeByGroup(release: Release): Promise<void> {
   const options = { shardmasters: 1, groups: [1, 1], shardmasterFlags: ['--shards', '8'] }
-  const cluster = await TestCluster.start({ ...options, root: releaseRoot(release) })
+  const cluster = await TestCluster.start({
+    ...options,
+
+    root: releaseRoot(release),
+  })
   const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
   const endpoints = [cluster.node('kv2-0').url]
   const viaGroup2 = new library.Clerk({ endpoints, token: TOKEN, timeoutMs: 60_000 })
