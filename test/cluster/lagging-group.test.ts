@@ -4,9 +4,9 @@ import { renameSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { placesOf, shardOf } from '../../server/shardmaster/config.ts'
-import { areSettled } from '../lab/load/settled.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { GENEROUS_MS } from '../support/cluster/replaced.ts'
+import { settled } from '../support/cluster/settled.ts'
 
 const test = suite('a group behind the configurations')
 /** Half of the time after which any node asks where the others are. */
@@ -16,18 +16,8 @@ test('a lagging group soon finds a replica of another group at its new address',
   const cluster = await TestCluster.start({ groups: [1, 1, 1], shardmasters: 1 })
   try {
     const masters = cluster.shardmasters(GENEROUS_MS)
-    await until(
-      'all have joined',
-      async () => Object.keys((await masters.query()).groups).length === 3,
-    )
-    const { num, shards, partitioner } = await masters.query()
     // A giver serves a shard while it is copied: one that died with it would keep it from group 2.
-    const viewOf = async (name: string) => {
-      return { url: cluster.node(name).url, status: await cluster.status(name), error: null }
-    }
-    await until('all shards have arrived', async () => {
-      return areSettled(await Promise.all(['kv1-0', 'kv2-0', 'kv3-0'].map(viewOf)), num)
-    })
+    const { shards, partitioner } = await settled(cluster)
     const keys = Array.from({ length: 100 }, (_, index) => `key-${index}`)
     const key = keys.find(one => shards[shardOf(one, partitioner, shards.length)] === 2) ?? ''
     const clerk = cluster.clerk(GENEROUS_MS)

@@ -58,7 +58,7 @@ export class Arena {
 
   /** The leader of a group; while it has none, any replica. */
   async leader(gid = this.gid()): Promise<Member> {
-    return (await this.cluster.leader(gid)) ?? this.replica(gid)
+    return (await this.cluster.currentLeader(gid)) ?? this.replica(gid)
   }
 
   async kill(member: Member): Promise<void> {

@@ -67,7 +67,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     ...ON_DISKS,
     round: async arena => {
       await powerCut(arena, arena.cluster.members)
-      await arena.cluster.ready(15_000)
+      await arena.cluster.isReadyWithin(15_000)
     },
   },
 ]

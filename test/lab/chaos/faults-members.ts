@@ -36,7 +36,7 @@ async function loseMachine(arena: Arena): Promise<void> {
   const gone = random.chance(0.5) ? await arena.leader(gid) : arena.replica(gid)
   await arena.kill(gone)
   await arena.hold(0, 1_000)
-  const successor = await cluster.replace(gone)
+  const successor = await cluster.successorOf(gone)
   successor.start()
   if (random.chance(0.5)) {
     const leader = await arena.leader(gid)
@@ -50,7 +50,7 @@ async function loseMachine(arena: Arena): Promise<void> {
 async function growAndShrink(arena: Arena): Promise<void> {
   const { cluster, random } = arena
   const gid = await knownGroup(arena)
-  const more = await Promise.all(Array.from({ length: MORE }, () => cluster.grow(gid)))
+  const more = await Promise.all(Array.from({ length: MORE }, () => cluster.newcomerTo(gid)))
   const urls = more.map(({ url }) => url)
   await regroup(arena, gid, servers => [...servers, ...urls.filter(url => !servers.includes(url))])
   for (const member of more) member.start()

@@ -24,7 +24,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     needs: [],
     round: async arena => {
       await killAndRestart(arena, arena.cluster.group(arena.gid()))
-      if (arena.random.chance(0.7)) await arena.cluster.ready(10_000)
+      if (arena.random.chance(0.7)) await arena.cluster.isReadyWithin(10_000)
     },
   },
   {
@@ -33,7 +33,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     needs: [],
     round: async arena => {
       await killAndRestart(arena, arena.cluster.members)
-      await arena.cluster.ready(15_000)
+      await arena.cluster.isReadyWithin(15_000)
     },
   },
   {

@@ -1,29 +1,22 @@
-// One node of the test cluster as a process: started, killed, started again, and what it said.
+// A node of a cluster for faults and measurements: a process with the Node flags of production, which
+// reports an end that nobody asked for.
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child } from '../../support/cluster/child.ts'
+import {
+  type MemberFields as ClusterFields,
+  Member as ClusterMember,
+} from '../../support/cluster/cluster.ts'
 import { nodeProgram } from '../../support/cluster/topology.ts'
 import { commandOf } from '../launcher.ts'
 import type { Disk } from './disk.ts'
 
-export type MemberFields = {
-  /** `sm0`, `kv1-0` … */
-  readonly name: string
-  /** 0: a shardmaster. */
-  readonly gid: number
-  readonly replica: number
-  /** Under which all others, and clients, know it. */
-  readonly url: string
-  /** Its own data directory. */
-  readonly folder: string
+export type MemberFields = ClusterFields & {
   readonly disk: Disk | null
-  readonly args: readonly string[]
   /** What its command begins with: a network to run in. */
   readonly prefix: readonly string[]
   readonly env: Readonly<Record<string, string>>
-  /** Checkout whose build it runs; absent: this one. */
-  readonly root?: string
 }
 
 const OUTPUT_CHARACTERS_MAX = 64 * 1024
@@ -31,24 +24,16 @@ const OUTPUT_CHARACTERS_MAX = 64 * 1024
 /** How a process ended: its exit code or signal. */
 export type Ending = { readonly name: string; readonly how: string; readonly lastWords: string }
 
-export class Member extends Child {
-  readonly fields: MemberFields
+export class Member extends ClusterMember {
   /** Its end is the tool's own doing. */
   isEndExpected = false
+  /** A further program to run it under, such as strace. */
+  under: readonly string[] = []
   private readonly onEnding: (ending: Ending) => void
 
   constructor(fields: MemberFields, onEnding: (ending: Ending) => void) {
-    super(fields.name, OUTPUT_CHARACTERS_MAX)
-    this.fields = fields
+    super(fields)
     this.onEnding = onEnding
-  }
-
-  get gid(): number {
-    return this.fields.gid
-  }
-
-  get url(): string {
-    return this.fields.url
   }
 
   /** Throws while it does not run. */
@@ -75,22 +60,24 @@ export class Member extends Child {
     return Number(/^Max open files +(\d+)/m.exec(text)?.[1])
   }
 
-  /** `under`: a further program to run it under, such as strace. */
-  start(under: readonly string[] = []): void {
-    const { prefix, args, gid, env, root } = this.fields
-    this.run([...prefix, ...under, ...commandOf(nodeProgram(gid), root), ...args], env)
-    this.isEndExpected = false
-    void this.gone().then(() => this.onClose(this.ended ?? ''))
-  }
-
   override kill(signal?: NodeJS.Signals): Promise<void> {
     this.isEndExpected = true
     return super.kill(signal)
   }
 
-  private onClose(how: string): void {
-    if (this.isEndExpected) return
-    this.onEnding({ name: this.name, how, lastWords: this.output.slice(-2_000) })
+  protected override run(more: readonly string[]): Child {
+    const { name, gid, prefix, args, env, disk } = this.fields
+    // With a disk, the node's folder is the mount point.
+    const data = disk === null ? this.folder : join(this.folder, 'data')
+    const command = [...prefix, ...this.under, ...commandOf(nodeProgram(gid), this.root)]
+    const child = new Child(name, OUTPUT_CHARACTERS_MAX)
+    this.isEndExpected = false
+    child.run([...command, ...args, '--data', data, ...more], env)
+    void child.gone().then(() => {
+      if (this.isEndExpected) return
+      this.onEnding({ name, how: child.ended, lastWords: child.output.slice(-2_000) })
+    })
+    return child
   }
 }
 

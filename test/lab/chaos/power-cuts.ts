@@ -56,7 +56,8 @@ export class PowerCuts {
     await disk?.unmount()
     await disk?.mount()
     const answered = this.answered() - before
-    this.member.start(this.lies ? straced(LIE) : [])
+    this.member.under = this.lies ? straced(LIE) : []
+    this.member.start()
     const lost = (await this.comeBack()) ? await this.missing() : [this.member.output.slice(-600)]
     return { answered, ms: performance.now() - startedAt, lost }
   }

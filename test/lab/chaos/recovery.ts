@@ -138,7 +138,7 @@ export class RecoveryRig {
     const askedAt = performance.now()
     const isWritten = (): boolean => (this.load.answers.at(-1) ?? 0) > askedAt
     const isThere = await eventually(
-      async () => isWritten() && (await this.cluster.ready(0)),
+      async () => isWritten() && (await this.cluster.isReadyWithin(0)),
       60_000,
       20,
     )

@@ -56,7 +56,7 @@ export async function sampleAll(
       ...(least[index] ?? memoryOf(member)),
       files,
       sockets: handles - files,
-      diskMegabytes: bytesBelow(member.fields.folder) / MEGABYTE,
+      diskMegabytes: bytesBelow(member.folder) / MEGABYTE,
       logEntries: Number(numbers.entries ?? 0),
       logBytes: Number(numbers.bytes ?? 0),
     }

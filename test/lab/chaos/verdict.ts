@@ -1,9 +1,9 @@
 // What must hold after all faults are repaired: everything is served again, handoffs end, every key
 // reads the same everywhere, and the whole history could be that of a single copy.
 
-import { haveAdopted, progressOf } from '../../../ops/views/cluster-view.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { singleRequest } from '../../../server/client/operation.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { checkHistory, type Verdict } from '../history/checker.ts'
 import type { Operation } from '../history/history.ts'
 import { Random } from '../history/random.ts'
@@ -18,26 +18,14 @@ const READ_MS_MAX = 20_000
 
 /** Waits until all nodes are ready, know the newest configuration, and no shard is on its way. */
 export async function settle(cluster: ChaosCluster): Promise<void> {
-  const { num, groups } = await cluster.shardmasters(SETTLE_MS_MAX).query()
-  const groupMembers = cluster.members.filter(({ gid }) => gid > 0)
-  const gids = [...new Set([...Object.keys(groups).map(Number), ...groupMembers.map(m => m.gid)])]
-  let last = ''
-  const isSettled = await eventually(async () => {
-    const views = await cluster.views()
-    const kv = views.filter(({ status }) => status?.kind === 'shardkv')
-    last = JSON.stringify(views.map(({ url, status, error }) => ({ url, error, ...brief(status) })))
-    if (!views.every(({ status }) => status?.isReady === true)) return false
-    if (!haveAdopted(kv, num)) return false
-    return progressOf(kv, gids)?.moving === 0
-  }, SETTLE_MS_MAX)
-  if (!isSettled) throw new ChaosViolation(`not settled after ${SETTLE_MS_MAX} ms: ${last}`)
-}
-
-function brief(status: Readonly<Record<string, unknown>> | null) {
-  if (status === null) return {}
-  const { isReady, role, leader, ballot, slots, machine } = status
-  const phases = (machine as { phases?: unknown; config?: unknown } | undefined) ?? {}
-  return { isReady, role, leader, ballot, slots, config: phases.config, phases: phases.phases }
+  const config = await cluster.shardmasters(SETTLE_MS_MAX).query()
+  const gids = [...new Set(cluster.members.map(({ gid }) => gid))]
+  const [down] = cluster.members.filter(({ isRunning }) => !isRunning)
+  if (down !== undefined)
+    throw new ChaosViolation(`${down.name} ended: ${down.output.slice(-2_000)}`)
+  await settled(cluster, { config, gids, timeoutMs: SETTLE_MS_MAX }).catch(({ message }) => {
+    throw new ChaosViolation(message)
+  })
 }
 
 /** Reads every key once more, at nodes by chance, into the history. */

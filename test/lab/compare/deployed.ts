@@ -4,7 +4,6 @@
 import { join } from 'node:path'
 import { ROOT } from '../../support/cluster/child.ts'
 import { ManagedCluster } from '../../support/cluster/managed.ts'
-import { areSettled } from '../load/settled.ts'
 import type { System } from './system.ts'
 
 const MACHINES = [1, 2, 3]
@@ -20,25 +19,9 @@ export class Deployed implements System {
 
   /** `root`: the checkout whose build runs. */
   static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
-    const cluster = await ManagedCluster.init({ groups, flags: ['--shards', '64'] })
-    const system = new Deployed(cluster, groups)
-    try {
-      for (const number of MACHINES) {
-        cluster.install(number)
-        // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
-        const command = ['sh', join(root, 'ops/shardglass.sh'), 'run', cluster.home(number)]
-        cluster.agent(number).run(command, { NODE: process.execPath })
-      }
-      await cluster.fullStrength(system.gids)
-      await cluster.untilFleet('the shards have arrived', async () =>
-        areSettled(await system.views(), (await cluster.shardmasters.query()).num),
-      )
-      return system
-    } catch (error) {
-      const report = cluster.report()
-      await cluster.stop()
-      throw new Error(report, { cause: error })
-    }
+    // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
+    const options = { groups, root, sharesSession: true, flags: ['--shards', '64'] }
+    return new Deployed(await ManagedCluster.start(options), groups)
   }
 
   get pids(): readonly number[] {

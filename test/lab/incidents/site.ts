@@ -4,12 +4,11 @@
 import { mkdirSync, mkdtempSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
-import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 import { Disk } from '../chaos/disk.ts'
-import { areSettled } from '../load/settled.ts'
 import { Dashboard } from './dashboard.ts'
 import { Loops } from './loops.ts'
 
@@ -85,10 +84,7 @@ export class Site extends TestCluster {
       ...(hasFirewall && { proxy: node => this.firewall.open(node) }),
     })
     this.archive.start(this.folder)
-    const urls = this.nodes.filter(({ gid }) => gid > 0).map(({ url }) => url)
-    await until('all shards are served', async () =>
-      areSettled(await nodeViews(urls, TOKEN), groups.length),
-    )
+    await settled(this)
     await until('the archive responds', () =>
       fetch(`${this.archive.url}/healthz`).then(
         ({ ok }) => ok,

@@ -3,8 +3,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { settled } from '../../support/cluster/settled.ts'
 import { ChaosCluster } from '../chaos/cluster.ts'
-import { eventually } from '../chaos/command.ts'
 
 /** Of clients, and of what must come before one measures. */
 export const GIVE_UP_MS = 30_000
@@ -18,9 +18,7 @@ export async function onCluster(
   const room = { folder, id: String(process.pid), isOwn: false }
   const cluster = await ChaosCluster.start({ room, layout: {}, sizes, joining: [1] })
   try {
-    const masters = cluster.shardmasters(GIVE_UP_MS)
-    const hasJoined = async () => Object.keys((await masters.query()).groups).length === 1
-    if (!(await eventually(hasJoined, GIVE_UP_MS))) throw new Error('group 1 does not join')
+    await settled(cluster, { gids: [1] })
     await measure(cluster, folder)
   } finally {
     await cluster.stop()

@@ -6,13 +6,13 @@ import { columns } from '../../../ops/views/cluster-view.ts'
 import type { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import type { Change, Plan } from '../../../server/shardmaster/operation.ts'
+import { inTransit } from '../../support/cluster/settled.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { eventually } from '../chaos/command.ts'
 import { coresFromNow, coresHead, diskPace } from './headroom.ts'
 import { memoryOf } from './memory.ts'
 import { GIVE_UP_MS, onCluster } from './on-cluster.ts'
 import { OpenPuts, putsHead, putsOptions } from './open-puts.ts'
-import { areSettled } from './settled.ts'
 
 const WARM_UP_MS = 10_000
 /** Long enough to hold some of the store's rounds and collections of garbage, as a move does. */
@@ -61,7 +61,8 @@ async function rowUntil(
 /** No further than to the first that is not: to ask all at once would take the cores for longer than a put lasts. */
 async function haveSettled({ cluster }: Bench, config: number): Promise<boolean> {
   for (const member of cluster.members.filter(({ gid }) => gid > 0)) {
-    if (!areSettled(await cluster.views([member]), config)) return false
+    const [{ status }] = await cluster.views([member])
+    if (status?.machine.config !== config || inTransit(status.machine).length > 0) return false
   }
   return true
 }

@@ -9,7 +9,6 @@ import { localCluster } from '../../../ops/local/defaults.ts'
 import { freePorts, reservePort } from '../../../ops/local/ports.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { withFlags } from '../../lab/chaos/newcomer.ts'
 import { until } from '../until.ts'
 import { built, Child, ROOT } from './child.ts'
 import { InProcessNode } from './in-process-node.ts'
@@ -20,6 +19,7 @@ import {
   nodeProgram,
   nodesOf,
   PEER_TOKEN,
+  withFlags,
   writeCredentials,
 } from './topology.ts'
 
@@ -44,6 +44,8 @@ export type ClusterOptions = {
   readonly root?: string
   /** Where nodes were before, and are again; default a new folder and free ports. */
   readonly place?: ClusterPlace
+  /** The `host:port` that a node binds, for nodes in networks of their own. */
+  readonly listen?: (name: string) => string
   /** Puts a proxy before each node, and returns the URL that the node advertises. */
   readonly proxy?: (node: { readonly name: string; readonly port: number }) => Promise<string>
   /** Scheduling priority (nice value) of the nodes. */
@@ -80,7 +82,7 @@ export { PEER_TOKEN }
 
 export class TestCluster {
   readonly folder: string
-  private readonly members: Member[] = []
+  readonly members: Member[] = []
   private readonly connections = new Connections({ perNode: 2 })
   private readonly services: Child[] = []
   protected readonly clients: { close(): Promise<void> }[] = []
@@ -319,13 +321,17 @@ export class TestCluster {
     return answer.type === 'answer' && answer.status === 200 ? answer.body.toString() : null
   }
 
-  private member(name: string): Member {
+  member(name: string): Member {
     const member = this.members.find(candidate => candidate.name === name)
     if (member === undefined) throw new Error(`no node ${name}`)
     return member
   }
 
-  private async plan(options: ClusterOptions): Promise<void> {
+  protected async newMember(fields: MemberFields): Promise<Member> {
+    return new Member(fields)
+  }
+
+  protected async plan(options: ClusterOptions): Promise<void> {
     const { groups = [3], shardmasters = 3, storage = 'disk', flags = [], root = ROOT } = options
     const { place, proxy, joining, shardmasterFlags = [], priority, canFreeze } = options
     const { processes = options.root !== undefined || priority !== undefined } = options
@@ -333,8 +339,8 @@ export class TestCluster {
     const ports = place ? ids.map((_, index) => place.port + index) : await freePorts(ids.length)
     const nodes: NodeAddress[] = []
     for (const id of ids) {
-      const port = ports.pop() ?? 0
-      const listen = `${place?.host ?? '127.0.0.1'}:${port}`
+      const listen = options.listen?.(id.name) ?? `${place?.host ?? '127.0.0.1'}:${ports.pop()}`
+      const port = Number(listen.split(':').at(-1))
       nodes.push({ ...id, listen, url: (await proxy?.({ ...id, port })) ?? `http://${listen}` })
     }
     const credentials = { name: 'test', token: TOKEN, peerToken: PEER_TOKEN }
@@ -343,13 +349,21 @@ export class TestCluster {
       const own = node.gid === 0 ? shardmasterFlags : []
       const args = [...nodeFlags(node, nodes, joining), ...own, ...common]
       this.members.push(
-        new Member({ ...node, folder: this.folder, args, root, priority, processes, canFreeze }),
+        await this.newMember({
+          ...node,
+          folder: this.folder,
+          args,
+          root,
+          priority,
+          processes,
+          canFreeze,
+        }),
       )
     }
   }
 }
 
-type MemberFields = NodeAddress &
+export type MemberFields = NodeAddress &
   Pick<ClusterOptions, 'processes' | 'canFreeze' | 'priority'> & {
     /** The cluster's. */
     readonly folder: string
@@ -357,7 +371,7 @@ type MemberFields = NodeAddress &
     readonly root: string
   }
 
-class Member implements ClusterNode {
+export class Member implements ClusterNode {
   readonly name: string
   readonly gid: number
   readonly replica: number
@@ -423,7 +437,7 @@ class Member implements ClusterNode {
   }
 
   /** Later flags win. */
-  private run(more: readonly string[]): Child | InProcessNode {
+  protected run(more: readonly string[]): Child | InProcessNode {
     const { name, gid, args, processes, canFreeze, priority } = this.fields
     const flags = [...args, '--data', this.folder, ...more]
     if (!processes && this.root === ROOT) return new InProcessNode({ name, gid, flags, canFreeze })

@@ -5,7 +5,8 @@
 import { constants } from 'node:os'
 import { Clerk, type ConfigView, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { FaultyNetwork } from '../network/course-network.ts'
-import { TestCluster, TOKEN, until } from './cluster.ts'
+import { TestCluster, TOKEN } from './cluster.ts'
+import { settled } from './settled.ts'
 
 export const SHARDS = 10
 
@@ -14,16 +15,6 @@ export type CourseOptions = {
   /** Replicas of groups 1, 2, … */
   readonly groups: readonly number[]
   readonly seed: number
-}
-
-/** What is said of a machine in `/v1/status`: nothing on its way, and the configuration adopted. */
-function isSettled(machine: unknown, num: number): boolean {
-  const { config = -1, phases = {} } = (machine ?? {}) as {
-    config?: number | null
-    phases?: Record<string, number>
-  }
-  const { awaited = 0, leaving = 0, releasing = 0 } = phases
-  return (config ?? -1) >= num && awaited + leaving + releasing === 0
 }
 
 export class CourseCluster extends TestCluster {
@@ -82,17 +73,8 @@ export class CourseCluster extends TestCluster {
 
   /** Waits until a configuration's moves are over in the groups named, whoever else is there. */
   async settled(num: number, gids: readonly number[], timeoutMs?: number): Promise<void> {
-    await until(
-      `configuration ${num} settled`,
-      async () => {
-        for (const gid of gids) {
-          const { name } = await this.leader(gid)
-          if (!isSettled((await this.status(name))?.machine, num)) return false
-        }
-        return true
-      },
-      timeoutMs,
-    )
+    const config = await this.shardmaster().query(num)
+    await settled(this, { config, gids, timeoutMs, leadersOnly: true })
   }
 
   /** The nodes' own words of what must never happen; empty if nothing did. */

@@ -15,6 +15,7 @@ import {
 } from '../../../server/shardmaster/fleet/view.ts'
 import { Child, ROOT } from './child.ts'
 import { freeBase, until } from './cluster.ts'
+import { settled } from './settled.ts'
 import { shardctlSays } from './shardctl.ts'
 
 const SCRIPT = 'ops/shardglass.sh'
@@ -31,6 +32,9 @@ export type ManagedOptions = {
   readonly groups?: number
   /** Further flags of `shardglass init`. */
   readonly flags?: readonly string[]
+  /** The build whose agents run. */
+  readonly root?: string
+  readonly sharesSession?: Hosting['sharesSession']
 }
 
 /** Where the machines run. */
@@ -70,20 +74,21 @@ export class ManagedCluster {
   }
 
   /** Reserves addresses and a folder, for a test that runs `init` itself. */
-  static async empty(): Promise<ManagedCluster> {
+  static async empty(sharesSession = false): Promise<ManagedCluster> {
     const net = `127.${64 + randomBelow(64)}.${randomBelow(256)}`
     return new ManagedCluster({
       parentFolder: tmpdir(),
       basePort: await freeBase(),
       hostPrefix: `${net}.`,
       machinesMax: MACHINES_MAX,
+      sharesSession,
       enter: () => [],
     })
   }
 
   /** Writes the folders, and starts nothing. */
-  static async init({ machines = 3, groups = 1, flags = [] }: ManagedOptions = {}) {
-    const cluster = await ManagedCluster.empty()
+  static async init({ machines = 3, groups = 1, flags = [], sharesSession }: ManagedOptions = {}) {
+    const cluster = await ManagedCluster.empty(sharesSession)
     const hosts = numbersTo(machines).map(number => cluster.host(number))
     await cluster.shardglass(
       ...['init', '--machines', hosts.join(), '--groups', `${groups}`, '--shards', '6'],
@@ -92,12 +97,13 @@ export class ManagedCluster {
     return cluster
   }
 
-  /** Resolves at full strength. */
+  /** Resolves once it has settled. */
   static async start(options: ManagedOptions = {}): Promise<ManagedCluster> {
     const cluster = await ManagedCluster.init(options)
+    cluster.root = options.root ?? ROOT
     try {
       for (const number of numbersTo(options.machines ?? 3)) cluster.start(number)
-      await cluster.fullStrength(numbersTo(options.groups ?? 1))
+      await cluster.settled(numbersTo(options.groups ?? 1))
       return cluster
     } catch (error) {
       const report = cluster.report()
@@ -266,6 +272,22 @@ export class ManagedCluster {
       const areServed = SERVICES.every(name => services.some(({ service }) => service === name))
       return areServed && [0, ...gids].every(gid => isAtStrength(up, gid, size))
     })
+  }
+
+  /** At full strength, and with every shard where it belongs. */
+  async settled(gids: readonly number[] = [1]): Promise<void> {
+    const { machines } = await this.fullStrength(gids)
+    const nodes = machines.flatMap(machine =>
+      machine.replicas
+        .filter(({ order }) => order === 'run' && machine.state !== 'retired')
+        .map(({ gid }) => ({ name: urlAt(machine, gid), gid, isRunning: true })),
+    )
+    const status = async (url: string) => {
+      const answer = await this.request(url, '/v1/status')
+      return answer.status === 200 ? JSON.parse(answer.body) : null
+    }
+    const wanted = { gids, timeoutMs: PATIENCE_MS }
+    await settled({ nodes, status, shardmasters: () => this.shardmasters }, wanted)
   }
 
   /** The end of each machine's output, and the last view of the fleet: for a failed test. */

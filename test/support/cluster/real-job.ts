@@ -6,7 +6,8 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import { Connections } from '../../../server/client/connections.ts'
-import { type TestCluster, TOKEN, until } from './cluster.ts'
+import { type TestCluster, TOKEN } from './cluster.ts'
+import { settled } from './settled.ts'
 
 export type Job = {
   readonly files: readonly { readonly key: string; readonly path: string }[]
@@ -81,10 +82,7 @@ export async function runJob(cluster: TestCluster, job: Job): Promise<JobReport>
 async function disturb(cluster: TestCluster, killed: string[]): Promise<number> {
   const masters = cluster.shardmasters(30_000)
   const urls = cluster.group(3).map(({ url }) => url)
-  await until('groups 1 and 2 have joined', async () => {
-    const { groups } = await masters.query()
-    return groups['1'] !== undefined && groups['2'] !== undefined
-  })
+  await settled(cluster, { gids: [1, 2] })
   let config = await masters.join(3, urls)
   for (let count = 0; count < 20; count++) {
     const shard = (count * 7) % config.shards.length
@@ -96,22 +94,7 @@ async function disturb(cluster: TestCluster, killed: string[]): Promise<number> 
     killed.push(name)
     cluster.restart(name)
   }
-  const { num } = await masters.leave(1)
-  await until(`configuration ${num} settled`, () => isSettled(cluster, num), 120_000)
-  return num
-}
-
-async function isSettled(cluster: TestCluster, num: number): Promise<boolean> {
-  for (const gid of [1, 2, 3]) {
-    const status = await cluster.status((await cluster.leader(gid)).name)
-    const machine = status?.machine as
-      | { config?: number; phases?: Record<string, number> }
-      | undefined
-    if (machine?.config === undefined || machine.config < num) return false
-    const { awaited = 1, leaving = 1, releasing = 1 } = machine.phases ?? {}
-    if (awaited + leaving + releasing > 0) return false
-  }
-  return true
+  return (await settled(cluster, { config: await masters.leave(1), gids: [1, 2, 3] })).num
 }
 
 async function inParallel<T>(

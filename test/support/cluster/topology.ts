@@ -47,6 +47,21 @@ export function nodeFlags(
   ]
 }
 
+/** With these values in place of those that the flags have; null: without that flag. Each has a value. */
+export function withFlags(
+  args: readonly string[],
+  values: Readonly<Record<string, string | null>>,
+): readonly string[] {
+  const given = Object.keys(values)
+  const kept = args.filter(
+    (text, at) => !given.includes(text) && !given.includes(args[at - 1] ?? ''),
+  )
+  const set = Object.entries(values).flatMap(([flag, value]) => {
+    return value === null ? [] : [flag, value]
+  })
+  return [...set, ...kept]
+}
+
 /** `name` is that of the cluster and of its admin token. Returns the flags for a node. */
 export function writeCredentials(
   folder: string,
