@@ -38,11 +38,13 @@ let base = 0
 
 prepare(test, async () => {
   base = await freeBase()
+  process.chdir(folder)
 })
 
 test.after(() => rmSync(folder, { recursive: true }))
 
-function shardglass(line, expected = 0, env = process.env) {
+/** As a process. */
+function program(line, expected = 0, env = process.env) {
   const args = [join(ROOT, 'dist/ops/deploy.js'), ...line.split(' ')]
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: folder,
@@ -52,6 +54,21 @@ function shardglass(line, expected = 0, env = process.env) {
   assert.is(status, expected, `${line}: ${stderr}`)
   return `${stdout}${stderr}`
 }
+
+/** As a function, which saves a start. Resolves to what the program would print. */
+async function shardglass(line) {
+  const [name, ...argv] = line.split(' ')
+  // From the build, which finds the files that the package ships.
+  const file = name === 'add' || name === 'replace' ? 'commands' : name
+  const commands = await import(join(ROOT, `dist/ops/deploy/${file}.js`))
+  return (await commands[name](argv)).join('\n')
+}
+
+const refusalOf = line =>
+  shardglass(line).then(
+    output => assert.unreachable(`${line} succeeded: ${output}`),
+    ({ message }) => message,
+  )
 
 function contents(pattern = /./) {
   const names = readdirSync(at(), { recursive: true }).filter(
@@ -150,7 +167,7 @@ test('an invalid host name reaches no path, shell or certificate', () => {
   }
 })
 
-test('init names a mistake and writes nothing', () => {
+test('init names a mistake and writes nothing', async () => {
   for (const [flags, cause] of [
     ['a,A,b', 'different host names'],
     ['a,b:4100,c', 'the item "b:4100"'],
@@ -161,13 +178,13 @@ test('init names a mistake and writes nothing', () => {
     ['a@,b,c', 'the item "a@"'],
     ['a@x@y,b,c', 'the item "a@x@y"'],
   ]) {
-    assert.match(shardglass(`init --out prod --machines ${flags}`, 78), cause)
+    assert.match(await refusalOf(`init --out prod --machines ${flags}`), cause)
     assert.not(existsSync(at()))
   }
 })
 
 test("machines get their own certificate, and neither the CA's key nor a client token", async () => {
-  shardglass(`init --out prod --machines LocalHost@a,127.0.0.2@b,[0::1]@c --base-port ${base}`, 0, {
+  program(`init --out prod --machines LocalHost@a,127.0.0.2@b,[0::1]@c --base-port ${base}`, 0, {
     PATH: '',
   })
   for (const host of HOSTS) await assertUsable(host)
@@ -199,7 +216,7 @@ test('each job gets a token of its own role', () => {
   assert.equal(files.map(roleOf), ['admin', 'monitor', 'backup'])
 })
 
-test('a refused command changes nothing', () => {
+test('a refused command changes nothing', async () => {
   const before = contents()
   for (const [line, cause] of [
     ['init --machines x,y,z', 'exists already'],
@@ -210,71 +227,71 @@ test('a refused command changes nothing', () => {
     ['replace --machine x --with y', 'no machine x'],
     ['renew --ca switch', '--ca add first'],
   ]) {
-    assert.match(shardglass(`${line} --out prod`, 78), cause)
+    assert.match(await refusalOf(`${line} --out prod`), cause)
   }
   renameSync(at('admin/ca.key'), at('away'))
-  assert.match(shardglass('add --machines x --out prod', 78), 'ca.key is missing')
+  assert.match(program('add --machines x --out prod', 78), 'ca.key is missing')
   renameSync(at('away'), at('admin/ca.key'))
   assert.equal(contents(), before)
 })
 
 test('renew replaces keys only on request', async () => {
-  const changedBy = line => {
+  const changedBy = async line => {
     const before = contents()
-    shardglass(line)
+    await shardglass(line)
     return Object.entries(contents())
       .flatMap(([name, text]) => (text === before[name] ? [] : [name]))
       .sort()
   }
   const paths = (...names) => HOSTS.flatMap(host => names.map(name => `${host}/tls/${name}`)).sort()
-  assert.equal(changedBy('renew --out prod'), paths('node.crt'))
-  assert.equal(changedBy('renew --out prod --new-keys'), paths('node.crt', 'node.key'))
+  assert.equal(await changedBy('renew --out prod'), paths('node.crt'))
+  assert.equal(await changedBy('renew --out prod --new-keys'), paths('node.crt', 'node.key'))
   for (const host of HOSTS) await assertUsable(host)
 })
 
-test('renew warns of a short validity for as long as that is kept', () => {
+test('renew warns of a short validity for as long as that is kept', async () => {
   for (const line of ['renew --out prod --days 2', 'renew --out prod'])
-    assert.match(shardglass(line), 'last only 2 days')
-  assert.not.match(shardglass('renew --out prod --days 365'), 'last only')
+    assert.match(await shardglass(line), 'last only 2 days')
+  assert.not.match(await shardglass('renew --out prod --days 365'), 'last only')
 })
 
-test('a command does not write over the plan that another has changed meanwhile', () => {
+test('a command does not write over the plan that another has changed meanwhile', async () => {
   const slower = new DeploymentFolder(at())
   const plan = slower.readPlan()
-  shardglass('renew --out prod --days 364')
+  await shardglass('renew --out prod --days 364')
   const before = contents()
   assert.throws(() => slower.update(plan, plan, { renewal: 'keys' }), /another command has changed/)
   assert.equal(contents(), before)
 })
 
-test('in each step to a new CA, updated machines and the others trust each other', () => {
+test('in each step to a new CA, updated machines and the others trust each other', async () => {
   const read = () => ['node.crt', 'ca.crt'].map(name => readCertificates(at('::1/tls', name)))
   const [first] = read()
   for (const step of ['add', 'switch', 'drop']) {
     const [oldChain, oldCas] = read()
-    shardglass(`renew --out prod --ca ${step}`)
+    await shardglass(`renew --out prod --ca ${step}`)
     const [chain, cas] = read()
     assert.ok(issuersOf(chain, oldCas) && issuersOf(oldChain, cas), step)
-    if (step === 'add') assert.match(shardglass('renew --out prod --ca drop', 78), 'switch first')
+    if (step === 'add') assert.match(await refusalOf('renew --out prod --ca drop'), 'switch first')
   }
   assert.is(issuersOf(first, read()[1]), null)
 })
 
-test('a new CA certifies no key that the old one has certified', () => {
+test('a new CA certifies no key that the old one has certified', async () => {
   const keys = () => HOSTS.map(host => contents()[`${host}/tls/node.key`])
   const switches = [
     () => shardglass('renew --out prod --ca switch'),
     // As if the switch had been interrupted before it issued the certificates.
-    () => {
+    async () => {
       renameSync(at('admin/next-ca.key'), at('admin/ca.key'))
-      shardglass('renew --out prod')
+      await shardglass('renew --out prod')
     },
   ]
   for (const switchCa of switches) {
     const before = keys()
-    shardglass('renew --out prod --ca add')
-    switchCa()
-    shardglass('renew --out prod --ca drop')
+    await shardglass('renew --out prod --ca add')
+    await switchCa()
+    await shardglass('renew --out prod --ca drop')
     for (const key of keys()) assert.not.ok(before.includes(key))
   }
 })
@@ -287,7 +304,7 @@ test('add and replace work while the cluster is down, and change no other machin
     ['add --spare --machines 127.0.0.5@d', '127.0.0.5', 'by itself', true, undefined],
     ['replace --machine localhost --with 127.0.0.6@d', '127.0.0.6', 'To undo', true, 'localhost'],
   ]) {
-    const output = shardglass(`${line} --out prod`)
+    const output = await shardglass(`${line} --out prod`)
     for (const text of [said, 'using the last known list']) assert.match(output, text)
     const machine = readMachineFile(at(host))
     assert.equal([machine.zone, machine.isFilled], ['d', isFilled], line)
@@ -297,29 +314,29 @@ test('add and replace work while the cluster is down, and change no other machin
   assert.equal({ ...contents(/^(?!admin)/), ...before }, contents(/^(?!admin)/))
 })
 
-test('a machine that replaces itself keeps its zone, and founds nothing again', () => {
-  shardglass('replace --machine ::1 --with ::1 --out prod')
+test('a machine that replaces itself keeps its zone, and founds nothing again', async () => {
+  await shardglass('replace --machine ::1 --with ::1 --out prod')
   const { replicas, replaces } = readFirstStart(at('::1'))
   assert.equal([readMachineFile(at('::1')).zone, replicas, replaces], ['c', [], '::1'])
 })
 
-test('a folder of an earlier release keeps its secrets and files, and is told what is new', () => {
+test('a folder of an earlier release keeps its secrets and files, and is told what is new', async () => {
   const config = 'admin/prometheus/prometheus.yml'
   const current = contents()[config]
   const earlier = current.replace(/# Exemplars.*(?=rule_files)/s, '')
   writeFileSync(at(config), earlier)
   rmSync(at('admin/backup'), { recursive: true })
   const before = secrets()
-  const output = shardglass('renew --out prod')
+  const output = await shardglass('renew --out prod')
   assert.match(output, 'compare it with prometheus.yml.new')
   assert.match(output, 'token create backup --role backup > prod/admin/backup/backup.token')
   assert.equal([contents()[config], contents()[`${config}.new`]], [earlier, current])
   assert.equal(secrets(), before)
   assert.ok(existsSync(at('admin/backup/shardglass-backup.service')))
-  assert.not.match(shardglass('renew --out prod'), 'prometheus.yml')
-  shardglass('add --machines 127.0.0.7 --out prod')
+  assert.not.match(await shardglass('renew --out prod'), 'prometheus.yml')
+  await shardglass('add --machines 127.0.0.7 --out prod')
   assert.match(
-    shardglass('replace --machine 127.0.0.2 --with 127.0.0.8 --out prod'),
+    await shardglass('replace --machine 127.0.0.2 --with 127.0.0.8 --out prod'),
     'backup has changed',
   )
   assert.match(contents()[config], 'alerting:')
@@ -331,7 +348,7 @@ test('run names a Procfile that foreman cannot read', () => {
   mkdirSync(join(folder, 'old'))
   for (const text of [`\ufeff${procfile}`, `  --log-level debug\n${procfile}`]) {
     writeFileSync(join(folder, 'old/Procfile'), text)
-    assert.match(shardglass('run old', 78), 'Procfile:1 must be NAME: COMMAND')
+    assert.match(program('run old', 78), 'Procfile:1 must be NAME: COMMAND')
   }
 })
 
@@ -351,7 +368,7 @@ test('a process gets the same .env under run and under systemd, with the same wa
     cwd: home,
     env: { ...process.env, NODE: join(home, 'node') },
   })
-  for (const output of [shardglass('run machine', 1), `${unit.stdout}${unit.stderr}`]) {
+  for (const output of [program('run machine', 1), `${unit.stdout}${unit.stderr}`]) {
     assert.match(output, "zone: it's # here")
     assert.match(output, '.env:2: SHARDGLASS_DATA has no effect on kv1')
   }
@@ -360,13 +377,13 @@ test('a process gets the same .env under run and under systemd, with the same wa
 test('a Procfile without its machine.json does not start itself again', () => {
   const [, line] = /^agent: .* (run .*) \.\n$/.exec(contents()['127.0.0.4/Procfile'])
   writeFileSync(join(folder, 'old/Procfile'), 'agent: true\n')
-  assert.match(shardglass(`${line} old`, 78), /cannot read \S+machine\.json/)
+  assert.match(program(`${line} old`, 78), /cannot read \S+machine\.json/)
 })
 
 test('run names a wrong folder and an exposed key', () => {
-  assert.match(shardglass('run prod', 78), "name one machine's folder")
+  assert.match(program('run prod', 78), "name one machine's folder")
   chmodSync(at('127.0.0.2/tls/node.key'), 0o644)
-  assert.match(shardglass('run prod/127.0.0.2', 78), 'can be read by other users')
+  assert.match(program('run prod/127.0.0.2', 78), 'can be read by other users')
 })
 
 test("--context overrides another cluster's variables, and flags override it", () => {

@@ -3,13 +3,14 @@
 // folder is adapted to later releases, but for requests that could be misunderstood and are refused.
 
 import assert from 'node:assert/strict'
-import { execFile, execFileSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { unreadyNodes } from '../../../ops/local/ports.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { LocalStart } from '../../support/cluster/local.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 import { configsProgram, keysProgram, type Place } from './clerk-program.ts'
 import * as http from './http-requests.ts'
@@ -38,14 +39,11 @@ test.after(() => Promise.all([processes.stop(), local.stop('SIGTERM')]))
 
 const site = (url = ''): http.Site => ({ url, token: place.token })
 
-const shardctl: calls.Shardctl = (line, input) =>
-  new Promise(done => {
-    const args = [SHARDCTL, ...line.split(' ')]
-    const child = execFile(process.execPath, args, { cwd: ROOT, env }, (error, out, err) => {
-      done({ code: error === null ? 0 : Number(error.code), out, err })
-    })
-    child.stdin?.end(input)
-  })
+/** The README's lines run the program; these calls run its function. */
+const shardctl: calls.Shardctl = async (line, input = '') => {
+  const { code, out, err } = await runShardctl(line.split(' '), local.env, Buffer.from(input))
+  return { code, out: String(out), err }
+}
 
 /** A line of the README, for this cluster's ports and folder. */
 function shell(line: string): string {

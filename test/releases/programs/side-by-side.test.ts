@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { suite } from 'uvu'
 import { RULES } from '../../../server/base/rules.ts'
@@ -10,6 +11,7 @@ import * as library from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
 import { settled } from '../../support/cluster/settled.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { readExposition } from '../../support/observe/exposition.ts'
 import { prepare } from '../../support/prepare.ts'
 import {
@@ -18,7 +20,7 @@ import {
   RELEASES,
   releaseRoot,
 } from '../../support/releases/releases.ts'
-import { sized } from '../../support/size.ts'
+import { isFullSize, sized } from '../../support/size.ts'
 import { differences, parsedOutput, type Strictness } from './differences.ts'
 import { featuresProgram } from './features-program.ts'
 import { asked } from './http-requests.ts'
@@ -241,8 +243,16 @@ function run({ root, cluster }: Side, program: string, line: string, input = '')
   })
 }
 
+/** Today's shardctl is called as a function, which saves a start for each line. */
+async function runOwnShardctl(side: Side, line: string, input = '') {
+  if (side.root !== current.root) return run(side, 'ops/shardctl', line, input)
+  const args = line.trim().split(' ')
+  const { code, out, err } = await runShardctl(args, side.cluster.shardctlEnv, Buffer.from(input))
+  return { code, out: String(out), err }
+}
+
 async function shardctl(side: Side, line: string, input?: string) {
-  const { code, out, err } = await run(side, 'ops/shardctl', `--timeout 60 ${line}`, input)
+  const { code, out, err } = await runOwnShardctl(side, `--timeout 60 ${line}`, input)
   assert.notEqual(code, 2, `${line}: ${err}`)
   return { code, output: parsedOutput(err.startsWith('{') ? err : out) }
 }
@@ -390,32 +400,39 @@ test('every server keeps its flags and variables', async () => {
   }
 })
 
-test('shardctl keeps every command and flag', async () => {
-  // The commands of the newest old release include those of its predecessors.
+/** The flags and subcommands in the help of each of a release's commands. */
+async function commandsOf(side: Side): Promise<Record<string, string[]>> {
+  const found = {}
   const commands = ['']
-  const old = olds.at(-1)
   for (const command of commands) {
-    await compare(
+    const { out } = await runOwnShardctl(side, `${command} --help`)
+    const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
+    // Only commands with options or subcommands have more to show in their own help.
+    const deeper = /(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade|token|leader)\b)/gm
+    commands.push(...(listed.match(deeper) ?? []).map(name => `${command} ${name}`.trim()))
+    found[command] = [...flagsIn(out), ...(listed.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
+  }
+  return found
+}
+
+test('shardctl keeps every command and flag', async () => {
+  // The commands of the newest old release include those of its predecessors. Asking it takes a
+  // start for each, so its answers are stored. A new release needs UPDATE_COMMANDS=1.
+  const old = olds.at(-1)
+  const file = join(import.meta.dirname, `../${old.name}/shardctl-commands.json`)
+  if (process.env.UPDATE_COMMANDS) writeFileSync(file, JSON.stringify(await commandsOf(old)))
+  const promised = JSON.parse(readFileSync(file, 'utf8'))
+  if (isFullSize) assert.deepEqual(await commandsOf(old), promised)
+  assert.ok('members add' in promised)
+  for (const [command, names] of Object.entries(promised)) {
+    const { out } = await runOwnShardctl(current, `${command} --help`)
+    const offered = [...flagsIn(out), ...(out.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
+    assert.deepEqual(
+      names.filter(name => !offered.includes(name)),
+      [],
       command,
-      'values',
-      async side => {
-        const { out } = await run(side, 'ops/shardctl', `${command} --help`)
-        const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
-        // Only commands with options or subcommands have more to show in their own help.
-        const deeper =
-          listed.match(
-            /(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade|token|leader)\b)/gm,
-          ) ?? []
-        if (side === old) commands.push(...deeper.map(name => `${command} ${name}`))
-        return named([
-          ...flagsIn(out),
-          ...((side === old ? listed : out).match(/(?<=^ {2})[a-z]+/gm) ?? []),
-        ])
-      },
-      [old],
     )
   }
-  assert.ok(commands.includes(' members add'), commands.join())
 })
 
 test('--version and the status tell this release from the old ones', async () => {

@@ -3,7 +3,7 @@
 
 import { decodeStatus, type NodeStatus } from '../../../ops/views/node-status.ts'
 import type { ConfigView } from '../../../server/client/clerk.ts'
-import { until } from './cluster.ts'
+import { until } from '../until.ts'
 
 type Node = { readonly name: string; readonly gid: number; readonly isRunning: boolean }
 
