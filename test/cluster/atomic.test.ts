@@ -3,10 +3,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clerk } from '../../server/client/clerk.ts'
+import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('transactions')
 let cluster: TestCluster
@@ -14,25 +16,14 @@ const ACCOUNTS = Array.from({ length: 6 }, (_, index) => `account/${index}`)
 const BEGIN = 1_000
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [3, 3] })
+  cluster = await TestCluster.start({
+    groups: [3, 3],
+    shardmasters: sized(1, 3),
+    shardmasterFlags: ['--shards', sized('8', '64')],
+  })
   await joined(cluster, 1, 2)
 })
 test.after(() => cluster?.stop())
-
-async function disturb(isOver: () => boolean): Promise<void> {
-  const masters = cluster.shardmasters(30_000)
-  const { shards } = await masters.query()
-  for (let turn = 0; !isOver(); turn++) {
-    const gid = 1 + (turn % 2)
-    await masters.moves(
-      shards.flatMap((_, shard) => (shard % 4 === turn % 4 ? [{ shard, gid }] : [])),
-    )
-    const { name } = await cluster.leader(gid)
-    await cluster.kill(name)
-    cluster.restart(name)
-    await cluster.ready()
-  }
-}
 
 /** All of them as they were at one time. */
 function sum(clerk: Clerk): Promise<number> {
@@ -43,15 +34,17 @@ function sum(clerk: Clerk): Promise<number> {
 }
 
 test('the sum of accounts is constant under transfers, reads and crashes', async () => {
-  const clerk = cluster.clerk(30_000)
+  const clerk = cluster.clerk()
   await clerk.atomic(
     [],
     ACCOUNTS.map(key => ({ op: 'put', key, value: String(BEGIN) })),
   )
   let isOver = false
   let moved = 0
+  /** By banker. */
+  const turns = [0, 0, 0]
   const banker = async (seed: number): Promise<void> => {
-    const own = cluster.clerk(30_000)
+    const own = cluster.clerk()
     for (let turn = seed; !isOver; turn += 7) {
       const [from = '', to = ''] = [turn, turn * 5 + 1].map(at => ACCOUNTS[at % ACCOUNTS.length])
       if (from === to) continue
@@ -73,6 +66,7 @@ test('the sum of accounts is constant under transfers, reads and crashes', async
         })
       }
       moved += 1
+      turns[seed - 1] += 1
       // Whoever reads all of them needs a moment in which none changes.
       if (moved % 10 === 0) await lookedAt()
     }
@@ -83,17 +77,19 @@ test('the sum of accounts is constant under transfers, reads and crashes', async
     return until('somebody has looked', () => isOver || looks > before, 60_000)
   }
   const bankers = [1, 2, 3].map(banker)
-  const disturbing = disturb(() => isOver)
-  try {
-    await until('enough was moved and looked at', async () => {
-      assert.is(await sum(clerk), BEGIN * ACCOUNTS.length)
-      looks += 1
-      return moved > 100 && looks > 10
-    })
-  } finally {
-    isOver = true
-    await Promise.all([...bankers, disturbing])
-  }
+  const progress = () => Math.min(looks, ...turns)
+  await whileShardsMove(cluster, { killsLeaders: true, progress }, async rounds => {
+    try {
+      await until('enough was moved and looked at', async () => {
+        assert.is(await sum(clerk), BEGIN * ACCOUNTS.length)
+        looks += 1
+        return moved > sized(30, 100) && looks > sized(3, 10) && rounds() >= sized(2, 8)
+      })
+    } finally {
+      isOver = true
+      await Promise.all(bankers)
+    }
+  })
   assert.is(await sum(clerk), BEGIN * ACCOUNTS.length)
 })
 
@@ -111,7 +107,9 @@ test('shardctl says what was done, and what kept it from happening', async () =>
   }
   const [first, again] = [await shardctl(create), await shardctl(create)]
   assert.equal([first.code, first.out.toString()], [0, 'done\n'], first.err)
-  assert.equal([again.code, again.out.toString()], [1, 'nothing was changed: one has version 1\n'])
+  const { version } = await cluster.clerk().get('one')
+  assert.is(again.code, 1)
+  assert.is(again.out.toString(), `nothing was changed: one has version ${version}\n`)
   assert.is((await shardctl('no json')).code, 2)
   assert.is((await shardctl({ ops: [{ op: 'puthash', key: 'one', value: '' }] })).code, 2)
 })

@@ -1,19 +1,18 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Connections } from '../../server/client/connections.ts'
-import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { changeLeader } from '../support/cluster/make-leader.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
 
-const test = suite('real processes')
+const test = suite('a cluster of three groups')
 const connections = new Connections({ perNode: 4 })
 const headers = { authorization: `Bearer ${TOKEN}` }
 let cluster: TestCluster
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ processes: true, groups: [3, 3, 3], joining: [1, 2] })
+  cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
   await until('both groups in the configuration', async () => {
     const { groups } = await cluster.shardmasters().query()
     return groups['1'] !== undefined && groups['2'] !== undefined
@@ -85,22 +84,6 @@ test('a leader that is told to steps down at once, and writes go on', async () =
   await writers.stop()
 })
 
-test('kill -9 of each leader in turn loses no acknowledged write', async () => {
-  const writers = new Writers(cluster.clerk(), 6)
-  for (const gid of [1, 2, 0, 1]) {
-    const { name } = await cluster.leader(gid)
-    await cluster.kill(name)
-    const before = writers.acknowledged
-    await until('writes go on', () => writers.acknowledged > before + 50)
-    cluster.restart(name)
-    await cluster.ready([name])
-  }
-  await writers.stop()
-  assert.equal(await writers.check(), [])
-  assert.ok(writers.acknowledged > 200, `${writers.acknowledged} writes`)
-  benchmark('write pause after kill -9, ms', writers.longestGapMs, 5_000)
-})
-
 test('join, move and leave go on under writes, and every value is there after each', async () => {
   const clerk = cluster.clerk()
   const all: Writers[] = []
@@ -120,47 +103,6 @@ test('join, move and leave go on under writes, and every value is there after ea
   }
   const left = (await cluster.status((await cluster.leader(1)).name))?.machine
   assert.is((left as { isSafeToStop?: boolean }).isSafeToStop, true)
-})
-
-test('kill -9 of all processes at once loses no acknowledged write', async () => {
-  const writers = new Writers(cluster.clerk(3_000), 6)
-  await until('some writes', () => writers.acknowledged > 100)
-  const names = cluster.nodes.map(({ name }) => name)
-  await Promise.all(names.map(name => cluster.kill(name)))
-  await writers.stop()
-  for (const name of names) cluster.restart(name)
-  await cluster.ready()
-  assert.equal(await writers.check(cluster.clerk()), [])
-})
-
-test('SIGTERM hands over: the node ends by itself and writes go on', async () => {
-  const writers = new Writers(cluster.clerk(), 6)
-  await until('some writes', () => writers.acknowledged > 50)
-  writers.longestGapMs = 0
-  const { name } = await cluster.leader(2)
-  const startedAt = performance.now()
-  await cluster.kill(name, 'SIGTERM')
-  const tookMs = performance.now() - startedAt
-  assert.is(cluster.node(name).ended, 'code 0', cluster.node(name).output)
-  benchmark('shutdown of a leader, ms', tookMs, 3_000)
-  assert.match(cluster.node(name).output, /stopped\n$/)
-  const before = writers.acknowledged
-  await until('writes go on', () => writers.acknowledged > before + 50)
-  await writers.stop()
-  assert.equal(await writers.check(), [])
-  benchmark('write pause after SIGTERM, ms', writers.longestGapMs, 2_500)
-  cluster.restart(name)
-  await cluster.ready([name])
-})
-
-test('a data directory of another node is refused with the code for it', async () => {
-  const { name } = cluster.group(2)[0]!
-  await cluster.kill(name)
-  const other = await cluster.startWith(name, ['--data', cluster.group(2)[1]!.folder])
-  assert.is(other.code, 78, other.output)
-  assert.match(other.output, /refuses to start/)
-  cluster.restart(name)
-  await cluster.ready([name])
 })
 
 async function hasSettled(num: number): Promise<boolean> {

@@ -3,50 +3,43 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clerk } from '../../server/client/clerk.ts'
+import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
 import { prepare } from '../support/prepare.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('keys that expire, and locks')
 let cluster: TestCluster
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [3, 3] })
+  cluster = await TestCluster.start({
+    groups: [3, 3],
+    shardmasters: sized(1, 3),
+    shardmasterFlags: ['--shards', sized('8', '64')],
+  })
   await joined(cluster, 1, 2)
 })
 test.after(() => cluster?.stop())
 
-/** Shards change their groups, and a leader dies, until it is over. */
-async function disturb(isOver: () => boolean): Promise<void> {
-  const masters = cluster.shardmasters(30_000)
-  const { shards } = await masters.query()
-  for (let turn = 0; !isOver(); turn++) {
-    const moves = shards.map((_, shard) => ({ shard, gid: 1 + ((shard + turn) % 2) }))
-    await masters.moves(moves.filter(({ shard }) => shard % 5 === turn % 5))
-    if (turn % 3 !== 0) continue
-    const { name } = await cluster.leader(1 + (turn % 2))
-    await cluster.kill(name)
-    cluster.restart(name)
-    await cluster.ready()
-  }
-}
-
 test('no key ends early, and all end, while shards move and leaders die', async () => {
-  const clerk = cluster.clerk(30_000)
+  const clerk = cluster.clerk()
   const TTL_MS = 2_500
-  let isOver = false
-  const disturbing = disturb(() => isOver)
-  try {
-    const keys = Array.from({ length: 100 }, (_, index) => `short/${index}`)
+  let calls = 0
+  const progress = () => Math.floor(calls / 16)
+  await whileShardsMove(cluster, { killsLeaders: true, progress }, async () => {
+    const keys = Array.from({ length: sized(32, 100) }, (_, index) => `short/${index}`)
     const beganAt = new Map<string, number>()
     for (const key of keys) {
       beganAt.set(key, performance.now())
       await clerk.put(key, 'x', { ttlMs: TTL_MS })
+      calls += 1
     }
     const early: string[] = []
     await until('all are gone', async () => {
       for (const key of beganAt.keys()) {
         const isThere = (await clerk.get(key)) !== null
+        calls += 1
         if (isThere) continue
         if (performance.now() - (beganAt.get(key) ?? 0) < TTL_MS) early.push(key)
         beganAt.delete(key)
@@ -54,15 +47,12 @@ test('no key ends early, and all end, while shards move and leaders die', async 
       return beganAt.size === 0
     })
     assert.equal(early, [])
-  } finally {
-    isOver = true
-    await disturbing
-  }
+  })
 })
 
 /** Adds one in two steps, which nobody else may come between. */
 async function count(clerk: Clerk, versions: number[]): Promise<void> {
-  const lock = await clerk.lock('counting', { ttlMs: 5_000 })
+  const lock = await clerk.lock('counting', { ttlMs: 60_000 })
   const entry = await clerk.get('counter')
   versions.push(lock.version)
   await clerk.put('counter', String(Number(entry?.value ?? 0) + 1))
@@ -74,7 +64,7 @@ test('one client holds a lock at a time, each with a higher version', async () =
   const versions: number[] = []
   await Promise.all(
     [1, 2, 3].map(async () => {
-      for (let turn = 0; turn < 10; turn++) await count(cluster.clerk(30_000), versions)
+      for (let turn = 0; turn < 10; turn++) await count(cluster.clerk(), versions)
     }),
   )
   assert.is(String((await cluster.clerk().get('counter'))?.value), '30')

@@ -1,4 +1,4 @@
-// The history of a key on real processes, when a leader dies with records that it has not sent.
+// The history of a key when a leader dies with records that it has not sent.
 
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,7 +9,6 @@ import { ClusterArchive } from '../support/traces/cluster-archive.ts'
 test("a killed leader's unsent writes are listed without a gap", async () => {
   const archive = await ClusterArchive.plan()
   const cluster = await TestCluster.start({
-    processes: true,
     shardmasters: 1,
     groups: [3],
     flags: ['--archive', archive.url],

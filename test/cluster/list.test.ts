@@ -2,10 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, TOKEN } from '../support/cluster/cluster.ts'
 import { joined } from '../support/cluster/joined.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('lists while shards move')
 let cluster: TestCluster
@@ -22,24 +24,15 @@ prepare(test, async () => {
 test.after(() => cluster?.stop())
 
 test('each key comes exactly once, in order', async () => {
-  const masters = cluster.shardmasters()
   const clerk = cluster.clerk()
-  let isOver = false
-  const moving = (async () => {
-    for (let moves = 0; ; moves++) {
-      if (isOver) return moves
-      const { shards } = await masters.query()
-      const shard = moves % SHARDS
-      await masters.move(shard, shards[shard] === 1 ? 2 : 1)
+  let lists = 0
+  await whileShardsMove(cluster, { killsLeaders: false, progress: () => lists }, async rounds => {
+    for (; lists < sized(5, 15) || rounds() < sized(3, 12); lists++) {
+      const found: string[] = []
+      for await (const { key } of clerk.list({ prefix: 'key' })) found.push(key)
+      assert.is(found.join(), KEYS.join(), `list ${lists}`)
     }
-  })()
-  for (let round = 0; round < 15; round++) {
-    const found: string[] = []
-    for await (const { key } of clerk.list({ prefix: 'key' })) found.push(key)
-    assert.equal(found, KEYS, `round ${round}`)
-  }
-  isOver = true
-  assert.ok((await moving) > 5)
+  })
 })
 
 test('the lists of all shards have each key once, and a list ends at its limit', async () => {

@@ -41,6 +41,7 @@ test.before(async () => {
   const hosts = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
   ;[archive, dashboard] = hosts.map(host => `https://${host}`)
   cluster = await TestCluster.start({
+    processes: true,
     ...{ shardmasters: 1, groups: [1], flags: [...files.flags, '--archive', archive] },
     proxy: async ({ port }) => `https://127.0.0.1:${port}`,
   })

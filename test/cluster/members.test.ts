@@ -9,6 +9,7 @@ import { makeLeader } from '../support/cluster/make-leader.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('growing and shrinking')
 let cluster: TestCluster
@@ -45,7 +46,7 @@ test('no request fails while replicas and shardmasters are added and removed', a
   try {
     await exchangeFirst(1)
     await exchangeFirst(0)
-    await until('1,000 requests', () => writers.acknowledged > 1_000)
+    await until('many requests', () => writers.acknowledged > sized(200, 1_000))
   } finally {
     await writers.stop()
   }

@@ -77,7 +77,7 @@ const witness = new Witness()
 test.after(() => witness.end())
 
 test('each change comes once and in order, and nothing is missing', async () => {
-  const clerk = cluster.clerk(30_000)
+  const clerk = cluster.clerk()
   let isOver = false
   await clerk.put(`${PREFIX}0`, 'before')
   const hearing = witness.hear(cluster.clerk())
@@ -93,7 +93,7 @@ test('each change comes once and in order, and nothing is missing', async () => 
     }
   }
   const writers = [1, 2, 3].map(write)
-  const masters = cluster.shardmasters(30_000)
+  const masters = cluster.shardmasters()
   const { shards } = await masters.query()
   try {
     for (const gid of [1, 2]) await disturb(masters, shards.length, gid)
@@ -180,7 +180,7 @@ test('a watch of one key gets no other key that begins with it', async () => {
 })
 
 test('thirty callers of one Clerk wait for one lock, and each gets it in its turn', async () => {
-  const clerk = cluster.clerk(30_000)
+  const clerk = cluster.clerk()
   const versions: number[] = []
   let holders = 0
   const hold = async (): Promise<void> => {

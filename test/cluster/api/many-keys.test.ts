@@ -10,6 +10,7 @@ import { joined } from '../../support/cluster/joined.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 import { Random } from '../../support/random.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('calls on many keys')
 const SHARDS = 8
@@ -230,7 +231,7 @@ test('all these calls hold while shards move and a leader is killed', async () =
 
 async function disturb(): Promise<void> {
   const masters = cluster.shardmasters(60_000)
-  for (let shard = 0; shard < SHARDS; shard++) {
+  for (let shard = 0; shard < SHARDS; shard += sized(2, 1)) {
     const { shards } = await masters.query()
     await masters.move(shard, shards[shard] === 1 ? 2 : 1)
     if (shard === SHARDS / 2) await cluster.kill((await cluster.leader(2)).name)

@@ -15,6 +15,7 @@ import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ApiContract } from '../../support/http/api-contract.ts'
 import { prepare } from '../../support/prepare.ts'
 import * as fc from '../../support/property.ts'
+import { sized } from '../../support/size.ts'
 import { type Case, COMBINATIONS, expectedOf, OPS, tableOf } from './cases.ts'
 import { clerkPaths } from './clerk-paths.ts'
 import { dashboardPath, httpPaths } from './http-paths.ts'
@@ -139,7 +140,7 @@ for (const op of OPS) {
 }
 
 test('combinations of options have the same result on every path', async () => {
-  await fc.assert(fc.asyncProperty(COMBINATIONS, checkEveryPath), { numRuns: 120 })
+  await fc.assert(fc.asyncProperty(COMBINATIONS, checkEveryPath), { numRuns: sized(30, 120) })
   assert.deepEqual([...used].sort(), Object.keys(paths).sort())
 })
 

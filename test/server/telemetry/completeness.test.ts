@@ -16,6 +16,7 @@ import type { InstanceLine } from '../../../server/telemetry/traces/archived-for
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { prepare } from '../../support/prepare.ts'
+import { isFullSize } from '../../support/size.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
 const test = suite('completeness of traces')
@@ -101,7 +102,11 @@ let watch: Watch
 const loads: Writers[] = []
 
 prepare(test, async () => {
-  cluster = await TestCluster.start({ groups: [3, 3], flags: ['--archive', archive.url] })
+  cluster = await TestCluster.start({
+    processes: isFullSize,
+    groups: [3, 3],
+    flags: ['--archive', archive.url],
+  })
   archive.start(cluster.folder)
   watch = new Watch(cluster)
   await hurt().catch(error => {
@@ -120,8 +125,8 @@ test.after(async () => {
 
 /** The load, and what happens meanwhile. */
 async function hurt(): Promise<void> {
-  const clerk = cluster.clerk(20_000)
-  const startLoad = (): void => void loads.push(new Writers(clerk, 6))
+  const clerk = cluster.clerk()
+  const startLoad = (): void => void loads.push(new Writers(clerk, isFullSize ? 6 : 2))
   const stopLoad = () => Promise.all(loads.map(writers => writers.stop()))
   // The archive has a low CPU priority: on a busy machine it may never catch up with the load.
   const drain = async (): Promise<void> => {

@@ -76,7 +76,8 @@ export type ClusterNode = {
   readonly ended: string | null
 }
 
-const CALL_MS_MAX = 30_000
+/** Only ends a call that hangs: a test that expects a timeout sets its own. */
+const CALL_MS_MAX = 60_000
 export const TOKEN = 'test-token-0123456789abcdef0123456789abcdef'
 export { PEER_TOKEN }
 

@@ -4,6 +4,7 @@
 /** Real processes, one file at a time. */
 export const STORIES: readonly string[] = [
   'test/cluster/chaos/kill-leader.test.ts',
+  'test/cluster/kill.test.ts',
   'test/cluster/machines/healing.test.ts',
   'test/cluster/recovery/lost-machines.test.ts',
   'test/dashboard/story.test.ts',
