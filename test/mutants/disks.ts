@@ -4,8 +4,23 @@ import type { Mutant } from './mutant.ts'
 
 const FULL = 'test/server/shardkv/full-disks.test.ts'
 const DISK = 'test/server/runtime/disk.test.ts'
+const ABORT = 'test/server/runtime/abort.test.ts'
 
 export const DISK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'abort-flushes-store',
+    file: 'server/runtime/storage.ts',
+    find: 'store.halt()',
+    replace: '',
+    by: { file: ABORT, test: 'an abort writes nothing' },
+  },
+  {
+    name: 'abort-unlocks-first',
+    file: 'server/runtime/node-run.ts',
+    find: 'this.releases.splice(0).reverse()',
+    replace: 'this.releases.splice(0)',
+    by: { file: ABORT, test: 'an abort silences at once' },
+  },
   {
     name: 'disk-refuses-write-in-flight',
     file: 'server/shardkv/requests.ts',
