@@ -1,4 +1,4 @@
-import type { Browser, Page } from 'playwright-core'
+import type { Browser, Locator, Page } from 'playwright-core'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark, isBenchmark } from '../support/benchmark.ts'
@@ -18,6 +18,7 @@ import { DashboardSite } from '../support/dashboard/dashboard-site.ts'
 import { OpenDashboards } from '../support/dashboard/open-dashboards.ts'
 import { causesOf } from '../support/observe/findings.ts'
 import { prepare } from '../support/prepare.ts'
+import { isFullSize, sized } from '../support/size.ts'
 
 const all = suite('the dashboard in a browser')
 /** What needs one; without it the file still shows that all three kinds of process come up. */
@@ -46,13 +47,30 @@ all.after(async () => {
 })
 
 const bodyText = () => page.innerText('main')
-const sees = (text: RegExp, timeoutMs = 60_000) => {
+const sees = (text: RegExp, timeoutMs?: number) => {
   return page.locator('main').filter({ hasText: text }).waitFor({ timeout: timeoutMs })
 }
 const press = (name: RegExp) => page.getByRole('button', { name }).first().click()
 
-/** Waits until all shards of the configuration shown are where it puts them. */
-const settled = () => sees(/Settled: every shard is where this configuration puts it/)
+/**
+ * For a page that is not live. It gives the archive and the nodes a second or two, and shows only
+ * the spans that have arrived.
+ */
+function loads(text: RegExp) {
+  return until(`a page with ${text}`, async () => {
+    if ((await page.locator('main').filter({ hasText: text }).count()) > 0) return true
+    await page.reload()
+    return false
+  })
+}
+
+async function plans(button: RegExp) {
+  await page.waitForURL(/\/reconfigure\/plan/)
+  await loads(button)
+}
+
+const SETTLED = /Settled: every shard is where this configuration puts it/
+const settled = () => sees(SETTLED)
 
 function seesNoFault() {
   const isShown = async () => {
@@ -80,6 +98,7 @@ test('the link logs in, and the overview is live', async () => {
 test('group 3 joins after a preview, and its shards arrive', async () => {
   await page.getByRole('link', { name: 'Reconfigure' }).click()
   await press(/Plan the join/)
+  await plans(/Join group 3: 21 shards move/)
   await sees(/21 shards; fewer than 21 cannot balance the groups/)
   await page.getByLabel(/Reason/).fill('more room')
   await press(/Join group 3: 21 shards move/)
@@ -99,6 +118,7 @@ test('a shard is moved from the map', async () => {
   assert.is(await page.locator('input[name=shard]:checked').count(), 1)
   await page.locator('select[name=gid]').last().selectOption({ label: 'group 3' })
   await press(/Plan the move/)
+  await plans(/Move shard \d+ to group 3: 1 shard moves/)
   await press(/Move shard \d+ to group 3: 1 shard moves/)
   await page.waitForURL(/\/configs\/4$/)
   await settled()
@@ -106,8 +126,13 @@ test('a shard is moved from the map', async () => {
 
 test('a plan on a configuration that has moved on is refused, and made anew', async () => {
   await page.goto(`${site.url}/reconfigure/plan?op=move&gid=2&shard=1`)
-  const { shardmasters } = { shardmasters: site.cluster.shardmasters() }
+  await plans(/Move shard 1 to group 2/)
+  const shardmasters = site.cluster.shardmasters()
   await shardmasters.move(2, 3)
+  // The button plans again, with a timeout of two seconds that a handoff's work could use up.
+  await until('the move ends', async () =>
+    SETTLED.test(await (await page.request.get(`${site.url}/configs/5`)).text()),
+  )
   await press(/Move shard 1 to group 2/)
   await sees(/The plan was made on configuration 4, and 5 is the latest now\. Nothing was changed/)
   assert.is((await shardmasters.query()).num, 5)
@@ -121,12 +146,12 @@ test('a change that would lose data is refused, with the reason', async () => {
   await page.goto(
     `${site.url}/reconfigure/plan?op=join&gid=9&servers=${encodeURIComponent(servers)}`,
   )
-  await sees(/belongs to group 2, not to group 9/)
+  await loads(/belongs to group 2, not to group 9/)
   assert.is(await page.getByRole('button', { name: /Join group 9/ }).count(), 0)
   await page.goto(`${site.url}/reconfigure/plan?op=join&gid=9&servers=http://127.0.0.1:1`)
-  await sees(/Only 0 of 1 servers respond, but a majority is required/)
+  await loads(/Only 0 of 1 servers respond, but a majority is required/)
   await page.goto(`${site.url}/reconfigure/plan?op=move&gid=77&shard=1`)
-  await sees(/This cannot be planned.*there is no group 77/s)
+  await loads(/This cannot be planned.*there is no group 77/s)
 })
 
 test('keys and values of any kind are characters on the page', async () => {
@@ -155,7 +180,10 @@ test('keys and values of any kind are characters on the page', async () => {
 
 test('the browser writes and deletes the very key that was opened', async () => {
   const clerk = site.cluster.clerk()
-  for (const key of ['two\nlines', '\r" \t', ' ', '\0\u202e%0A+']) {
+  for (const key of sized(
+    ['\r"\n \t\0\u202e%0A+'],
+    ['two\nlines', '\r" \t', ' ', '\0\u202e%0A+'],
+  )) {
     const before = await clerk.put(key, 'one\n\ntwo')
     await page.goto(`${site.url}/keys?key=${encodeURIComponent(key)}`)
     await press(/^Put$/)
@@ -172,6 +200,13 @@ test('the browser writes and deletes the very key that was opened', async () => 
   }
 })
 
+/** Follows the first link of a list that the archive fills. */
+async function follow(links: Locator, url: RegExp) {
+  const isListed = async () => (await links.count()) > 0 || page.reload().then(() => false)
+  await until(`a link to ${url}`, isListed)
+  await Promise.all([page.waitForURL(url), links.first().click()])
+}
+
 /** Of the instance and the handoff that the story opened. */
 let instancePath = ''
 let handoffPath = ''
@@ -179,13 +214,12 @@ let handoffPath = ''
 test('a handoff is opened, and an instance replayed step by step with the keyboard', async () => {
   await page.goto(`${site.url}/handoffs?config=3`)
   const handoffs = page.getByRole('region', { name: 'Handoffs', exact: true })
-  await handoffs.locator('tbody th a').first().click()
-  await sees(/clients waited for/)
-  await sees(/shard committed by a quorum/)
+  await follow(handoffs.locator('tbody th a'), /\/handoffs\/3\/\d+/)
+  await loads(/clients waited for/)
+  await loads(/shard committed by a quorum/)
   handoffPath = new URL(page.url()).pathname
   await page.goto(`${site.url}/instances?gid=2&origin=own`)
-  await page.locator('tbody th a').first().click()
-  await page.waitForURL(/\/groups\/2\/instances\/\d+/)
+  await follow(page.locator('tbody th a'), /\/groups\/2\/instances\/\d+/)
   instancePath = new URL(page.url()).pathname
   await page.goto(`${site.url}${instancePath}?step=0`)
   const seen = [await page.locator('p.now').innerText()]
@@ -220,7 +254,7 @@ test('a killed leader and its successor are shown without a reload', async () =>
   await page
     .locator('#verdict')
     .filter({ hasNotText: /does not respond/ })
-    .waitFor({ timeout: 60_000 })
+    .waitFor()
 })
 
 test('the leader steps down on request, on a page that shows the disk of each replica', async () => {
@@ -280,6 +314,7 @@ test('a token is made, works at once, and is revoked', async () => {
 
 test('group 1 leaves after its name was typed, and is then safe to stop', async () => {
   await page.goto(`${site.url}/reconfigure/plan?op=leave&gid=1`)
+  await plans(/Remove group 1/)
   const apply = page.getByRole('button', { name: /Remove group 1/ })
   await apply.click()
   assert.match(page.url(), /plan/, 'the browser asks for the word')
@@ -287,7 +322,7 @@ test('group 1 leaves after its name was typed, and is then safe to stop', async 
   await apply.click()
   await page.waitForURL(/\/configs\/6$/)
   await settled()
-  await sees(/group 1 has left and no longer holds any shards: it is safe to stop/i, 30_000)
+  await sees(/group 1 has left and no longer holds any shards: it is safe to stop/i)
 })
 
 test('a shard is opened by its number, and its pin planned, with the keyboard', async () => {
@@ -314,7 +349,7 @@ test('a shard can be moved by keyboard alone', async () => {
   await page.keyboard.press('Tab')
   await page.keyboard.press('Tab')
   await page.keyboard.press('Enter')
-  await page.waitForURL(/\/plan/)
+  await plans(/Move shard 5/)
   await tabTo(page, 'form[action="/reconfigure/apply"] button')
   await page.keyboard.press('Enter')
   await page.waitForURL(/\/configs\/\d+$/)
@@ -352,14 +387,17 @@ const paths = () => [
   '/runbook',
 ]
 
+/** Every page in the full form, and otherwise every sixth. */
+const somePaths = (first: number) => paths().filter((_, at) => isFullSize || at % 6 === first)
+
 for (const isDark of [false, true]) {
-  test(`axe finds nothing serious on any page, ${isDark ? 'dark' : 'light'}`, async () => {
+  test(`axe finds nothing serious on the pages, ${isDark ? 'dark' : 'light'}`, async () => {
     const { page: other, context } = await watchedPage(browser, site.url, { isDark })
     await other.goto(`${site.url}/login`)
     assert.equal(await axeFindings(other), [], '/login')
     await other.fill('[name=token]', site.token)
-    await other.click('button')
-    for (const path of paths()) {
+    await Promise.all([other.waitForURL(`${site.url}/`), other.click('button')])
+    for (const path of somePaths(isDark ? 4 : 1)) {
       await other.goto(site.url + path)
       assert.equal(await axeFindings(other), [], path)
     }
@@ -367,12 +405,12 @@ for (const isDark of [false, true]) {
   })
 }
 
-test('every page works without scripts: the same words, and a change as well', async () => {
+test('pages work without scripts: the same words, and a change as well', async () => {
   const plain = await watchedPage(browser, site.url, { hasScripts: false })
   await plain.page.goto(`${site.url}/login`)
   await plain.page.fill('[name=token]', site.token)
-  await plain.page.click('button')
-  for (const path of paths()) {
+  await Promise.all([plain.page.waitForURL(`${site.url}/`), plain.page.click('button')])
+  for (const path of somePaths(0)) {
     const response = await plain.page.goto(site.url + path)
     assert.is(response?.status(), 200, path)
     assert.ok((await plain.page.innerText('main')).length > 40, path)
