@@ -320,11 +320,12 @@ kernel('a dial whose first packet was lost does not wait for TCP to send another
   await until(() => unanswered(port) > 0, 'no room for another')
   const others = unanswered(port)
   a.transport.send([{ gid: 1, replica: 1 }], beat(1))
-  await until(() => unanswered(port) >= others + 2, 'a second attempt')
-  assert.is(a.transport.counters.failures.refused, 0, 'nobody is there')
-  assert.is(a.transport.counters.failures.timeout, 0, 'the first attempt is still under way')
+  const { failures } = a.transport.counters
+  await until(() => failures.timeout > 0 || unanswered(port) >= others + 2, 'a second attempt')
+  assert.is(failures.refused, 0, 'nobody is there')
+  assert.is(failures.timeout, 0, 'the first attempt is still under way')
   child.kill('SIGCONT')
-  await until(() => a.transport.counters.failures.refused > 0, 'it ends what it accepts')
+  await until(() => failures.refused > 0, 'it ends what it accepts')
 })
 
 kernel.run()

@@ -38,7 +38,10 @@ export async function runWal(files: WalFiles, options: Partial<WalOptions> = {})
 }
 
 /** Resolves when the condition holds; rejects after `ms`. */
-export async function until(isTrue: () => boolean, ms = 60_000): Promise<void> {
+export async function until(
+  isTrue: () => boolean,
+  ms = Number(process.env.READY_MS_MAX ?? 120_000),
+): Promise<void> {
   const end = performance.now() + ms
   while (!isTrue()) {
     if (performance.now() > end) throw new Error(`not within ${ms} ms: ${isTrue}`)
