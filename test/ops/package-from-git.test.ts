@@ -1,3 +1,6 @@
+// The package installed from a git URL, with all install scripts: npm clones it, installs its tools
+// and builds it. Without a prebuilt SQLite that takes minutes.
+
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'
