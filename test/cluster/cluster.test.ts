@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { Connections } from '../../server/client/connections.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { changeLeader } from '../support/cluster/make-leader.ts'
+import { settled } from '../support/cluster/settled.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
 
@@ -95,7 +96,7 @@ test('join, move and leave go on under writes, and every value is there after ea
     all.push(writers)
     await until('some writes', () => writers.acknowledged > 30)
     const config = await change()
-    await until(`shards arrived in configuration ${config.num}`, () => hasSettled(config.num))
+    await settled(cluster, { config, gids: [1, 2, 3], leadersOnly: true })
     const before = writers.acknowledged
     await until('writes go on', () => writers.acknowledged > before + 30)
     await writers.stop()
@@ -104,18 +105,5 @@ test('join, move and leave go on under writes, and every value is there after ea
   const left = (await cluster.status((await cluster.leader(1)).name))?.machine
   assert.is((left as { isSafeToStop?: boolean }).isSafeToStop, true)
 })
-
-async function hasSettled(num: number): Promise<boolean> {
-  for (const gid of [1, 2, 3]) {
-    const { name } = await cluster.leader(gid)
-    const machine = (await cluster.status(name))?.machine as {
-      config: number | null
-      phases: Record<string, number>
-    }
-    const { awaited = 0, leaving = 0, releasing = 0 } = machine.phases
-    if ((machine.config ?? -1) < num || awaited + leaving + releasing > 0) return false
-  }
-  return true
-}
 
 test.run()

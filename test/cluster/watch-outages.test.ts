@@ -7,8 +7,8 @@ import { settings } from '../../docs/examples/settings.ts'
 import type { Clerk, ConfigView } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
-import { joined } from '../support/cluster/joined.ts'
 import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
+import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
 
@@ -21,7 +21,7 @@ let config: ConfigView
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, canFreeze: true })
-  await joined(cluster, 1, 2)
+  await settled(cluster)
   clerk = cluster.clerk(60_000)
   config = await clerk.config()
   const hasNewRules = async ({ name }) => (await cluster.status(name))?.rules.current >= 3

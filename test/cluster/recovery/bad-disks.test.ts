@@ -8,7 +8,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { assertRecovered, settled } from '../../support/cluster/recovered.ts'
+import { assertRecovered } from '../../support/cluster/recovered.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 
@@ -32,7 +33,7 @@ prepare(test, async () => {
     'both groups join',
     async () => Object.keys((await masters.query()).groups).length === 2,
   )
-  await settled(cluster, await masters.query())
+  await settled(cluster, { config: await masters.query(), leadersOnly: true })
 })
 test.after(() => cluster?.stop())
 process.on('exit', () => {
@@ -270,7 +271,10 @@ test('disks that another program fills leave restarts, reads, deletes and moves 
   await groupIsFull()
   assert.is(await codeOf(clerk.put(key, 'y')), 'disk-full')
   assert.is(await clerk.delete(key), true)
-  await settled(cluster, await masters.move(shardOf(moved, 'hash', 8), 2))
+  await settled(cluster, {
+    config: await masters.move(shardOf(moved, 'hash', 8), 2),
+    leadersOnly: true,
+  })
   assert.ok(LARGE.equals((await clerk.get(moved)).value))
 
   for (const mount of mounts) fs.rmSync(join(mount, 'filler'))

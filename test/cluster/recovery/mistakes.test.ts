@@ -10,7 +10,8 @@ import { RULES } from '../../../server/base/rules.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
-import { assertRecovered, keyPerShard, settled } from '../../support/cluster/recovered.ts'
+import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl, shardctlSays } from '../../support/cluster/shardctl.ts'
 
 const test = suite('mistakes of an operator')
@@ -25,7 +26,7 @@ test.before(async () => {
   await reachVersion(cluster, RULES.length - 1)
   await cluster.kill('kv3-0')
   typos = (await freePorts(3)).map(port => `http://127.0.0.1:${port}`)
-  await settled(cluster, await latest())
+  await settled(cluster, { config: await latest(), leadersOnly: true })
   keys = keyPerShard(await latest(), 'key/')
 })
 
@@ -88,7 +89,7 @@ test('cancel returns the shards, and a destination that starts late can still ge
   await shardctl('cancel', '--to', '3', '--wait')
   assert.equal((await latest()).shards, shards)
   cluster.restart('kv3-0')
-  await settled(cluster, await masters.move(0, 3))
+  await settled(cluster, { config: await masters.move(0, 3), leadersOnly: true })
   await assertRecovered(cluster)
 })
 
@@ -125,7 +126,10 @@ test('a script is warned of two wrong addresses, and the history has the way bac
 })
 
 test('shardmasters whose addresses are all wrong can be given the right ones', async () => {
-  await settled(cluster, await cluster.shardmasters().address(0, [typos[0], urlsOf(2)[0]]))
+  await settled(cluster, {
+    config: await cluster.shardmasters().address(0, [typos[0], urlsOf(2)[0]]),
+    leadersOnly: true,
+  })
   // Connections that are still open would hide the mistake.
   await cluster.kill('sm1')
   cluster.restart('sm1')
@@ -136,7 +140,7 @@ test('shardmasters whose addresses are all wrong can be given the right ones', a
 test('removing a mistyped replacement keeps the healthy replica', async () => {
   const urls = urlsOf(1)
   await shardctl('members', 'replace', '1/0', typos[0])
-  await settled(cluster, await latest())
+  await settled(cluster, { config: await latest(), leadersOnly: true })
   assert.match(await shardctl('members', 'remove', '1/3', '--wait'), `1/0 stays at ${urls[0]}`)
   assert.equal((await latest()).addresses[1], urls)
   assert.match(await shardctl('history'), `1/0 removed from ${urls[0]}, 1/3 added at ${typos[0]}`)

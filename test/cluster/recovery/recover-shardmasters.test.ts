@@ -7,7 +7,8 @@ import { freePorts } from '../../../ops/local/ports.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { assertRecovered, keyPerShard, settled } from '../../support/cluster/recovered.ts'
+import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { nodeProgram, withFlags } from '../../support/cluster/topology.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -20,8 +21,7 @@ let keys: string[]
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [1, 2], shardmasterFlags: ['--shards', '8'] })
-  await until('both have joined', async () => (await latest()).num === 2)
-  await settled(cluster, await latest())
+  await settled(cluster)
   keys = keyPerShard(await latest(), 'kept/')
   const clerk = cluster.clerk()
   for (const key of keys) await clerk.put(key, key)
@@ -73,7 +73,7 @@ test('a shardmaster that missed a move recovers without reusing its number', asy
   await until('it has both joins', async () => (await cluster.status('sm2'))?.machine.config === 2)
   await cluster.kill('sm2')
   const missed = await cluster.shardmasters().move(0, 3 - (await latest()).shards[0])
-  await settled(cluster, missed)
+  await settled(cluster, { config: missed, leadersOnly: true })
   const cached = cluster.clerk()
   await assertKeys(cached)
   for (const name of ['sm0', 'sm1']) {

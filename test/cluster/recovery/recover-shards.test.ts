@@ -5,8 +5,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { joined } from '../../support/cluster/joined.ts'
-import { assertRecovered, keyPerShard, settled } from '../../support/cluster/recovered.ts'
+import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { CLIENT, FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -24,7 +24,7 @@ prepare(test, async () => {
     shardmasterFlags: ['--shards', '8'],
     proxy: node => network.open(node),
   })
-  await joined(cluster, 2)
+  await settled(cluster, { gids: [2] })
 })
 test.after(async () => {
   await cluster?.stop()
@@ -39,7 +39,7 @@ async function shardctl(...args: string[]) {
 /** Writes `old` to a key of each shard, and waits until the survivor has that. */
 async function filled() {
   const config = await cluster.shardmasters().query()
-  await settled(cluster, config)
+  await settled(cluster, { config, leadersOnly: true })
   const keys = keyPerShard(config, 'key/')
   const clerk = cluster.clerk()
   for (const key of keys) await clerk.put(key, 'old')
@@ -119,7 +119,7 @@ test('a shard that moved away meanwhile has one owner, versions rise and watcher
   const { keys, clerk, shardsOf } = await filled()
   const [moved, kept] = shardsOf(1)
   await cluster.kill(SURVIVOR, 'SIGTERM')
-  await settled(cluster, await cluster.shardmasters().move(moved, 2))
+  await settled(cluster, { config: await cluster.shardmasters().move(moved, 2), leadersOnly: true })
   await clerk.put(keys[moved], 'new')
   const forgotten = await clerk.put(keys[kept], 'forgotten')
   const seen = []
@@ -148,13 +148,13 @@ test('a shard that arrived meanwhile is named as lost, blocks nothing, and can b
   const [lost] = shardsOf(2)
   const masters = cluster.shardmasters()
   await cluster.kill(SURVIVOR, 'SIGTERM')
-  await settled(cluster, await masters.move(lost, 1))
+  await settled(cluster, { config: await masters.move(lost, 1), leadersOnly: true })
 
   assert.match(
     await loseMajorityAndRecover(keys[shardsOf(1)[0]]),
     `LOST: shard ${lost}. No group has`,
   )
-  await settled(cluster, await masters.move(lost, 2))
+  await settled(cluster, { config: await masters.move(lost, 2), leadersOnly: true })
   const calls = [clerk.get(keys[lost]), clerk.put(keys[lost], 'x'), clerk.delete(keys[lost])]
   for (const { reason } of await Promise.allSettled(calls)) assert.is(reason?.code, 'shard-lost')
   const lists = [clerk.list().next(), clerk.count()]

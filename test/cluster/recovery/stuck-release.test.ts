@@ -5,7 +5,8 @@ import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { reachVersion } from '../../support/cluster/cluster-version.ts'
-import { assertRecovered, keyPerShard, settled } from '../../support/cluster/recovered.ts'
+import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { CLUSTER_VERSION, type Release, releaseRoot } from '../../support/releases/releases.ts'
 
@@ -22,7 +23,7 @@ async function create(release: Release): Promise<void> {
   cluster = await TestCluster.start({ ...shape, root: releaseRoot(release) })
   await reachVersion(cluster, CLUSTER_VERSION[release])
   const config = await cluster.shardmasters().query()
-  await settled(cluster, config)
+  await settled(cluster, { config, leadersOnly: true })
   keys = keyPerShard(config, 'key/')
   const clerk = cluster.clerk()
   for (const key of keys) await clerk.put(key, key)

@@ -15,8 +15,8 @@ import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
-import { settled } from '../../support/cluster/recovered.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ShardctlProcess } from '../../support/cluster/shardctl-process.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
@@ -65,9 +65,7 @@ test.before(async () => {
     flags: ['--archive', archive.url],
   })
   archive.start(cluster.folder)
-  const masters = cluster.shardmasters()
-  await until('both groups have joined', async () => (await masters.query()).num >= 2)
-  await settled(cluster, await masters.query())
+  await settled(cluster)
   const clerk = cluster.clerk()
   await clerk.put('große/値', LARGE, { ttlMs: 3_600_000 })
   await clerk.batch(

@@ -12,8 +12,8 @@ import * as age from 'age-encryption'
 import { suite } from 'uvu'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
-import { settled } from '../../support/cluster/recovered.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { sized } from '../../support/size.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
@@ -86,7 +86,7 @@ test.before(async () => {
   cluster = await TestCluster.start({ ...shape, flags: ['--archive', archive.url] })
   archive.start(cluster.folder)
   await until('the group has joined', async () => (await cluster.shardmasters().query()).num >= 1)
-  await settled(cluster, await cluster.shardmasters().query())
+  await settled(cluster, { config: await cluster.shardmasters().query(), leadersOnly: true })
   await cluster.clerk().put('large', randomBytes(1024 * 1024))
   await cluster.clerk().put('small', 'value')
   await until('the archive responds', async () => (await archive.client.status()).type === 'found')

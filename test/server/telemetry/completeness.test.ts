@@ -14,6 +14,7 @@ import type { HandoffsAnswer } from '../../../server/telemetry/otlp/archive-resp
 import { electionTraceId, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import type { InstanceLine } from '../../../server/telemetry/traces/archived-form.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { prepare } from '../../support/prepare.ts'
 import { isFullSize } from '../../support/size.ts'
@@ -138,13 +139,9 @@ async function hurt(): Promise<void> {
   const masters = cluster.shardmasters()
   const moveAll = async (shards: readonly number[], gid: number): Promise<void> => {
     for (const shard of shards) await masters.move(shard, gid)
-    await settled()
+    await settled(cluster, { leadersOnly: true })
   }
-  const joined = async (): Promise<boolean> => {
-    const { groups } = await masters.query(-1)
-    return groups['1'] !== undefined && groups['2'] !== undefined
-  }
-  await until('both groups', joined)
+  await settled(cluster)
   await moveAll([0, 1, 2, 3], 2)
   await drain()
   const stopped = await watch.kill(1, 'SIGTERM')
@@ -189,23 +186,6 @@ async function metricsOf(url: string): Promise<string> {
   const answer = await connections.exchange(url, request, { timeoutMs: 5_000 })
   assert.ok(answer.type === 'answer' && answer.status === 200)
   return answer.body.toString()
-}
-
-/** Every group has every shard of the newest configuration where it belongs, and nothing left over. */
-async function settled(): Promise<void> {
-  const { num } = await cluster.shardmasters().query()
-  await until(`configuration ${num} settled`, async () => {
-    for (const gid of [1, 2]) {
-      const { name } = await cluster.leader(gid)
-      const status = (await cluster.status(name)) as {
-        machine?: { config: number; phases: Record<string, number> }
-      } | null
-      const { config = 0, phases = {} } = status?.machine ?? {}
-      const moving = ['awaited', 'leaving', 'releasing'].some(phase => (phases[phase] ?? 0) > 0)
-      if (config < num || moving) return false
-    }
-    return true
-  })
 }
 
 function value<T>(found: Found<T>): T {
@@ -359,7 +339,7 @@ test('each acceptor that took part is in the span, as the logs of all nodes have
 async function slotsAnsweredByAll(): Promise<readonly number[]> {
   const { decided } = await watch.look()
   await cluster.shardmasters().move(60, 2)
-  await settled()
+  await settled(cluster, { leadersOnly: true })
   const slots: number[] = []
   for (const gid of GROUPS) {
     await until(`a new slot of group ${gid} with all its acceptors`, async () => {

@@ -2,10 +2,10 @@
 // and can be reconfigured. It starts no process, and leaves the same groups joined.
 
 import * as assert from 'uvu/assert'
-import { leaderOf, nodeViews } from '../../../ops/views/cluster-view.ts'
 import type { ConfigView } from '../../../server/client/clerk.ts'
 import { placesOf, shardOf } from '../../../server/shardmaster/config.ts'
 import { type TestCluster, TOKEN, until } from './cluster.ts'
+import { settled } from './settled.ts'
 
 /**
  * Needs two joined groups. Its cost grows with the number of shards, so start the cluster with
@@ -16,14 +16,17 @@ export async function assertRecovered(cluster: TestCluster): Promise<void> {
   const config = await masters.query()
   const gids = Object.keys(config.groups).map(Number)
   assert.ok(gids.length >= 2, 'the cluster has two groups')
-  await settled(cluster, config)
+  // Replicas that a recovery has given up may still run.
+  const settledAt = (next: ConfigView) =>
+    settled(cluster, { config: next, gids, leadersOnly: true })
+  await settledAt(config)
   const keys = keyPerShard(config, 'recovered/')
   const value = await assertServes(cluster, config, keys)
 
   const last = gids.at(-1)!
-  await settled(cluster, await masters.move(0, gids.find(gid => gid !== config.shards[0])!))
-  await settled(cluster, await masters.leave(last), gids)
-  await settled(cluster, await masters.join(last, placesOf(config, last)!.filter(Boolean)))
+  await settledAt(await masters.move(0, gids.find(gid => gid !== config.shards[0])!))
+  await settledAt(await masters.leave(last))
+  await settledAt(await masters.join(last, placesOf(config, last)!.filter(Boolean)))
 
   const clerk = cluster.clerk()
   for (const key of keys)
@@ -39,31 +42,6 @@ export function keyPerShard({ shards, partitioner }: ConfigView, prefix: string)
     while (shardOf(prefix + count, partitioner, shards.length) !== shard) count += 1
     return prefix + count
   })
-}
-
-/** Waits until each of the groups has adopted the configuration and serves exactly its shards. */
-export async function settled(
-  cluster: TestCluster,
-  config: ConfigView,
-  gids = Object.keys(config.groups).map(Number),
-): Promise<void> {
-  for (const gid of gids) {
-    const owned = config.shards.flatMap((owner, shard) => (owner === gid ? [shard] : []))
-    let seen = null
-    await until(
-      `group ${gid} serves shards [${owned}] in configuration ${config.num}`,
-      async () => {
-        const views = await nodeViews(runningUrls(cluster, gid), TOKEN)
-        seen = leaderOf(String(gid), views)?.status?.machine ?? null
-        if (seen === null || (seen.config ?? -1) < config.num) return false
-        const held = seen.shards.filter(({ phase }) => phase !== 'releasing' && phase !== 'kept')
-        const isServed = ({ shard, phase }) => phase === 'serving' && owned.includes(shard)
-        return held.length === owned.length && held.every(isServed)
-      },
-    ).catch(error => {
-      throw new Error(`${error.message}; its leader reports ${JSON.stringify(seen)}`)
-    })
-  }
 }
 
 /**
@@ -99,8 +77,4 @@ async function request(url: string, key: string, init: RequestInit) {
     return response.status !== 503 && response.status !== 504
   })
   return result
-}
-
-function runningUrls(cluster: TestCluster, gid: number): string[] {
-  return cluster.group(gid).flatMap(({ isRunning, url }) => (isRunning ? [url] : []))
 }
