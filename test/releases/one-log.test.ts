@@ -14,7 +14,7 @@ import { TwinCluster } from '../support/releases/twin-cluster.ts'
 import { sized } from '../support/size.ts'
 
 const test = suite('one log, two builds')
-const SEEDS = Number(process.env.SEEDS ?? sized(2, 10))
+const SEEDS = Number(process.env.SEEDS ?? sized(4, 10))
 const FIRST = Number(process.env.SEED ?? 1)
 const STEPS = 400
 const KINDS = ['config', 'expire', 'storeChunk', 'release', 'sweep', 'write', 'writes']
