@@ -18,6 +18,8 @@ import { sized } from '../../../support/size.ts'
 
 const test = suite('store on a full disk')
 
+/** Each leaves one more page free. */
+const STEPS = sized(40, 120)
 const PAGES_BYTES = [4096, 16_384]
 const VALUE_BYTES = [0, 20, 300, 1_900, 2_100, 4_000, 9_000, 300_000]
 
@@ -125,17 +127,17 @@ for (const kind of ['tree', 'runs']) {
       return console.log('\nSKIPPED: full disk, page by page: needs root')
     const folder = makeFolder()
     const mount = `mount -t tmpfs -o size=24m tmpfs ${folder} || exit 77`
-    const ran = runOnSmallDisk(folder, mount, `full-disk 120 ${kind}`)
+    const ran = runOnSmallDisk(folder, mount, `full-disk ${STEPS} ${kind}`)
     fs.rmSync(folder, { recursive: true })
     if (ran.error !== undefined || ran.status === 77) {
       return console.log('\nSKIPPED: full disk, page by page: needs unshare and mount')
     }
     const said = `${ran.signal ?? ran.status}: ${ran.stdout}${ran.stderr}`
-    const line = /^steps 120, refused (\d+), entries (\d+) of (\d+)\n$/.exec(ran.stdout)
+    const line = /^steps \d+, refused (\d+), entries (\d+) of (\d+)\n$/.exec(ran.stdout)
     assert.ok(line !== null && line[2] === line[3], said)
     const refused = Number(line[1])
     // How many, depends on what was merged and made free meanwhile.
-    assert.ok(refused > 0 && refused < 120, said)
+    assert.ok(refused > 0 && refused < STEPS, said)
   })
 }
 
