@@ -110,6 +110,7 @@ export const CI: readonly string[] = [
   'test/releases/programs/post-transport.test.ts',
   'test/server/client/burst.test.ts',
   'test/server/client/fake-timers.test.ts',
+  'test/server/client/fallback.test.ts',
   'test/server/client/lagging-groups.test.ts',
   'test/server/client/lanes.test.ts',
   'test/server/client/slow-line.test.ts',
