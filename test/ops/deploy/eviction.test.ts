@@ -136,8 +136,8 @@ async function addFromMachine(name, role) {
   return token
 }
 
-// `npm run lab -- handshakes` runs this with 500 Clerks, and counts their connections. That count
-// depends on the machine's speed here, so server/tls/slow-nodes.test.ts bounds it in virtual time.
+// The number of connections that the Clerks open is not checked here. That count
+// depends on the machine's speed, so server/tls/slow-nodes.test.ts bounds it in virtual time.
 test('many new Clerks at once are all served', async () => {
   assert.equal(await callFromNewClerks(sized(30, 100), () => cluster.clerk()), [])
 })
