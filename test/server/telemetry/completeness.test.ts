@@ -160,10 +160,10 @@ async function hurt(): Promise<void> {
   await moveAll([60], 1)
   cluster.restart(master)
   await cluster.ready([master])
+  const acknowledged = () => loads.reduce((sum, writers) => sum + writers.acknowledged, 0)
+  await until('enough writes to look up', () => acknowledged() > 600)
   await stopLoad()
   for (const writers of loads) assert.equal(await writers.check(), [])
-  const acknowledged = loads.reduce((sum, writers) => sum + writers.acknowledged, 0)
-  assert.ok(acknowledged > 100, `${acknowledged} writes`)
   await watch.stop()
 }
 
