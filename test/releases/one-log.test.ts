@@ -14,7 +14,6 @@ import { TwinCluster } from '../support/releases/twin-cluster.ts'
 import { sized } from '../support/size.ts'
 
 const test = suite('one log, two builds')
-const SEEDS = Number(process.env.SEEDS ?? sized(4, 10))
 const FIRST = Number(process.env.SEED ?? 1)
 const STEPS = 400
 const KINDS = ['config', 'expire', 'storeChunk', 'release', 'sweep', 'write', 'writes']
@@ -63,9 +62,11 @@ for (const { release, rules, expected, masters } of CASES) {
   test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
     // Large shards and sessions take most of the time.
     const mayBeLarge = sized(release === '5bd4582' || release === '5b299278', true)
+    // Ten seeds reach every bound of the first release.
+    const seeds = Number(process.env.SEEDS ?? (release === '5bd4582' ? 10 : sized(4, 10)))
     const builds = [await releaseCore(release), today]
     const [kinds, mastersKinds] = [new Map<string, number>(), new Map<string, number>()]
-    for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
+    for (let seed = FIRST; seed < FIRST + seeds; seed++) {
       const onCommand = (gid: number, command: Uint8Array): void => {
         const [seen, decode] = gid === 0 ? [mastersKinds, decodeMasters] : [kinds, decodeCommand]
         const { type } = decode(command)
