@@ -1,71 +1,395 @@
-// Planted bugs of roles, learnt addresses, rotated credentials and the origin of spans.
+// Planted bugs of access checks, by the rule that each one breaks.
 
 import type { Mutant } from './mutant.ts'
 
-const LEARNT = 'test/server/tls/learnt-addresses.test.ts'
+const TOKENS = 'test/server/shardmaster/tokens.test.ts'
+const AUTH = 'test/server/http/gate/auth.test.ts'
+const KV_LIST = 'test/server/http/routes/kv-list.test.ts'
+const RELOADED_FILE = 'test/server/credentials/reloaded-file.test.ts'
+const ARCHIVE_ROUTES = 'test/ops/archive/archive-routes.test.ts'
+const REMOVED_PEER_TOKEN = 'test/server/credentials/removed-peer-token.test.ts'
+const LISTENER = 'test/server/tls/listener.test.ts'
+const SLOW_NODES = 'test/server/tls/slow-nodes.test.ts'
+const SESSIONS = 'test/server/tls/sessions.test.ts'
+const ENCRYPTION = 'test/ops/backup/encryption.test.ts'
+const GATE = 'test/dashboard/gate.test.ts'
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
+  // A revoked token never returns.
+  {
+    name: 'old-copy-undoes-a-revocation',
+    file: 'server/base/tokens.ts',
+    find: 'own.revoked === undefined && revoked !== undefined',
+    replace: '(own.revoked === undefined) !== (revoked === undefined)',
+    by: { file: TOKENS, test: 'no old copy' },
+  },
+  {
+    name: 'forgotten-token-returns',
+    file: 'server/base/tokens.ts',
+    find: 'created.at > known.forgottenUpTo',
+    replace: 'true',
+    by: { file: TOKENS, test: 'no old copy' },
+  },
+  {
+    name: 'revoked-admin-counts-as-remaining',
+    file: 'server/shardmaster/tokens.ts',
+    find: 'withFileTokens(this.list().entries, action.fileAdmins)',
+    replace: '[...this.list().entries, ...action.fileAdmins]',
+    by: { file: TOKENS, test: 'the last admin' },
+  },
+  {
+    name: 'restore-revives-token',
+    file: 'ops/backup/lineage.ts',
+    find: '[chosen, ...successors]',
+    replace: '[chosen]',
+    by: { file: 'test/ops/backup/guards.test.ts', test: 'comes with the revocations' },
+  },
+  {
+    name: 'replaced-token-goes-on',
+    file: 'server/http/gate/auth.ts',
+    find: 'verified = new WeakMap()\n',
+    replace: '\n',
+    by: { file: AUTH, test: 'a replaced token' },
+  },
+  {
+    name: 'stream-outlives-its-token',
+    file: 'server/http/exchange.ts',
+    find: 'if (grant === null) return true',
+    replace: 'if (grant !== undefined) return true',
+    by: { file: 'test/server/http/streams.test.ts', test: 'a stream sends nothing more' },
+  },
+  {
+    name: 'tokens-file-not-followed',
+    file: 'server/credentials/tokens-file.ts',
+    find: 'auth.replaceTokens(tokens)',
+    replace: '',
+    by: {
+      file: 'test/server/credentials/tokens-file.test.ts',
+      test: 'takes effect on connections',
+    },
+  },
+
+  // Roles and prefixes.
+  {
+    name: 'dot-segments-let-in',
+    file: 'server/http/gate/target.ts',
+    find: 'mayHaveDots && DOT_SEGMENT',
+    replace: '!mayHaveDots && DOT_SEGMENT',
+    by: {
+      file: 'test/server/http/gate/target.test.ts',
+      test: 'targets that proxies would rewrite',
+    },
+  },
+  {
+    name: 'readers-may-write',
+    file: 'server/http/gate/auth.ts',
+    find: 'includesRole(grant.role, role)',
+    replace: 'includesRole(role, grant.role)',
+    by: { file: AUTH, test: 'roles include' },
+  },
+  {
+    name: 'prefix-anywhere-in-the-key',
+    file: 'server/http/gate/auth.ts',
+    find: 'key.startsWith(grant.keyPrefix)',
+    replace: 'key.includes(grant.keyPrefix)',
+    by: { file: AUTH, test: 'roles include' },
+  },
+  {
+    name: 'list-for-any-token',
+    file: 'server/http/routes/list-query.ts',
+    find: 'if (denied !== null) return denied',
+    replace: '',
+    by: { file: KV_LIST, test: 'a token of a prefix' },
+  },
+  {
+    name: 'range-leaves-its-prefix',
+    file: 'server/http/routes/key-pages.ts',
+    find: 'ends.sort().at(0)',
+    replace: 'ends.at(0)',
+    by: { file: KV_LIST, test: 'a range begins' },
+  },
+  {
+    name: 'reader-changes-keys-atomically',
+    file: 'server/http/routes/kv-atomic.ts',
+    find: "roleProblem(grant, 'writer')",
+    replace: 'null',
+    by: { file: 'test/server/http/routes/kv-atomic.test.ts', test: 'a reader may check' },
+  },
   {
     name: 'monitor-reads-keys',
     file: 'server/base/tokens.ts',
     find: 'monitor: [],',
     replace: "monitor: ['reader'],",
-    by: { file: 'test/server/http/gate/auth.test.ts', test: 'roles include' },
+    by: { file: AUTH, test: 'roles include' },
   },
   {
     name: 'job-roles-before-their-version',
     file: 'server/shardmaster/tokens.ts',
     find: '!rules.hasJobRoles && named.some(hasJobRole)',
     replace: 'false',
-    by: { file: 'test/server/shardmaster/tokens.test.ts', test: 'only from cluster version 4' },
-  },
-  {
-    name: 'learnt-address-lowers-the-scheme',
-    file: 'server/client/connect.ts',
-    find: '(processRule ?? mayBePlain)(address)',
-    replace: 'true',
-    by: { file: LEARNT, test: 'the error names the option' },
+    by: { file: TOKENS, test: 'only from cluster version 4' },
   },
   {
     name: 'client-keeps-its-first-token',
     file: 'server/client/client-access.ts',
     find: 'if (check(next) === null) value = next',
     replace: '',
-    by: { file: 'test/server/credentials/reloaded-file.test.ts', test: 'a client follows' },
+    by: { file: RELOADED_FILE, test: 'a client follows' },
+  },
+  {
+    name: 'anybody-takes-the-leadership',
+    file: 'server/http/routes/leader-routes.ts',
+    find: "role: 'admin',",
+    replace: "role: 'writer',",
+    by: {
+      file: 'test/server/http/routes/leader-routes.test.ts',
+      test: 'other roles cannot transfer',
+    },
+  },
+  {
+    name: 'top-names-keys-of-other-tenants',
+    file: 'server/telemetry/keys/top-route.ts',
+    find: "grant?.keyPrefix ?? ''",
+    replace: "''",
+    by: { file: 'test/server/telemetry/keys.test.ts', test: 'names only the keys' },
+  },
+  {
+    name: 'peers-read-the-archive',
+    file: 'ops/archive/archive-routes.ts',
+    find: "const READ = { method: 'GET',",
+    replace: "const READ = { isForPeers: true, method: 'GET',",
+    by: { file: ARCHIVE_ROUTES, test: 'each route admits only' },
+  },
+
+  // Peer credentials.
+  {
+    name: 'any-token-opens-the-peer-door',
+    file: 'server/http/gate/auth.ts',
+    find: 'if (isPeer(caller)) return null',
+    replace: 'if (bearerToken(caller.authorization) !== null) return null',
+    by: { file: AUTH, test: 'credential' },
+  },
+  {
+    name: 'reply-from-whom-was-not-asked',
+    file: 'server/network/identity.ts',
+    find: 'if (target === null || addressKey(target) === addressKey(sender.from)) return sender',
+    replace: 'if (target === null || addressKey(target) !== 0) return sender',
+    by: { file: 'test/server/network/transport.test.ts', test: 'a listener that is no replica' },
+  },
+  {
+    name: 'second-path-to-any-address',
+    file: 'server/network/relay.ts',
+    find: ' && this.isMember(url)',
+    replace: '',
+    by: { file: 'test/server/network/relay.test.ts', test: 'only to nodes of its cluster' },
   },
   {
     name: 'replaced-peer-token-applied-unasked',
     file: 'server/credentials/peer-tokens.ts',
     find: '!isRequested && !next.some(token => tokens.includes(token))',
     replace: 'false',
-    by: { file: 'test/server/credentials/reloaded-file.test.ts', test: 'waits for SIGHUP' },
+    by: { file: RELOADED_FILE, test: 'waits for SIGHUP' },
   },
   {
     name: 'channel-outlives-its-peer-token',
     file: 'server/http/peer-endpoint.ts',
     find: 'closeWithToken(endpoint.shared, request, socket)',
     replace: '',
-    by: { file: 'test/server/credentials/removed-peer-token.test.ts', test: 'channels, relays' },
+    by: { file: REMOVED_PEER_TOKEN, test: 'channels, relays' },
   },
   {
     name: 'removed-peer-token-unannounced',
     file: 'server/credentials/peer-tokens.ts',
     find: 'if (isRemoval)',
     replace: 'if (!isRemoval)',
-    by: { file: 'test/server/credentials/removed-peer-token.test.ts', test: 'channels, relays' },
-  },
-  {
-    name: 'tls-certificate-untried-as-client',
-    file: 'server/tls/tls-context.ts',
-    find: 'isPeer && asClient !== null',
-    replace: 'false',
-    by: { file: 'test/server/tls/listener.test.ts', test: 'a bad file is named' },
+    by: { file: REMOVED_PEER_TOKEN, test: 'channels, relays' },
   },
   {
     name: 'writer-span-passes-for-a-nodes',
     file: 'ops/archive/sender.ts',
     find: '!mayForward && NODE_NAMES.has(span.name)',
     replace: 'false',
-    by: { file: 'test/ops/archive/archive-routes.test.ts', test: 'no span from a writer token' },
+    by: { file: ARCHIVE_ROUTES, test: 'no span from a writer token' },
+  },
+
+  // TLS verification.
+  {
+    name: 'tls-handshake-outlives-its-ca',
+    file: 'server/http/tls-listener.ts',
+    find: 'fault === null && tls.hasLostCaOf(loaded)',
+    replace: 'false',
+    by: { file: LISTENER, test: 'began before its CA was removed' },
+  },
+  {
+    name: 'tls-peer-without-certificate',
+    file: 'server/http/peer-endpoint.ts',
+    find: 'peerCertificateProblem(request.socket) ??',
+    replace: '',
+    by: { file: LISTENER, test: 'counts only with a certificate' },
+  },
+  {
+    name: 'tls-peer-route-without-certificate',
+    file: 'server/http/app.ts',
+    find: 'peerCertificateProblem(exchange.connection) ??',
+    replace: '',
+    by: { file: LISTENER, test: 'counts only with a certificate' },
+  },
+  {
+    name: 'tls-resumed-session-trusted',
+    file: 'server/http/tls-listener.ts',
+    find: 'socket.getPeerCertificate()?.raw === undefined',
+    replace: 'false',
+    by: { file: LISTENER, test: 'resuming a session' },
+  },
+  {
+    name: 'tls-plain-always-served',
+    file: 'server/http/tls-listener.ts',
+    find: '!isTls && requiresTls(tls.options)',
+    replace: 'false',
+    by: { file: LISTENER, test: 'only in the mode allow' },
+  },
+  {
+    name: 'tls-removed-ca-keeps-connections',
+    file: 'server/tls/tls-context.ts',
+    find: 'if (hasLostCa)',
+    replace: 'if (false)',
+    by: { file: LISTENER, test: 'removing a CA' },
+  },
+  {
+    name: 'connection-handed-over-across-cas',
+    file: 'server/client/tls-pool.ts',
+    find: ' || !wasOpenedWith(socket, settings)',
+    replace: '',
+    by: { file: SLOW_NODES, test: 'a connection is handed to no Clerk' },
+  },
+  {
+    name: 'dials-kept-probe-vouches',
+    file: 'server/network/relay.ts',
+    find: 'this.probes.closeIdle(url)',
+    replace: '',
+    by: { file: SLOW_NODES, test: 'does not vouch' },
+  },
+  {
+    name: 'dials-session-outlives-the-ca',
+    file: 'server/client/tls-sessions.ts',
+    find: 'this.sessions = new Map()',
+    replace: '',
+    by: { file: SESSIONS, test: 'the client drops the CA' },
+  },
+  {
+    name: 'dials-session-outlives-the-server-certificate',
+    file: 'server/client/tls-sessions.ts',
+    find: 'Math.min(expiresAt, ',
+    replace: 'Math.min(',
+    by: { file: SESSIONS, test: 'a session does not outlive' },
+  },
+  {
+    name: 'dials-session-outlives-the-client-certificate',
+    file: 'server/http/tls-listener.ts',
+    find: ' && !isExpired',
+    replace: '',
+    by: { file: SESSIONS, test: 'a session does not outlive' },
+  },
+  {
+    name: 'dials-sessions-for-ever',
+    file: 'server/http/tls-listener.ts',
+    find: 'Math.abs(Date.now() - keyedAt) >= SESSION_MS',
+    replace: 'false',
+    by: { file: SESSIONS, test: 'whatever the client does' },
+  },
+  {
+    name: 'learnt-address-lowers-the-scheme',
+    file: 'server/client/connect.ts',
+    find: '(processRule ?? mayBePlain)(address)',
+    replace: 'true',
+    by: { file: 'test/server/tls/learnt-addresses.test.ts', test: 'the error names the option' },
+  },
+  {
+    name: 'tls-certificate-untried-as-client',
+    file: 'server/tls/tls-context.ts',
+    find: 'isPeer && asClient !== null',
+    replace: 'false',
+    by: { file: LISTENER, test: 'a bad file is named' },
+  },
+
+  // Encrypted backups.
+  {
+    name: 'encrypted-backup-read-as-empty',
+    file: 'ops/backup/file-reader.ts',
+    find: 'summary === null || reading.acceptsSummary !== true',
+    replace: 'summary === null',
+    by: { file: ENCRYPTION, test: 'never read as an empty one' },
+  },
+  {
+    name: 'encrypted-backup-summary-trusted',
+    file: 'ops/backup/file-reader.ts',
+    find: '!isDeepStrictEqual({ ...summary, ...found }, summary)',
+    replace: 'false',
+    by: { file: ENCRYPTION, test: 'does not describe the content' },
+  },
+  {
+    name: 'encrypted-backup-payload-unchecked',
+    file: 'ops/backup/encryption/decrypt.ts',
+    find: "hash.digest('hex') === summary.payloadSha256",
+    replace: 'true',
+    by: { file: ENCRYPTION, test: 'found without the key' },
+  },
+
+  // The dashboard's forms and logins.
+  {
+    name: 'dashboard-takes-forms-of-other-sites',
+    file: 'dashboard/auth/gate.ts',
+    find: "if (site !== null && site !== 'same-origin' && site !== 'none') return FOREIGN",
+    replace: "if (site === 'cross-site') return FOREIGN",
+    by: { file: GATE, test: 'requests of other sites' },
+  },
+  {
+    name: 'dashboard-takes-forms-of-other-sessions',
+    file: 'dashboard/auth/gate.ts',
+    find: "if (isSameSecret(form.get('csrf') ?? '', session.csrf)) return null",
+    replace: "if (form.has('csrf')) return null",
+    by: { file: GATE, test: 'forms of other sessions' },
+  },
+  {
+    name: 'dashboard-serves-under-any-name',
+    file: 'dashboard/auth/gate.ts',
+    find: 'if (own.has(name) || isLoopback',
+    replace: 'if (own.size > 0 || isLoopback',
+    by: { file: GATE, test: 'DNS rebinding' },
+  },
+  {
+    name: 'prefix-token-sees-the-cluster',
+    file: 'dashboard/auth/gate.ts',
+    find: "if (grant.keyPrefix !== '' && wanted.scope !== 'key') {",
+    replace: "if (grant.keyPrefix !== '' && wanted.scope === 'node') {",
+    by: { file: GATE, test: 'a token of one prefix' },
+  },
+  {
+    name: 'session-outlives-its-token',
+    file: 'dashboard/auth/session.ts',
+    find: "if (!('role' in grant)) return false",
+    replace: "if (!('role' in grant)) return true",
+    by: { file: GATE, test: 'and with its token' },
+  },
+  {
+    name: 'login-link-works-twice',
+    file: 'dashboard/auth/login-link.ts',
+    find: 'if (!isSameSecret(code, this.code)) return null\n    this.renew()',
+    replace: 'if (!isSameSecret(code, this.code)) return null',
+    by: { file: GATE, test: 'logs in once' },
+  },
+  {
+    name: 'login-leads-elsewhere',
+    file: 'dashboard/exchange.ts',
+    find: "return to !== null && /^\\/(?![/\\\\])[\\x21-\\x7e]*$/.test(to) ? to : '/'",
+    replace: "return to ?? '/'",
+    by: { file: GATE, test: 'page that they wanted' },
+  },
+  {
+    name: 'stream-outlives-its-session',
+    file: 'dashboard/live.ts',
+    find: '!sessions.isValid(context.session) ||',
+    replace: '',
+    by: { file: 'test/dashboard/live.test.ts', test: 'a stream ends with its token' },
   },
 ]

@@ -1,115 +1,189 @@
-// Planted bugs that the simulated machines must find: at least one for each of their checks. Then bugs that they have found.
+// Planted bugs of seats and the deletion of data, by the rule that each one breaks.
 
 import type { Mutant } from './mutant.ts'
 
-const FLEET = 'server/shardmaster/fleet'
-const run = (test: string) => ({ file: 'test/simulation/machines/machines.test.ts', test })
-const model = (test: string) => ({ file: 'test/server/shardmaster/fleet/controller.test.ts', test })
+const SEATS = 'test/server/paxos/seats.test.ts'
+const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
+const MACHINES = 'test/simulation/machines/machines.test.ts'
+const AGENT_PLAN = 'test/server/shardmaster/fleet/agent-plan.test.ts'
+const COMPARED_SHARDS = 'test/server/shardkv/handoff/compared-shards.test.ts'
+const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
+const CHANGE = 'test/server/shardmaster/change.test.ts'
 
-export const MACHINE_MUTANTS: readonly Mutant[] = [
+export const MACHINES_MUTANTS: readonly Mutant[] = [
+  // Only the assigned machine takes a seat.
   {
-    name: 'machines-moved-replica-lacks-keys',
-    file: 'server/paxos/snapshot.ts',
-    find: 'target.replacement?.put(entries)',
-    replace: 'target.replacement?.put(entries.filter(([key]) => !/[d-g][0-9]$/.test(key)))',
-    by: run('no write is lost'),
+    name: 'seat-taken-by-any-replacement',
+    file: 'server/paxos/promotion.ts',
+    find: 'learner === undefined || !hasSeat(state, replica, learner)',
+    replace: 'learner === undefined',
+    by: { file: SEATS, test: 'does not get its vote back' },
   },
   {
-    name: 'machines-voter-stopped',
-    file: `${FLEET}/controller-cleanup.ts`,
-    find: 'leader === null || mayVote ||',
-    replace: 'leader === null ||',
-    by: run('keeps its votes'),
+    name: 'seat-taken-by-any-addition',
+    file: 'server/paxos/promotion.ts',
+    find: '&& hasSeat(state, replica, learner)',
+    replace: '',
+    by: { file: SEATS, test: 'a learner ' },
   },
   {
-    name: 'machines-deleted-below-full-strength',
-    file: `${FLEET}/controller-cleanup.ts`,
-    find: "!round.isCurrent(group) || !isAtFullStrength(group)) return 'wait'",
-    replace: "!round.isCurrent(group)) return 'wait'",
-    by: run('keeps its data'),
+    name: 'seat-kept-at-another-address',
+    file: 'server/shardmaster/seats.ts',
+    find: 'places[replica] === urls[replica]',
+    replace: 'true',
+    by: { file: 'test/server/shardmaster/seats.test.ts', test: 'keeps those of unchanged URLs' },
   },
   {
-    name: 'machines-shardmasters-not-repaired',
-    file: `${FLEET}/controller.ts`,
-    find: 'if (group.isManaged && !round.changed.has(group.gid))',
-    replace: 'if (group.gid > 0 && group.isManaged && !round.changed.has(group.gid))',
-    by: run('return to full strength'),
+    name: 'seat-connection-taken-by-stray',
+    file: 'server/network/starts.ts',
+    find: "if (answer === 'there') done('occupied')",
+    replace: "if (false) done('occupied')",
+    by: { file: 'test/server/network/duplicate-processes.test.ts', test: 'does not displace' },
   },
   {
-    name: 'machines-evened-out-for-ever',
-    file: `${FLEET}/controller-balance.ts`,
-    find: 'const from = seat.machine\n',
-    replace: 'const from = seat.machine && { ...seat.machine, load: seat.machine.load + 1 }\n',
-    by: run('comes to rest'),
+    name: 'seat-claimed-by-replaced-directory',
+    file: 'server/runtime/discovery/join.ts',
+    find: 'formerUrl: isReplaced ? null : other',
+    replace: 'formerUrl: other',
+    by: { file: 'test/server/runtime/discovery.test.ts', test: 'does not claim the seat again' },
   },
   {
-    name: 'machines-full-target',
-    file: `${FLEET}/placement.ts`,
-    find: '!isTaken && hasRoom(machine, bytes)',
-    replace: '!isTaken',
-    by: run('to a full machine'),
+    name: 'registry-applies-a-barred-admission',
+    file: 'server/shardmaster/fleet/admit.ts',
+    find: 'if (fleet.barOn(machine, rules) !== undefined) return null',
+    replace: '',
+    by: { file: 'test/server/shardmaster/fleet/bars.test.ts', test: 'in flight' },
+  },
+  {
+    name: 'registry-admits-a-copied-folder',
+    file: 'server/shardmaster/fleet/admission.ts',
+    find: 'id === report.id && boot === report.boot',
+    replace: 'id === report.id',
+    by: { file: ADMISSION, test: 'copy of a running folder' },
+  },
+  {
+    name: 'registry-lets-a-first-start-take-a-seat',
+    file: 'server/shardmaster/fleet/admit.ts',
+    find: 'const isOwn = !isTaken && ',
+    replace: 'const isOwn = ',
+    by: { file: ADMISSION, test: 'claim to its seat' },
   },
   {
     name: 'machines-seat-ignored',
     file: 'server/paxos/promotion.ts',
     find: 'learner === undefined || !hasSeat(state, replica, learner)',
     replace: 'learner === undefined',
-    by: run('reused replica id'),
+    by: { file: MACHINES, test: 'reused replica id' },
+  },
+
+  // No data is deleted that a group needs.
+  {
+    name: 'machines-voter-stopped',
+    file: 'server/shardmaster/fleet/controller-cleanup.ts',
+    find: 'leader === null || mayVote ||',
+    replace: 'leader === null ||',
+    by: { file: MACHINES, test: 'keeps its votes' },
   },
   {
-    name: 'machines-retired-name-joins-again',
-    file: `${FLEET}/state.ts`,
-    find: 'withBars(settings?.bars ?? this.bars(rules), leaving)',
-    replace: 'withBars([], [])',
-    by: run('waits for the operator'),
-  },
-  {
-    name: 'machines-repair-too-early',
-    file: `${FLEET}/controller-losses.ts`,
-    find: 'seenAt + round.repairAfter - round.now',
-    replace: 'seenAt + round.repairAfter / 2 - round.now',
-    by: run('a short reboot'),
-  },
-  {
-    name: 'machines-drain-ignored',
-    file: `${FLEET}/controller-survey.ts`,
-    find: 'record.drainedUntil > now.wallMs',
-    replace: 'false',
-    by: run('a short reboot'),
-  },
-  {
-    name: 'machines-returned-disk-gets-no-seat',
-    file: `${FLEET}/controller-repair.ts`,
-    find: 'if (returned !== null)',
-    replace: 'if (false)',
-    by: model('is mounted again'),
-  },
-  {
-    name: 'machines-unseen-seat-counts-as-voter',
-    file: `${FLEET}/controller-survey.ts`,
-    find: '!entries.some(isMember)',
-    replace: 'true',
-    by: model('is mounted again'),
-  },
-  {
-    name: 'machines-silent-agent-not-called',
-    file: 'server/runtime/discovery/introductions.ts',
-    find: 'silentMs >= MACHINE_SILENT_MS',
-    replace: 'silentMs < 0',
-    by: run('only dead shardmasters'),
-  },
-  {
-    name: 'machines-group-joins-at-version-0',
-    file: `${FLEET}/controller-groups.ts`,
-    find: 'leader !== null && !isBehind',
-    replace: 'leader !== null',
-    by: run('before it has the cluster version'),
+    name: 'machines-deleted-below-full-strength',
+    file: 'server/shardmaster/fleet/controller-cleanup.ts',
+    find: "!round.isCurrent(group) || !isAtFullStrength(group)) return 'wait'",
+    replace: "!round.isCurrent(group)) return 'wait'",
+    by: { file: MACHINES, test: 'keeps its data' },
   },
   {
     name: 'machines-former-shardmaster-deleted',
-    file: `${FLEET}/controller-cleanup.ts`,
+    file: 'server/shardmaster/fleet/controller-cleanup.ts',
     find: 'entry.gid === 0 && isRebuilt',
     replace: 'false',
-    by: model('before their recovery is kept'),
+    by: {
+      file: 'test/server/shardmaster/fleet/controller.test.ts',
+      test: 'before their recovery is kept',
+    },
+  },
+  {
+    name: 'agent-founds-again',
+    file: 'server/shardmaster/fleet/agent-plan.ts',
+    find: "state.founding === 'due' ? 'withheld' : state.founding",
+    replace: 'state.founding',
+    by: { file: AGENT_PLAN, test: 'founds nothing' },
+  },
+  {
+    name: 'agent-starts-empty-without-orders',
+    file: 'server/shardmaster/fleet/agent-plan.ts',
+    find: "order !== 'run' || (isNew && !mayCreate)",
+    replace: "order !== 'run'",
+    by: { file: AGENT_PLAN, test: 'only replicas whose directories exist' },
+  },
+  {
+    name: 'agent-deletes-from-before-recovery',
+    file: 'server/shardmaster/fleet/agent-plan.ts',
+    find: 'doomed.filter(directory => directory.epoch >= epoch)',
+    replace: 'doomed',
+    by: { file: AGENT_PLAN, test: 'from before a recovery' },
+  },
+  {
+    name: 'agent-deletes-lost-writes',
+    file: 'server/runtime/quarantine.ts',
+    find: 'name.startsWith(LOST_WRITES_PREFIX) ||',
+    replace: '',
+    by: { file: 'test/ops/agent/disk.test.ts', test: 'has quarantined' },
+  },
+  {
+    name: 'refound-ignores-a-log',
+    file: 'server/shardmaster/fleet/refound-group.ts',
+    find: 'if (objection !== undefined) return refused(objection)',
+    replace: '',
+    by: { file: 'test/server/shardmaster/fleet/refound.test.ts', test: 'may have data' },
+  },
+  {
+    name: 'registry-applies-an-outdated-batch',
+    file: 'server/shardmaster/fleet/apply.ts',
+    find: 'command.revision === fleet.settings.revision && ',
+    replace: '',
+    by: { file: 'test/server/shardmaster/fleet/registry.test.ts', test: 'a batch is void' },
+  },
+  {
+    name: 'moved-shard-not-compared',
+    file: 'server/shardkv/handoff/departures.ts',
+    find: 'const isEqual = remote === departure.sum.value',
+    replace: 'const isEqual = remote >= 0',
+    by: { file: COMPARED_SHARDS, test: 'a shard that differs stays' },
+  },
+  {
+    name: 'moved-shard-deleted-although-it-differs',
+    file: 'server/shardkv/handoff/moves.ts',
+    find: "this.state.setShard(shard, { ...state, phase: 'kept' })",
+    replace: "this.state.setShard(shard, { ...state, phase: 'absent' })",
+    by: { file: COMPARED_SHARDS, test: 'a shard that differs stays' },
+  },
+  {
+    name: 'deleted-while-leaving',
+    file: 'server/shardkv/handoff/moves.ts',
+    find: 'this.changeOwner(shard, kind, { before, next, applied }, context)',
+    replace:
+      "this.changeOwner(shard, kind, { before, next, applied }, context)\n      if (kind === 'leave') for (const [key] of [...transaction.range(shardRangeAfter(shard, ''))]) transaction.delete(key)",
+    by: { file: OWNERSHIP, test: 'nothing is deleted before' },
+  },
+  {
+    name: 'late-release-of-another-config',
+    file: 'server/shardkv/handoff/moves.ts',
+    find: "state.phase !== 'leaving' || state.config !== config",
+    replace: "state.phase !== 'leaving'",
+    by: { file: OWNERSHIP, test: 'releases of an earlier move' },
+  },
+  {
+    name: 'data-without-a-group-forgotten',
+    file: 'server/shardmaster/change.ts',
+    find: '(former[shard] ?? 0)',
+    replace: '0',
+    by: { file: CHANGE, test: 'last holder of a shard' },
+  },
+  {
+    name: 'last-group-leaves-with-data',
+    file: 'server/shardmaster/change.ts',
+    find: 'gids.length === 0 && keys > 0',
+    replace: 'gids.length === 0 && keys < 0',
+    by: { file: CHANGE, test: 'the last group cannot leave' },
   },
 ]

@@ -1,0 +1,491 @@
+// Planted bugs of sessions, transactions, TTLs and leases, by the rule that each one breaks.
+
+import type { Mutant } from './mutant.ts'
+
+const WRITE = 'test/server/shardkv/kv/write.test.ts'
+const OPEN_SESSIONS = 'test/server/shardkv/sessions/open-sessions.test.ts'
+const RETRIES = 'test/server/shardkv/sessions/retries.test.ts'
+const CLERK = 'test/server/client/clerk.test.ts'
+const COALESCING = 'test/server/client/coalescing.test.ts'
+const IDEMPOTENCY = 'test/server/http/routes/idempotency.test.ts'
+const ATOMIC = 'test/server/shardkv/atomic/atomic.test.ts'
+const LOCKED_KEYS = 'test/server/shardkv/atomic/locked-keys.test.ts'
+const LOCK_QUEUE = 'test/server/shardkv/atomic/lock-queue.test.ts'
+const CONTENTION = 'test/server/shardkv/atomic/contention.test.ts'
+const EXTENDED_WRITES = 'test/server/shardkv/kv/extended-writes.test.ts'
+const EXPIRY = 'test/server/shardkv/kv/expiry.test.ts'
+const GROUP_TIME = 'test/server/shardkv/kv/group-time.test.ts'
+const LEASES = 'test/server/http/locks/leases.test.ts'
+
+export const WRITES_MUTANTS: readonly Mutant[] = [
+  // A request runs at most once.
+  {
+    name: 'session-skipped',
+    file: 'server/replica/session.ts',
+    find: "return { type: 'repeated', reply: kept.reply }",
+    replace: "return { type: 'new' }",
+    by: { file: WRITE, test: 'a repeated request gets' },
+  },
+  {
+    name: 'last-number-taken-for-a-new-one',
+    file: 'server/replica/session.ts',
+    find: 'id.number > this.newest ? -1',
+    replace: 'id.number >= this.newest ? -1',
+    by: { file: WRITE, test: 'a repeated request gets' },
+  },
+  {
+    name: 'other-content-takes-the-answer',
+    file: 'server/replica/session.ts',
+    find: 'if (kept.fingerprint !== fingerprint) return MISMATCH',
+    replace: '',
+    by: { file: WRITE, test: 'the same number with' },
+  },
+  {
+    name: 'forgotten-request-runs-again',
+    file: 'server/replica/session.ts',
+    find: 'id.number <= this.acked ? EXPIRED : NEW',
+    replace: 'NEW',
+    by: { file: WRITE, test: 'an acknowledged reply' },
+  },
+  {
+    name: 'retired-session-forgets',
+    file: 'server/replica/session.ts',
+    find: 'acked: Math.max(session.acked, newest), kept: []',
+    replace: 'acked: session.acked, kept: []',
+    by: { file: WRITE, test: 'retired session' },
+  },
+  {
+    name: 'sessions-expire-as-they-were',
+    file: 'server/shardkv/machine.ts',
+    find: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)',
+    replace: '',
+    by: { file: OPEN_SESSIONS, test: 'all commands in one' },
+  },
+  {
+    name: 'open-session-outlives-its-expiry',
+    file: 'server/shardkv/machine.ts',
+    find: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.close(transaction)',
+    replace: 'if (!KEEPS_SESSIONS_OPEN.has(command.type)) this.sessions.write(transaction)',
+    by: { file: OPEN_SESSIONS, test: 'all commands in one' },
+  },
+  {
+    name: 'frozen-sessions-expire',
+    file: 'server/shardkv/sessions/session-expiry.ts',
+    find: "if (phase !== 'serving') return",
+    replace: '',
+    by: { file: RETRIES, test: 'session' },
+  },
+  {
+    name: 'sessions-stay-behind',
+    file: 'server/shardkv/handoff/source.ts',
+    find: 'entries.push([relativeKey(key), value])',
+    replace: 'if (isData(relativeKey(key))) entries.push([relativeKey(key), value])',
+    by: {
+      file: 'test/server/shardkv/handoff/ownership.test.ts',
+      test: 'a retry after the shard has moved',
+    },
+  },
+  {
+    name: 'change-runs-twice',
+    file: 'server/shardmaster/state.ts',
+    find: "if (found.type === 'repeated') return this.repeat(decodeOutcome(found.reply), command, context)",
+    replace: '',
+    by: { file: 'test/server/shardmaster/session.test.ts', test: 'a repeated change' },
+  },
+  {
+    name: 'copy-without-sessions',
+    file: 'server/shardkv/kv/write.ts',
+    find: 'options.changed?.push(relativeSessionKey(cached.name))',
+    replace: '',
+    by: {
+      file: 'test/server/shardkv/handoff/copying.test.ts',
+      test: 'a write that changed nothing',
+    },
+  },
+  {
+    name: 'new-number-at-each-attempt',
+    file: 'server/client/node-queue.ts',
+    find: 'if (first?.numbers === null) this.number',
+    replace: 'if (first !== undefined) this.number',
+    by: { file: CLERK, test: 'keeps its number' },
+  },
+  {
+    name: 'new-numbers-for-a-repeated-batch',
+    file: 'server/client/node-queue.ts',
+    find: 'if (first?.numbers === null) this.number',
+    replace: 'if (first?.numbers === null || batch.writes.length > 1) this.number',
+    by: { file: COALESCING, test: 'each write under its own number' },
+  },
+  {
+    name: 'new-write-joins-a-repeated-batch',
+    file: 'server/client/batch.ts',
+    find: '(!isRetry && call.numbers === null)',
+    replace: 'call.numbers === null',
+    by: { file: COALESCING, test: 'each call runs once' },
+  },
+  {
+    name: 'client-ids-collide',
+    file: 'server/client/numbering.ts',
+    find: "randomBytes(16).toString('hex')",
+    replace: "randomBytes(1).toString('hex')",
+    by: { file: RETRIES, test: 'client ids hold 128' },
+  },
+  {
+    name: 'batch-under-one-number',
+    file: 'server/http/routes/batch-run.ts',
+    find: 'number: first + index',
+    replace: 'number: first',
+    by: {
+      file: 'test/server/http/routes/kv-batch.test.ts',
+      test: 'numbers that they would have alone',
+    },
+  },
+  {
+    name: 'tenants-share-a-session',
+    file: 'server/shardkv/sessions/open-sessions.ts',
+    find: 'if (owner === scope) return plain',
+    replace: 'return plain',
+    by: { file: IDEMPOTENCY, test: 'tenants that choose' },
+  },
+  {
+    name: 'upgrade-forgets-sessions',
+    file: 'server/shardkv/sessions/open-sessions.ts',
+    find: '? plain : plain + scope',
+    replace: '? plain + scope : plain + scope',
+    by: { file: IDEMPOTENCY, test: 'across the upgrade' },
+  },
+  {
+    name: 'lost-proposal-called-definite',
+    file: 'server/replica/replica.ts',
+    find: "reply: { type: 'unknown' }",
+    replace: "reply: { type: 'notLeader', leader: null }",
+    by: { file: 'test/server/paxos/election.test.ts', test: 'without a quorum of answers' },
+  },
+  {
+    name: 'lost-call-called-definite',
+    file: 'server/http/gateway/forwarder.ts',
+    find: 'if (!reply.isDefinite) pending.onAttemptLost()',
+    replace: '',
+    by: { file: 'test/server/http/gateway/gateway.test.ts', test: 'may have arrived' },
+  },
+  {
+    name: 'unknown-forgotten-by-the-clerk',
+    file: 'server/client/retry.ts',
+    find: "if (step.error.outcome === 'unknown') mayHaveRun = true",
+    replace: '',
+    by: { file: CLERK, test: 'a write whose answer was lost' },
+  },
+  {
+    name: 'agent-forwards-request-twice',
+    file: 'ops/agent/forwarder.ts',
+    find: 'isSent || outgoing.destroyed',
+    replace: 'outgoing.destroyed',
+    by: { file: 'test/ops/agent/network.test.ts', test: 'may have arrived' },
+  },
+
+  // Transactions are atomic and serializable.
+  {
+    name: 'atomic-get-past-hold',
+    file: 'server/shardkv/kv/reads.ts',
+    find: 'lock !== null && blocksRead(lock, view.asOf)',
+    replace: 'false',
+    by: { file: ATOMIC, test: 'writes to locked keys' },
+  },
+  {
+    name: 'atomic-put-past-hold',
+    file: 'server/shardkv/kv/writes.ts',
+    find: "if (isHeld) return { type: 'keyHeld' }",
+    replace: '',
+    by: { file: LOCKED_KEYS, test: 'a lock that stays' },
+  },
+  {
+    name: 'atomic-checks-not-held',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'for (const item of items) {\n      held.add(',
+    replace: 'for (const item of items.filter(({ write }) => write !== null)) {\n      held.add(',
+    by: { file: ATOMIC, test: 'a key that is only checked' },
+  },
+  {
+    name: 'atomic-decides-past-hold',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'if (isBusy && reason === null) return BUSY',
+    replace: '',
+    by: { file: ATOMIC, test: 'does not commit over' },
+  },
+  {
+    name: 'atomic-no-number-at-participant',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: "if (isDone && known.type === 'new') {",
+    replace: 'if (slot < 0) {',
+    by: { file: ATOMIC, test: 'duplicate and late messages' },
+  },
+  {
+    name: 'atomic-failed-check-unwritten',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'this.remember(txn.home, txn, reply, applying)',
+    replace: '',
+    by: { file: ATOMIC, test: 'a failed check aborts' },
+  },
+  {
+    name: 'atomic-give-up-unwritten',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: "if (!isDone && this.lookUp(shard, txn, applying).type === 'new') {",
+    replace: 'if (applying.applied.slot < 0) {',
+    by: { file: ATOMIC, test: 'undecided transaction is aborted' },
+  },
+  {
+    name: 'atomic-released-without-asking',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: "this.tasks.submit({ type: 'settle', txn, shard: txn.home }, onSettled, context)",
+    replace: "onSettled({ type: 'settled', isDone: false }, context)",
+    by: { file: ATOMIC, test: 'a decided transaction completes' },
+  },
+  {
+    name: 'atomic-decision-forgotten-early',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'if (others.length > 0) {',
+    replace: 'if (others.length > 9) {',
+    by: { file: ATOMIC, test: 'a decided transaction completes' },
+  },
+  {
+    name: 'atomic-lowest-shard-first',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: 'others.slice(prepare.locked)',
+    replace: 'others.toReversed().slice(prepare.locked)',
+    by: { file: LOCK_QUEUE, test: 'keeps higher shards' },
+  },
+  {
+    name: 'atomic-move-leaves-holds',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'this.dependencies.state.countTransactionEntries(shard, 1)\n    this.trackChange(shard, [key])',
+    replace: 'this.dependencies.state.countTransactionEntries(shard, 1)',
+    by: { file: ATOMIC, test: 'while its shard is copied' },
+  },
+  {
+    name: 'atomic-holds-not-counted-where-they-arrive',
+    file: 'server/shardkv/handoff/destination.ts',
+    find: 'counts.transactionEntries += (value === null ? 0 : 1) - (before === undefined ? 0 : 1)',
+    replace: '',
+    by: { file: ATOMIC, test: 'while its shard is copied' },
+  },
+  {
+    name: 'atomic-finished-by-who-knows-nothing',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'return isForgotten ? ELSEWHERE : FINISHED',
+    replace: 'return FINISHED',
+    by: { file: ATOMIC, test: 'only a participant that held' },
+  },
+  {
+    name: 'disk-refuses-committed-transaction',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: "if (result.type === 'refused' && result.reply.type === 'diskFull') {",
+    replace: 'if (false) {',
+    by: { file: 'test/server/shardkv/full-disks.test.ts', test: 'a transaction aborts' },
+  },
+  {
+    name: 'atomic-versions-by-memory',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: '.sort((one, other) => (one.item.key < other.item.key ? -1 : 1))',
+    replace: '',
+    by: {
+      file: 'test/server/shardkv/atomic/lone-leader.test.ts',
+      test: 'keys get the same versions',
+    },
+  },
+  {
+    name: 'atomic-refusal-taken-for-decision',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: "if (result.type === 'refused') return\n",
+    replace: '\n',
+    by: { file: ATOMIC, test: 'a late retry that the coordinator' },
+  },
+  {
+    name: 'prepare-waits-out-of-order',
+    file: 'server/shardkv/atomic/prepare.ts',
+    find: 'task === tasks.at(-1)',
+    replace: 'true',
+    by: { file: LOCK_QUEUE, test: 'loses a reserved key' },
+  },
+  {
+    name: 'prepare-waits-with-inherited-locks',
+    file: 'server/shardkv/atomic/prepare.ts',
+    find: "outcomes.includes('held', count)",
+    replace: 'false',
+    by: { file: LOCK_QUEUE, test: 'inherits a lower lock' },
+  },
+  {
+    name: 'prepare-decides-before-all-locks',
+    file: 'server/shardkv/atomic/prepare.ts',
+    find: 'else if (this.pending.size > 0) return',
+    replace: '',
+    by: { file: LOCK_QUEUE, test: 'nothing is decided until' },
+  },
+  {
+    name: 'prepare-abort-leaves-locks',
+    file: 'server/shardkv/atomic/prepare.ts',
+    find: 'this.requested.add(task.shard)',
+    replace: '',
+    by: { file: LOCK_QUEUE, test: 'a failed check or a full disk' },
+  },
+  {
+    name: 'list-ignores-locks',
+    file: 'server/shardkv/kv/reads.ts',
+    find: 'if (locks.length === 0) return page',
+    replace: 'return page',
+    by: { file: LOCKED_KEYS, test: 'a list sees what an acknowledged' },
+  },
+  {
+    name: 'list-ignores-locks-that-moved',
+    file: 'server/shardkv/atomic/lock-table.ts',
+    find: 'slot: 0 }',
+    replace: 'slot: this.state.slot }',
+    by: { file: LOCKED_KEYS, test: 'locks that came with a shard' },
+  },
+  {
+    name: 'contention-touch-passes-writes',
+    file: 'server/shardkv/atomic/lock-table.ts',
+    find: ' && item.write === null',
+    replace: '',
+    by: { file: CONTENTION, test: 'can be renewed' },
+  },
+  {
+    name: 'contention-stale-version-reported',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'if (lock !== null && lock.item.write !== null) return false',
+    replace: '',
+    by: { file: CONTENTION, test: 'never reports' },
+  },
+  {
+    name: 'recovery-aborts-a-commit',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'isDone || this.hasCommitted(txn, applying)',
+    replace: 'isDone',
+    by: { file: 'test/server/shardkv/recovery/reconcile.test.ts', test: 'forgotten a commit' },
+  },
+  {
+    name: 'transaction-touches-absent-key',
+    file: 'server/shardkv/atomic/task-applier.ts',
+    find: 'isTouch(item) && current === null',
+    replace: 'false',
+    by: { file: EXTENDED_WRITES, test: 'touches an absent key' },
+  },
+  {
+    name: 'deposed-coordinator-denies-effect',
+    file: 'server/shardkv/atomic/transactions.ts',
+    find: 'transaction.mayCommit = true',
+    replace: '',
+    by: {
+      file: 'test/server/shardkv/atomic/deposed-coordinator.test.ts',
+      test: 'once the decision is proposed',
+    },
+  },
+
+  // No key expires early.
+  {
+    name: 'expiry-from-an-old-time',
+    file: 'server/shardkv/kv/writes.ts',
+    find: 'state.time.advance(write.time, context)',
+    replace: '',
+    by: { file: EXPIRY, test: 'a key lives for' },
+  },
+  {
+    name: 'expiry-time-stays-when-a-shard-moves',
+    file: 'server/shardkv/handoff/destination.ts',
+    find: 'time === undefined ? 0 : time - this.state.time.latest',
+    replace: '0',
+    by: { file: EXPIRY, test: 'a shard takes the TTLs' },
+  },
+  {
+    name: 'expiry-beside-an-old-time-after-a-move',
+    file: 'server/shardkv/handoff/destination.ts',
+    find: 'this.state.time.advance(now, context)',
+    replace: '',
+    by: { file: EXPIRY, test: 'a shard takes the TTLs' },
+  },
+  {
+    name: 'expiry-by-a-leader-that-has-not-caught-up',
+    file: 'server/shardkv/requests.ts',
+    find: "if (!context.isLeader && hasTtl(request)) return 'notLeader'",
+    replace: '',
+    by: { file: EXPIRY, test: 'a new leader writes no time' },
+  },
+  {
+    name: 'expiry-by-a-batch-that-comes-too-soon',
+    file: 'server/shardkv/requests.ts',
+    find: '[request] : request.writes',
+    replace: '[request] : []',
+    by: { file: EXPIRY, test: 'a new leader writes no time' },
+  },
+  {
+    name: 'expiry-leader-behind-its-log',
+    file: 'server/shardkv/kv/group-time.ts',
+    find: ' && this.at(now.micros) >= this.latest',
+    replace: '',
+    by: { file: GROUP_TIME, test: 'a leader measures on' },
+  },
+  {
+    name: 'expiry-of-a-value-that-was-replaced',
+    file: 'server/shardkv/kv/expiry.ts',
+    find: 'if (current?.dueAt === dueAt) {',
+    replace: 'if (current !== null) {',
+    by: { file: EXPIRY, test: 'a blind put leaves' },
+  },
+  {
+    name: 'follower-measures-from-long-ago',
+    file: 'server/shardkv/kv/group-time.ts',
+    find: 'if (time > this.latest) {',
+    replace: 'if (time <= this.latest) return; {',
+    by: { file: GROUP_TIME, test: 'writes the old time again' },
+  },
+  {
+    name: 'keep-ttl-skips-lookup',
+    file: 'server/shardkv/kv/write.ts',
+    find: 'if (keepsTtl) return false',
+    replace: '',
+    by: { file: EXTENDED_WRITES, test: 'a shard so large' },
+  },
+
+  // A granted lease never ends early.
+  {
+    name: 'lock-attempt-deletes-granted-lock',
+    file: 'server/http/locks/acquisition.ts',
+    find: 'key === request.name && request.isRetryable',
+    replace: 'false',
+    by: { file: 'test/server/http/locks/lock-routes.test.ts', test: 'an attempt that ends during' },
+  },
+  {
+    name: 'lease-shortened-by-late-renewal',
+    file: 'server/shardkv/kv/write.ts',
+    find: 'Math.max(current.dueAt, dueAt)',
+    replace: 'dueAt',
+    by: { file: LEASES, test: 'no lease ends early or never' },
+  },
+  {
+    name: 'lease-renewed-by-plain-touch',
+    file: 'server/http/locks/gateway-keys.ts',
+    find: 'ttlMs: Math.max(extendMs, held.ttlMs ?? 0), extendMs }',
+    replace: 'ttlMs: extendMs }',
+    by: { file: LEASES, test: 'no lease ends early or never' },
+  },
+  {
+    name: 'lease-shortened-below-version-5',
+    file: 'server/http/locks/gateway-keys.ts',
+    find: 'Math.max(extendMs, held.ttlMs ?? 0)',
+    replace: 'extendMs',
+    by: { file: LEASES, test: 'shortens no lease at version' },
+  },
+  {
+    name: 'lease-shortened-by-slow-acquire',
+    file: 'server/http/locks/acquisition.ts',
+    find: 'if (key !== this.request.name) return this.keys.touch',
+    replace: 'if (true) return this.keys.touch',
+    by: { file: LEASES, test: 'shortens no lease at version' },
+  },
+  {
+    name: 'lease-extension-logged-below-version-5',
+    file: 'server/shardkv/requests.ts',
+    find: 'rules.current.extendsLeases ? request : withoutExtension(request)',
+    replace: 'request',
+    by: { file: 'test/server/shardkv/kv/extension.test.ts', test: 'turns a TTL of' },
+  },
+]
