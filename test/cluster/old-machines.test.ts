@@ -6,9 +6,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../ops/local/ports.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
-import { Child } from '../support/cluster/child.ts'
+import { built, Child } from '../support/cluster/child.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { replaced } from '../support/cluster/replaced.ts'
+import { nodeProgram } from '../support/cluster/topology.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('old machines')
@@ -51,7 +52,12 @@ test('a copy of a folder that runs elsewhere gets no vote while the original is 
   const original = cluster.node('kv1-2')
   const [port] = await freePorts(1)
   const flags = ['--listen', `127.0.0.1:${port}`, '--data', join(cluster.folder, 'copy')]
-  const command = original.command([...flags, '--advertise', original.url])
+  const command = built(nodeProgram(1), [
+    ...original.fields.args,
+    ...flags,
+    '--advertise',
+    original.url,
+  ])
   await assertKeepsSeat('kv1-2', () => new Child('copy').run(command))
   assert.ok(lineOf(STRAY, '1/2', original.url), logs())
   await until('the copy is rejected', () => lineOf('rejected a stray process', '1/2') !== undefined)
