@@ -85,6 +85,8 @@ test('one recover brings the cluster back from one machine', async () => {
     )
   }
   for (const number of [1, 2]) await cluster.kill(number)
+  for (const gid of [0, 1])
+    await until('the survivor has no leader', async () => !(await statusAt(3, gid)).isReady)
 
   const preview = await shardctl(2, 'recover')
   assert.match(preview, 'in this order: the shardmasters, group 1.')
