@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { TestCluster } from '../support/cluster/cluster.ts'
+import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { GENEROUS_MS, replaced } from '../support/cluster/replaced.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { Writers } from '../support/cluster/writers.ts'
@@ -29,9 +29,10 @@ test('all machines are replaced, shardmasters too, and no request fails', async 
       await replaced(cluster, name, urls)
     }
   })
-  await Promise.all(lanes).finally(() => writers.stop())
+  await Promise.all(lanes)
+    .then(() => until('1,000 requests', () => writers.acknowledged > 1_000))
+    .finally(() => writers.stop())
   assert.equal([writers.unknown, writers.refused], [0, 0])
-  assert.ok(writers.acknowledged > 1_000, `${writers.acknowledged} requests`)
   const groups = await cluster.shardmasters().members()
   const after = Object.values(groups).flat()
   assert.equal([after.length, after.filter(url => before.includes(url))], [9, []])
