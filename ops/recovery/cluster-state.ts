@@ -72,7 +72,9 @@ async function historyAt(
   shardmasters: ShardmasterClient,
   masters: readonly NodeView[],
 ): Promise<readonly ConfigView[]> {
-  if (masters.length === 0 || leaderOf('0', masters)) return shardmasters.history(HISTORY_MAX)
+  // A leader that has just lost its majority does not know it yet.
+  const voters = leaderOf('0', masters)?.status?.members.length ?? Number.POSITIVE_INFINITY
+  if (masters.length === 0 || masters.length * 2 > voters) return shardmasters.history(HISTORY_MAX)
   const configs: ConfigView[] = []
   let num = Math.max(...masters.map(({ status }) => status?.machine.config ?? -1))
   // Any shardmaster serves a configuration that it has. Those before a rebuild may be lost.

@@ -126,4 +126,13 @@ test('a disk that comes back is quarantined with an alert, and its writes can be
   assert.equal((await cluster.status(two.name)).disk.lostWrites, [])
 })
 
+test('a surviving leader that has not yet missed its majority gives a preview', async () => {
+  const leader = await cluster.leader(0)
+  const others = cluster.group(0).filter(node => node !== leader)
+  await Promise.all(others.map(({ name }) => cluster.kill(name)))
+  const said = await shardctl(['recover'])
+  assert.is(said.code, 2, textOf(said))
+  assert.match(textOf(said), 'in this order: the shardmasters')
+})
+
 test.run()
