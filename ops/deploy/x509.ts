@@ -29,16 +29,30 @@ export type SigningRequest = {
   readonly key?: string | undefined
 }
 
-type Algorithm = { readonly id: string; readonly digest: string | null; readonly hasNull?: true }
+type Algorithm = {
+  readonly id: string
+  readonly digest: string | null
+  readonly parameters?: ArrayBuffer | null
+}
 
 export const DAY_MS = 86_400_000
 export const CA_DAYS = 3_650
 const COMMON_NAME = '2.5.4.3'
 const COMMON_NAME_LENGTH_MAX = 64
+const PSS_SALT_BYTES = 32
+/** RSASSA-PSS-params (RFC 4055) in DER: SHA-256, MGF1 with SHA-256, and that length of salt. */
+const PSS_PARAMETERS = Uint8Array.from(
+  Buffer.from(
+    '3034a00f300d06096086480165030402010500' +
+      'a11c301a06092a864886f70d010108300d06096086480165030402010500a203020120',
+    'hex',
+  ),
+).buffer
 /** By the type of the CA's key. Ours is `ec`; an operator may have put another CA in its place. */
 const ALGORITHMS: Readonly<Record<string, Algorithm>> = {
   ec: { id: '1.2.840.10045.4.3.2', digest: 'sha256' },
-  rsa: { id: '1.2.840.113549.1.1.11', digest: 'sha256', hasNull: true },
+  rsa: { id: '1.2.840.113549.1.1.11', digest: 'sha256', parameters: null },
+  'rsa-pss': { id: '1.2.840.113549.1.1.10', digest: 'sha256', parameters: PSS_PARAMETERS },
   ed25519: { id: '1.3.101.112', digest: null },
   ed448: { id: '1.3.101.113', digest: null },
 }
@@ -78,10 +92,10 @@ export function sign(ca: Issued | null, request: SigningRequest): Issued {
   const { AsnConvert, ...x509 } = asn1()
   const key = request.key ?? newKey()
   const signingKey = createPrivateKey(ca?.key ?? key)
-  const { id, digest, hasNull } = algorithmOf(signingKey)
+  const { id, digest, parameters } = algorithmOf(signingKey)
   const algorithm = new x509.AlgorithmIdentifier({
     algorithm: id,
-    ...(hasNull && { parameters: null }),
+    ...(parameters !== undefined && { parameters }),
   })
   const issuer =
     ca && AsnConvert.parse(new X509Certificate(ca.cert).raw, x509.Certificate).tbsCertificate
@@ -101,7 +115,10 @@ export function sign(ca: Issued | null, request: SigningRequest): Issued {
     subjectPublicKeyInfo: publicKey,
     extensions: new x509.Extensions([...keyIdentifiers(publicKey, issuer), ...request.extensions]),
   })
-  const signature = signBytes(digest, Buffer.from(AsnConvert.serialize(tbsCertificate)), signingKey)
+  const signature = signBytes(digest, Buffer.from(AsnConvert.serialize(tbsCertificate)), {
+    key: signingKey,
+    saltLength: PSS_SALT_BYTES,
+  })
   const certificate = new x509.Certificate({
     tbsCertificate,
     signatureAlgorithm: algorithm,

@@ -1,6 +1,6 @@
 // Other implementations judge our certificates, and make CAs for us to sign with.
 
-import { X509Certificate } from 'node:crypto'
+import { generateKeyPairSync, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
@@ -86,6 +86,7 @@ test("a CA made by OpenSSL signs, with its own name's bytes and its own key id",
     [P256, 'CN = Shardglass CA 0123456789ab'], // as releases up to 0.5 made it
     ['rsa:2048', foreign, '01:02:03:04', 'default'], // PrintableString, T61String and BMPString
     ['ec -pkeyopt ec_paramgen_curve:P-384', foreign],
+    ['rsa-pss -pkeyopt rsa_keygen_bits:2048', foreign],
     ['ed25519', foreign],
     ['ed448', foreign],
   ]) {
@@ -103,10 +104,10 @@ test("a CA made by OpenSSL signs, with its own name's bytes and its own key id",
   }
 })
 
-test('a CA key of a type that cannot sign here is named', async () => {
-  if (!isInstalled('openssl')) return
-  const ca = await opensslCa('rsa-pss -pkeyopt rsa_keygen_bits:1024', 'CN = root')
-  assert.throws(() => issueCertificate(ca, 'db.example', { days: 1 }), /type rsa-pss cannot sign/)
+test('a CA key of a type that cannot sign is named', () => {
+  const key = generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' })
+  const ca = { ...createCa(), key }
+  assert.throws(() => issueCertificate(ca, 'db.example', { days: 1 }), /type x25519 cannot sign/)
 })
 
 test.run()
