@@ -121,7 +121,7 @@ export function streamAt(path: string): 'stdout' | 'stderr' | null {
 export function exitBySignal(signal: NodeJS.Signals): void {
   const { isProcess, exit } = invocation()
   if (isProcess) process.removeAllListeners(signal).kill(process.pid, signal)
-  // Of processes, only PID 1 gets here: the kernel discards the signals that it does not handle.
+  // A process gets here only as PID 1: the kernel discards the signals that it does not handle.
   exit(exitCodeOfSignal(signal))
 }
 
