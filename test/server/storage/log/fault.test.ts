@@ -1,5 +1,6 @@
 // A disk that writes short, fills up or fails.
 
+import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { systemError, WalDisk } from '../../../support/storage/wal-disk.ts'

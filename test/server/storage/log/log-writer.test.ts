@@ -1,5 +1,6 @@
 // What the log promises while nothing goes wrong, on a disk in memory and on the real one.
 
+import '../../../support/steady-clock.ts'
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
