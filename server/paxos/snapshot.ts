@@ -254,6 +254,7 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
     if (chunk.after !== '' || chunk.slot < target.slot) return false
     target.replacement?.abort()
     target.slot = chunk.slot
+    target.cursor = ''
     target.replacement = state.store.beginReplacement()
   } else if (chunk.after !== target.cursor) return false
   if (isStrict)

@@ -16,8 +16,8 @@ import * as fc from '../../support/property.ts'
 const test = suite('chunks of a snapshot')
 
 /** Replica 2 has missed more than the others' logs keep; each entry of their store is a chunk. */
-function farBehind(hasNewerRules: boolean): DirectedGroup {
-  const group = new DirectedGroup(3, { retainedBytes: 1000, snapshotChunkBytes: 1 })
+function farBehind(hasNewerRules: boolean, settings = {}): DirectedGroup {
+  const group = new DirectedGroup(3, { retainedBytes: 1000, snapshotChunkBytes: 1, ...settings })
   group.campaign(0)
   group.settle()
   if (hasNewerRules) group.request(0, 'rules')
@@ -66,6 +66,23 @@ test('a receiver that requests a chunk again without packing support gets a list
   assert.is(chunkFor({ takesPacked: true }).entries.length, 0)
   const { entries, packed } = chunkFor({})
   assert.equal([entries.length, packed], [1, undefined])
+})
+
+test('a transfer whose source has closed its view starts again from the first key', () => {
+  const group = farBehind(true, { snapshotIdle: 100_000 })
+  const isLaterFetch = ({ message }: OnWire) =>
+    message.type === 'snapshotFetch' && message.cursor !== ''
+  let cursor = ''
+  passLosing(group, 1_000, item => {
+    if (!isLaterFetch(item)) return false
+    // The second chunk passes, so that the cursor is beyond the first key.
+    cursor ||= item.message.cursor
+    return item.message.cursor !== cursor
+  })
+  group.request(0, '')
+  group.settle([0, 1])
+  const chunks = caughtUp(group).filter(message => message.type === 'snapshotChunk')
+  assert.is(chunks[0].after, '')
 })
 
 test('any keys and values come out of a packed chunk as they went in', () => {
