@@ -168,8 +168,11 @@ export interface Machine<Request, Reply> {
    * slots, however those were grouped into transactions.
    */
   partOf(transaction: StoreTransaction, asked: PartAsked): Part
-  /** Called after a transaction of `apply` calls, to send the messages that follow from them. */
-  onApplied(context: MachineContext<Reply>): void
+  /**
+   * Called after a transaction of `apply` calls, to send the messages that follow from them. `slot`
+   * is the last applied one, which may have had no command.
+   */
+  onApplied(context: MachineContext<Reply>, slot: Slot): void
   /** Handles a message that is not part of Paxos. */
   onMessage(from: Sender, message: Message, context: MachineContext<Reply>): void
   /**

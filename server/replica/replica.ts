@@ -287,7 +287,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     })
     assert(peer.decidedWaiters.size === 0, 'every request of an applied slot has its reply')
     peer.effects.event({ type: 'applied', from, to: peer.applied })
-    this.machine.onApplied(this.context)
+    this.machine.onApplied(this.context, peer.applied)
     this.followConfiguration()
   }
 

@@ -417,7 +417,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.state.writeDirty(transaction)
   }
 
-  onApplied(context: Context): void {
+  onApplied(context: Context, slot: number): void {
+    this.state.slot = slot
     this.components.onApplied(context)
   }
 

@@ -18,6 +18,13 @@ export const READS_MUTANTS: readonly Mutant[] = [
     by: { file: STALE_READS, test: 'no read' },
   },
   {
+    name: 'slot-without-commands-not-counted',
+    file: 'server/shardkv/machine.ts',
+    find: '    this.state.slot = slot\n',
+    replace: '',
+    by: { file: 'test/server/shardkv/simulation-findings.test.ts', test: 'a read names' },
+  },
+  {
     name: 'read-on-an-older-confirmation',
     file: 'server/paxos/reads.ts',
     find: 'leadership.confirm += 1',

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SESSION_EXPIRIES_OPEN_MAX } from '../../../server/base/limits.ts'
 import { encodeCommand } from '../../../server/shardkv/wire/command.ts'
+import { DirectedShards } from '../../support/core/directed-shards.ts'
 import { config, LoneLeader } from '../../support/core/lone-leader.ts'
 
 const test = suite('found by simulation in shardkv')
@@ -145,6 +146,20 @@ test('a follower that has not seen a shard come sends clients to its leader', ()
   assert.is(leader.get('a')?.type, 'shardMoving', 'the leader knows')
   leader.isLeader = false
   assert.equal(leader.get('a'), { type: 'notLeader', leader: 0 })
+})
+
+test('a read names the same slot whether or not its replica has loaded the store since', () => {
+  const shards = new DirectedShards(1)
+  shards.configure(1, 1, 1, 1)
+  shards.settle()
+  const slotRead = () => shards.replies.get(shards.get(1, 'd')).slot
+  const before = slotRead()
+  // Each election decides a slot without commands.
+  shards.restart(1)
+  assert.is(slotRead(), before + 1)
+  shards.flush(1)
+  shards.restart(1)
+  assert.is(slotRead(), before + 2)
 })
 
 test.run()

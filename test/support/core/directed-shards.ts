@@ -36,8 +36,8 @@ class ToldMachine extends ShardkvMachine {
   /** As if its group had another replica, far behind. */
   hasStraggler = false
 
-  override onApplied(context: MachineContext<ShardkvReply>): void {
-    super.onApplied(this.hasStraggler ? { ...context, hasStraggler: true } : context)
+  override onApplied(context: MachineContext<ShardkvReply>, slot: number): void {
+    super.onApplied(this.hasStraggler ? { ...context, hasStraggler: true } : context, slot)
   }
 
   override onTick(context: MachineContext<ShardkvReply>): void {

@@ -62,7 +62,7 @@ export class LoneLeader {
       }
       this.machine.finish(transaction)
     })
-    this.machine.onApplied(this.context())
+    this.machine.onApplied(this.context(), slot)
     if (this.machine.wakeAt() <= this.micros) this.machine.onTick(this.context())
     return true
   }

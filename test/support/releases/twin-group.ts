@@ -104,7 +104,7 @@ export class TwinGroup<Request, Reply> {
       this.compareTouched(log)
       this.assertSame(replies, log, 'answers')
     }
-    for (const { machine, context } of this.copies) machine.onApplied(context)
+    for (const { machine, context } of this.copies) machine.onApplied(context, this.slot)
   }
 
   compareWhole(): void {
