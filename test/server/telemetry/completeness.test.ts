@@ -1,7 +1,11 @@
 // Nothing that was decided is missing in the archive: a real cluster under load, with handoffs,
 // elections, kills and an archive that goes away, and then every slot, every acceptor that took part
 // and every move that the nodes' own logs know is looked up in what they sent.
+//
+// A response that is lost with its connection is in no span. Nodes replace connections while they
+// start, and after a stall, which the steady clock hides from them.
 
+import '../../support/steady-clock.ts'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -23,70 +27,35 @@ import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 const test = suite('completeness of traces')
 
 const GROUPS = [0, 1, 2]
-/** A process may take so much of the newest with it: open for 0.5 s, then sent within 0.5 s. */
-const EXPORT_DELAY_MS = 1_500
 const PAGE = 500
-/** What a busy node gathers until it sends again; shardmasters are not busy. */
-const PASSING_SPANS = 250
 const headers = { authorization: `Bearer ${TOKEN}` }
 
 type Excused = { readonly gid: number; readonly from: number; readonly to: number }
 
-/** Samples what is decided, all the time: slots of a killed process's last moments are excused. */
-class Watch {
-  readonly excused: Excused[] = []
-  private readonly cluster: TestCluster
-  private readonly seen: { readonly at: number; readonly decided: readonly number[] }[] = []
-  private isOver = false
-  private readonly running: Promise<void>
+/** The slots whose spans a killed leader may have taken with it. */
+const excused: Excused[] = []
 
-  constructor(cluster: TestCluster) {
-    this.cluster = cluster
-    this.running = this.run()
-  }
-
-  /** Kills the leader of a group with this signal, and returns its name. */
-  async kill(gid: number, signal: NodeJS.Signals): Promise<string> {
-    const { name } = await this.cluster.leader(gid)
-    await until('it was watched for long enough', async () => this.before() !== undefined)
-    const old = this.before()
-    await this.cluster.kill(name, signal)
-    const from = (old?.decided[gid] ?? 0) + 1
-    const { decided } = await this.look()
-    // What it had open besides.
-    this.excused.push({ gid, from, to: (decided[gid] ?? 0) + 32 })
-    return name
-  }
-
-  private before(): { readonly decided: readonly number[] } | undefined {
-    const since = performance.now() - EXPORT_DELAY_MS
-    return this.seen.filter(({ at }) => at < since).at(-1)
-  }
-
-  isExcused(gid: number, slot: number): boolean {
-    return this.excused.some(one => one.gid === gid && slot >= one.from && slot <= one.to)
-  }
-
-  async stop(): Promise<void> {
-    this.isOver = true
-    await this.running
-  }
-
-  async look(): Promise<{ at: number; decided: readonly number[] }> {
-    const decided: number[] = []
-    for (const gid of GROUPS) decided.push(await decidedIn(this.cluster, gid))
-    return { at: performance.now(), decided }
-  }
-
-  private async run(): Promise<void> {
-    while (!this.isOver) {
-      this.seen.push(await this.look())
-      await new Promise(resolve => setTimeout(resolve, 100))
-    }
-  }
+function isExcused(gid: number, slot: number): boolean {
+  return excused.some(one => one.gid === gid && slot >= one.from && slot <= one.to)
 }
 
-async function decidedIn(cluster: TestCluster, gid: number): Promise<number> {
+/** Kills the leader of a group with this signal, and returns its name. */
+async function killLeader(gid: number, signal: NodeJS.Signals): Promise<string> {
+  // On a busy machine the archive may never catch up with the load.
+  await stopLoad()
+  const archived = await newSlotAnsweredByAll(gid)
+  await untilArchived(gid, archived)
+  const before = acknowledged()
+  startLoad()
+  await until('the load runs', () => acknowledged() > before + 20)
+  const { name } = await cluster.leader(gid)
+  await cluster.kill(name, signal)
+  // It may have had 32 slots open.
+  excused.push({ gid, from: archived + 1, to: (await decidedIn(gid)) + 32 })
+  return name
+}
+
+async function decidedIn(gid: number): Promise<number> {
   const known = await Promise.all(
     cluster.group(gid).map(async ({ name, isRunning }) => {
       const status = isRunning ? await cluster.status(name) : null
@@ -99,8 +68,13 @@ async function decidedIn(cluster: TestCluster, gid: number): Promise<number> {
 const archive = await ClusterArchive.plan()
 const connections = new Connections({ perNode: 2 })
 let cluster: TestCluster
-let watch: Watch
 const loads: Writers[] = []
+/** By gid, the slots that were decided while the nodes started. */
+let startSlots: readonly number[]
+
+const startLoad = () => loads.push(new Writers(cluster.clerk(), isFullSize ? 6 : 2))
+const stopLoad = () => Promise.all(loads.map(writers => writers.stop()))
+const acknowledged = () => loads.reduce((sum, writers) => sum + writers.acknowledged, 0)
 
 prepare(test, async () => {
   cluster = await TestCluster.start({
@@ -108,8 +82,7 @@ prepare(test, async () => {
     groups: [3, 3],
     flags: ['--archive', archive.url],
   })
-  archive.start(cluster.folder)
-  watch = new Watch(cluster)
+  await startArchive()
   await hurt().catch(error => {
     console.log(error) // uvu keeps to itself what a hook fails of
     throw error
@@ -118,23 +91,20 @@ prepare(test, async () => {
 
 test.after(async () => {
   await Promise.allSettled(loads.map(writers => writers.stop()))
-  await watch?.stop()
   await archive.stop()
   await cluster?.stop()
   await connections.close()
 })
 
+async function startArchive(): Promise<void> {
+  archive.start(cluster.folder)
+  await until('the archive responds', async () => {
+    return (await archive.client.instances({ limit: 1 })).type === 'found'
+  })
+}
+
 /** The load, and what happens meanwhile. */
 async function hurt(): Promise<void> {
-  const clerk = cluster.clerk()
-  const startLoad = (): void => void loads.push(new Writers(clerk, isFullSize ? 6 : 2))
-  const stopLoad = () => Promise.all(loads.map(writers => writers.stop()))
-  // The archive has a low CPU priority: on a busy machine it may never catch up with the load.
-  const drain = async (): Promise<void> => {
-    await stopLoad()
-    await drained()
-    startLoad()
-  }
   startLoad()
   const masters = cluster.shardmasters()
   const moveAll = async (shards: readonly number[], gid: number): Promise<void> => {
@@ -142,43 +112,26 @@ async function hurt(): Promise<void> {
     await settled(cluster, { leadersOnly: true })
   }
   await settled(cluster)
+  startSlots = await Promise.all(GROUPS.map(decidedIn))
   await moveAll([0, 1, 2, 3], 2)
-  await drain()
-  const stopped = await watch.kill(1, 'SIGTERM')
+  const stopped = await killLeader(1, 'SIGTERM')
   await moveAll([40, 41], 1)
   cluster.restart(stopped)
   await cluster.ready([stopped])
-  const killed = await watch.kill(2, 'SIGKILL')
+  const killed = await killLeader(2, 'SIGKILL')
   await moveAll([0, 1], 1)
   await archive.kill()
   await moveAll([2, 3], 1)
   cluster.restart(killed)
   await cluster.ready([killed])
-  archive.start(cluster.folder)
-  await drain()
-  const master = await watch.kill(0, 'SIGKILL')
+  await startArchive()
+  const master = await killLeader(0, 'SIGKILL')
   await moveAll([60], 1)
   cluster.restart(master)
   await cluster.ready([master])
-  const acknowledged = () => loads.reduce((sum, writers) => sum + writers.acknowledged, 0)
   await until('enough writes to look up', () => acknowledged() > 600)
   await stopLoad()
   for (const writers of loads) assert.equal(await writers.check(), [])
-  await watch.stop()
-}
-
-/** No node holds spans that the archive does not have: those of half a second ago and older. */
-async function drained(): Promise<void> {
-  await until('all spans sent', async () => {
-    for (const { url, gid, isRunning } of cluster.nodes) {
-      if (!isRunning) continue
-      const queued = /^shardglass_trace_queue_spans (\d+)$/m.exec(await metricsOf(url))?.[1]
-      if (queued === undefined || Number(queued) > (gid === 0 ? 0 : PASSING_SPANS)) {
-        return false
-      }
-    }
-    return true
-  })
 }
 
 async function metricsOf(url: string): Promise<string> {
@@ -216,26 +169,19 @@ async function decidedSpans(gid: number): Promise<ReadonlyMap<number, readonly I
   return bySlot
 }
 
-async function missingSlots(): Promise<readonly string[]> {
-  const missing: string[] = []
-  for (const gid of GROUPS) {
-    const last = await decidedIn(cluster, gid)
+async function untilArchived(gid: number, last: number): Promise<void> {
+  const slots = Array.from({ length: last }, (_, index) => index + 1)
+  let missing = slots
+  await until(`the slots of group ${gid} in the archive`, async () => {
     const spans = await decidedSpans(gid)
-    for (let slot = 1; slot <= last; slot++) {
-      if (!spans.has(slot) && !watch.isExcused(gid, slot)) missing.push(`${gid}/${slot}`)
-    }
-  }
-  return missing
+    missing = slots.filter(slot => !spans.has(slot) && !isExcused(gid, slot))
+    return missing.length === 0
+  }).catch(() => assert.equal(missing, [], `slots of group ${gid} without a trace`))
 }
 
 test('every decided slot has its trace', async () => {
-  let missing: readonly string[] = []
-  // The last ones are on their way still.
-  await until('all slots in the archive', async () => {
-    missing = await missingSlots()
-    return missing.length === 0
-  }).catch(() => assert.equal(missing, []))
-  for (const gid of [1, 2]) assert.ok((await decidedIn(cluster, gid)) > 50, 'there was a load')
+  for (const gid of GROUPS) await untilArchived(gid, await decidedIn(gid))
+  for (const gid of [1, 2]) assert.ok((await decidedIn(gid)) > 50, 'there was a load')
 })
 
 test('every move of a shard has its trace, with both sides', async () => {
@@ -302,7 +248,8 @@ const LOST = /^shardglass_trace_spans_total\{(.*result="(?:dropped|failed)".*)\}
 test('each acceptor that took part is in the span, as the logs of all nodes have it', async () => {
   // Stopping a leader starts an election. Its successor then decides slots whose acceptors may
   // stop between their write and their response, and no span can report those.
-  const lastSlots = await slotsAnsweredByAll()
+  const lastSlots: number[] = []
+  for (const gid of GROUPS) lastSlots[gid] = await newSlotAnsweredByAll(gid)
   for (const { name, isRunning } of cluster.nodes) {
     if (isRunning) await cluster.kill(name, 'SIGTERM')
   }
@@ -313,11 +260,12 @@ test('each acceptor that took part is in the span, as the logs of all nodes have
       const unsaid: string[] = []
       for (const { slot, ballot } of await acceptedIn(folder)) {
         const span = spans.get(slot)?.find(line => line.ballot === ballot)
-        if (span === undefined || watch.isExcused(gid, slot) || slot > lastSlots[gid]) continue
+        if (span === undefined || isExcused(gid, slot)) continue
+        if (slot <= startSlots[gid] || slot > lastSlots[gid]) continue
         looked += 1
         if (!(await isTold(span, replica))) unsaid.push(`${name}: ${slot} under ${ballot}`)
       }
-      assert.equal(unsaid, [], `up to slot ${lastSlots[gid]}, but ${JSON.stringify(watch.excused)}`)
+      assert.equal(unsaid, [], `up to slot ${lastSlots[gid]}, but ${JSON.stringify(excused)}`)
     }
     for (const [slot, lines] of spans) {
       for (const line of lines) {
@@ -333,25 +281,30 @@ test('each acceptor that took part is in the span, as the logs of all nodes have
 })
 
 /**
- * Has each group decide a new slot, and returns by gid one for which the archive has the responses
- * of all replicas. An acceptor responds in order, so it owes no response for an earlier slot.
+ * Has the group decide a new slot, and returns one for which the archive has the responses of all
+ * replicas. An acceptor responds in order, so it owes no response for an earlier slot.
  */
-async function slotsAnsweredByAll(): Promise<readonly number[]> {
-  const { decided } = await watch.look()
-  await cluster.shardmasters().move(60, 2)
-  await settled(cluster, { leadersOnly: true })
-  const slots: number[] = []
-  for (const gid of GROUPS) {
-    await until(`a new slot of group ${gid} with all its acceptors`, async () => {
-      const { instances } = value(await archive.client.instances({ gid, limit: PAGE }))
-      for (const line of instances.filter(({ slot }) => slot > decided[gid])) {
-        const told = await Promise.all(cluster.group(gid).map(node => isTold(line, node.replica)))
-        if (told.every(Boolean)) slots[gid] = Math.max(slots[gid] ?? 0, line.slot)
-      }
-      return slots[gid] !== undefined
-    })
-  }
-  return slots
+async function newSlotAnsweredByAll(gid: number): Promise<number> {
+  await settled(cluster)
+  const decided = await decidedIn(gid)
+  const [masters, clerk] = [cluster.shardmasters(), cluster.clerk()]
+  let found = 0
+  await until(`a new slot of group ${gid} with all its acceptors`, async () => {
+    const { instances } = value(await archive.client.instances({ gid, limit: PAGE }))
+    for (const line of instances.filter(({ slot }) => slot > decided)) {
+      const told = await Promise.all(cluster.group(gid).map(node => isTold(line, node.replica)))
+      if (!told.every(Boolean)) continue
+      found = line.slot
+      return true
+    }
+    const newest = await decidedIn(gid)
+    if (newest > decided && !instances.some(({ slot }) => slot === newest)) return false
+    // A move that changes nothing is still logged, and so many keys reach every group.
+    if (gid === 0) await masters.move(0, (await masters.query()).shards[0])
+    else await Promise.all(Array.from({ length: 16 }, (_, at) => clerk.put(`probe ${at}`, '')))
+    return false
+  })
+  return found
 }
 
 /** In the instance's span, or in a span of its own if the response came when that had left. */

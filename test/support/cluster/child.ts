@@ -11,6 +11,19 @@ export function built(program: string, flags: readonly string[], root = ROOT): r
   return [process.execPath, join(root, 'dist', program), ...flags]
 }
 
+const IGNORE_SET_PRIORITY = `import os from 'node:os'
+import { syncBuiltinESMExports } from 'node:module'
+os.setPriority = () => {}
+syncBuiltinESMExports()`
+
+/**
+ * The environment for an archive that a test waits for. At its own low priority it would get a tenth
+ * of the CPU that the test's busy process gets.
+ */
+export const SAME_PRIORITY = {
+  NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --import="data:text/javascript,${encodeURIComponent(IGNORE_SET_PRIORITY)}"`,
+}
+
 export class Child {
   readonly name: string
   /** What it printed, over all its starts. */

@@ -10,7 +10,7 @@ import { freePorts, reservePort } from '../../../ops/local/ports.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { until } from '../until.ts'
-import { built, Child, ROOT } from './child.ts'
+import { built, Child, ROOT, SAME_PRIORITY } from './child.ts'
 import { InProcessNode } from './in-process-node.ts'
 import {
   archiveFlags,
@@ -217,7 +217,8 @@ export class TestCluster {
   /** Starts the archive, which nodes use if they got `--archive`, and waits until it responds. */
   startArchive(listen: string, flags: readonly string[] = [], root = ROOT): Promise<Child> {
     const command = built('ops/start-archive.js', archiveFlags(this.folder, listen), root)
-    return this.serve(new Child('archive').run([...command, ...flags]), listen)
+    const env = this.members.some(({ fields }) => fields.processes) ? {} : SAME_PRIORITY
+    return this.serve(new Child('archive').run([...command, ...flags], env), listen)
   }
 
   /** Starts the dashboard and waits until it responds. */

@@ -3,7 +3,7 @@
 
 import { ArchiveClient } from '../../../ops/archive/client.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
-import { built, Child } from '../cluster/child.ts'
+import { built, Child, SAME_PRIORITY } from '../cluster/child.ts'
 import { TOKEN } from '../cluster/cluster.ts'
 import { archiveFlags } from '../cluster/topology.ts'
 
@@ -27,7 +27,8 @@ export class ClusterArchive {
 
   /** `folder`: of the cluster, whose secrets are in it. */
   start(folder: string): void {
-    this.child.run(built('ops/start-archive.js', archiveFlags(folder, `127.0.0.1:${this.port}`)))
+    const flags = archiveFlags(folder, `127.0.0.1:${this.port}`)
+    this.child.run(built('ops/start-archive.js', flags), SAME_PRIORITY)
   }
 
   /** Gone at once; it can be started again. */
