@@ -31,7 +31,9 @@ export function copyTree(tree: string): void {
 export function install(app: string, ...args: readonly string[]): void {
   mkdirSync(app)
   writeFileSync(join(app, 'package.json'), '{"type": "module", "private": true}')
-  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...args], app)
+  // From git, SQLite is compiled twice, which takes minutes with optimization.
+  const env = { CFLAGS: '-O0', CXXFLAGS: '-O0' }
+  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...args], app, env)
 }
 
 /** Gives an installation without scripts this tree's build of SQLite. */
