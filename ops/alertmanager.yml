@@ -34,6 +34,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassProcessCrashing"']
     target_matchers: ['alertname =~ "ShardglassRestarting|ShardglassReplicaDown|ShardglassReplicaNotReady|ShardglassReplicaHasNoVote|ShardglassArchiveDown"']
     equal: [cluster, role, group, replica]
+  # Each crash of a leader is followed by an election.
+  - source_matchers: ['alertname =~ "ShardglassRestarting|ShardglassProcessCrashing"']
+    target_matchers: ['alertname =~ "ShardglassLeaderFlapping"']
+    equal: [cluster, role, group]
   # A process without its port is down.
   - source_matchers: ['alertname =~ "ShardglassPortTaken"']
     target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassArchiveDown"']

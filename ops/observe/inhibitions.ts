@@ -95,6 +95,12 @@ export const CAUSES: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
+    why: 'Each crash of a leader is followed by an election.',
+    causes: ['ShardglassRestarting', 'ShardglassProcessCrashing'],
+    effects: ['ShardglassLeaderFlapping'],
+    equal: GROUP,
+  },
+  {
     why: 'A process without its port is down.',
     causes: ['ShardglassPortTaken'],
     effects: ['ShardglassReplicaDown', 'ShardglassArchiveDown'],

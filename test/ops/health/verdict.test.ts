@@ -393,6 +393,19 @@ test('a replica that has just restarted is not blamed for its silence while it w
   assert.deepEqual(names(it.watch(20).at(-1).findings), ['ReplicaSilent'])
 })
 
+test('a replica that keeps crashing explains the leader changes of its own group only', () => {
+  const it = new Watched()
+  it.set('kv2c', { recent_crashes: 6 })
+  for (let changes = 0; changes < 40; changes++) {
+    it.set('kv', { paxos_leader_changes_total: changes })
+    it.scrape()
+  }
+  const [crashes, ...others] = it.scrape().findings
+  assert.deepEqual(names([crashes, ...crashes.symptoms]), ['Restarting', 'LeaderFlapping'])
+  assert.deepEqual(names(others), ['LeaderFlapping'])
+  assert.match(others[0].text, /^Group 1 changed its leader/)
+})
+
 test('a taken port is named, although the other program denies the scrape', () => {
   const it = new Watched()
   it.set('sm1', {
