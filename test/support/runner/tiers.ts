@@ -163,7 +163,7 @@ export const CI: readonly string[] = [
   'test/simulation/machines/scale.test.ts',
 ]
 
-/** Not in CI. One file at a time, and about 20 minutes for each part. */
+/** Not in CI. One file at a time, and under half an hour for each part. */
 export const LONG: Readonly<Record<string, readonly string[]>> = {
   chaos: [
     'test/cluster/chaos/bad-networks.test.ts',
@@ -206,12 +206,14 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/ops/local-machines.test.ts',
     'test/server/tls/migration.test.ts',
   ],
-  releases: [
+  upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',
-    'test/releases/builds.test.ts',
-    'test/releases/conversion.test.ts',
     'test/releases/machines.test.ts',
     'test/releases/upgrade.test.ts',
+  ],
+  releases: [
+    'test/releases/builds.test.ts',
+    'test/releases/conversion.test.ts',
     'test/releases/years-ahead.test.ts',
   ],
   node: ['test/cluster/node-versions/'],
