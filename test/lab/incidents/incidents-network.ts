@@ -49,8 +49,8 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
     summary: 'one link passes small packets and drops large ones',
     condition: 'ShardglassLinkBroken',
     remedy: /MTU/,
-    cause: async site =>
-      drop(site, await site.machinesOf(1), () => ['-m', 'length', '--length', '1400:65535']),
+    // The dashboard, on m1, must reach both ends (docs/on-call/network.md).
+    cause: site => drop(site, [2, 3], () => ['-m', 'length', '--length', '1400:65535']),
   },
   'clock-ahead': {
     summary: "one machine's clock jumps 10 minutes ahead",
