@@ -51,7 +51,11 @@ prepare(test, async () => {
   })
   const first = loopbackCertificate(oldCa)
   for (const { name } of processes()) files.set(name, tlsFiles(cluster.folder, first, oldCa.cert))
-  setTlsConnector({ isEnforced: false, connect: options => connect({ ...options, ca: BOTH }) })
+  setTlsConnector({
+    isEnforced: false,
+    loaded: {},
+    connect: options => connect({ ...options, ca: BOTH }),
+  })
   await restart(archive, [])
   const { shardmasterUrls: shardmasters } = cluster
   clerk = new Clerk({ shardmasters, token: TOKEN, ca: BOTH, timeoutMs: 120_000 })
