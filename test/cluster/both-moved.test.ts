@@ -6,7 +6,6 @@ import { isRecord } from '../../server/base/json.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { GENEROUS_MS, replaced } from '../support/cluster/replaced.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('two relocated replicas')
@@ -14,7 +13,6 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 3] })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

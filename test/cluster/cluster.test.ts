@@ -14,10 +14,6 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 3, 3], joining: [1, 2] })
-  await until('both groups in the configuration', async () => {
-    const { groups } = await cluster.shardmasters().query()
-    return groups['1'] !== undefined && groups['2'] !== undefined
-  })
 })
 
 test.after(async () => {

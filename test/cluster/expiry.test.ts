@@ -5,7 +5,6 @@ import * as assert from 'uvu/assert'
 import type { Clerk } from '../../server/client/clerk.ts'
 import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 import { sized } from '../support/size.ts'
 
@@ -18,7 +17,6 @@ prepare(test, async () => {
     shardmasters: sized(1, 3),
     shardmasterFlags: ['--shards', sized('8', '64')],
   })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

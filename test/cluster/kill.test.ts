@@ -4,7 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
 import { sized } from '../support/size.ts'
@@ -15,7 +14,6 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ processes: true, groups: GIDS.map(() => 3) })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

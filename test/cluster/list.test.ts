@@ -4,7 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, TOKEN } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
 import { sized } from '../support/size.ts'
@@ -17,7 +16,6 @@ const SHARDS = 8
 prepare(test, async () => {
   const shardmasterFlags = ['--shards', String(SHARDS)]
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], shardmasterFlags })
-  await settled(cluster)
   const puts = KEYS.map(key => ({ op: 'put', key, value: `${key}'s` }) as const)
   for (const result of await cluster.clerk().batch(puts)) assert.is(result.type, 'written')
 })

@@ -13,7 +13,6 @@ import { hashToken } from '../../server/http/gate/auth.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
@@ -28,7 +27,6 @@ const cleanups = []
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ shardmasters: 1, groups: [3, 1], canFreeze: true })
-  await settled(cluster)
   clerk = cluster.clerk(60_000)
   config = await clerk.config()
 })

@@ -5,7 +5,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { makeLeader } from '../support/cluster/make-leader.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
@@ -19,7 +18,6 @@ const NEWEST_MASTER = 'more0-3'
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3] })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

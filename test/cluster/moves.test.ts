@@ -14,8 +14,6 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1, 1] })
-  const masters = cluster.shardmasters()
-  await until('three groups', async () => Object.keys((await masters.query()).groups).length === 3)
 })
 test.after(() => cluster?.stop())
 

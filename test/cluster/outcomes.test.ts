@@ -18,7 +18,6 @@ let [first, second]: string[][] = []
 test.before(async () => {
   cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, storage: 'memory' })
   const masters = cluster.shardmasters(60_000)
-  await until('both have joined', async () => (await masters.query()).num >= 2)
   const { shards } = await masters.query()
   first = KEYS.filter(key => shards[shardOf(key, 'hash', shards.length)] === 1)
   second = KEYS.filter(key => !first.includes(key))

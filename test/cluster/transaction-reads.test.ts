@@ -5,7 +5,6 @@ import * as assert from 'uvu/assert'
 import type { Clerk, ListOptions } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('reads after transactions')
@@ -16,7 +15,6 @@ let placeOf: (key: string) => { shard: number; gid: number }
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [1, 1] })
-  await settled(cluster)
   clerk = cluster.clerk(60_000)
   const { shards, partitioner } = await cluster.shardmasters(60_000).query()
   placeOf = key => {

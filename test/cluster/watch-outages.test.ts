@@ -8,7 +8,6 @@ import type { Clerk, ConfigView } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 import { importRelease } from '../support/releases/releases.ts'
 
@@ -21,11 +20,8 @@ let config: ConfigView
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, canFreeze: true })
-  await settled(cluster)
   clerk = cluster.clerk(60_000)
   config = await clerk.config()
-  const hasNewRules = async ({ name }) => (await cluster.status(name))?.rules.current >= 3
-  for (const node of cluster.nodes) await until('cluster version 3', () => hasNewRules(node))
 })
 test.after.each(() => Promise.all(cleanups.splice(0).map(cleanup => cleanup())))
 test.after(() => cluster?.stop())

@@ -4,7 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clerk, KeyEvent, ShardmasterClient } from '../../server/client/clerk.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 import { prepare } from '../support/prepare.ts'
 
 const test = suite('watches')
@@ -13,7 +12,6 @@ const PREFIX = 'watched/'
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3, 3] })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

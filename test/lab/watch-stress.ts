@@ -7,7 +7,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { shardOf } from '../../server/shardmaster/config.ts'
 import { type ClusterNode, type TestCluster, TOKEN } from '../support/cluster/cluster.ts'
-import { settled } from '../support/cluster/settled.ts'
 
 const KEYS = 1_000
 const VALUE_BYTES = 4_000
@@ -51,7 +50,6 @@ function listedBytes(base: string): Promise<number> {
 
 /** The key is in group 2, while Clerks watch at the first node of group 1. */
 export async function measureFailover(cluster: TestCluster): Promise<void> {
-  await settled(cluster, { gids: [1, 2] })
   const { shards } = await cluster.shardmasters().query()
   let key = 'key'
   while (shards[shardOf(key, 'hash', shards.length)] !== 2) key += shards.length + key.length

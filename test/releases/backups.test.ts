@@ -3,9 +3,7 @@
 import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../server/base/rules.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
-import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
 import { backupPaths, contentsOf } from '../support/releases/kept-backups.ts'
 import { setClock, unpackData } from '../support/releases/kept-data.ts'
@@ -31,7 +29,6 @@ for (const release of releasesSince(3)) {
     await setClock(facts)
     const shardmasterFlags = ['--shards', '5']
     cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], shardmasterFlags })
-    await reachVersion(cluster, RULES.length - 1)
     assert.equal(await contentsOf(cluster), {})
   })
 

@@ -6,7 +6,6 @@ import { Readable } from 'node:stream'
 import { suite } from 'uvu'
 import type { Clerk, ListOptions } from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
-import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 import { Random } from '../../support/random.ts'
@@ -35,7 +34,6 @@ async function putAll(keys: readonly string[]): Promise<void> {
 prepare(test, async () => {
   const shardmasterFlags = ['--shards', String(SHARDS)]
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 3], shardmasterFlags })
-  await settled(cluster)
   clerk = cluster.clerk(60_000)
   await putAll([...new Set(KEYS)])
 })

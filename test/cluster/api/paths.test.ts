@@ -46,15 +46,6 @@ prepare(test, async () => {
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], storage: 'memory' })
   url = cluster.node('kv1-0').url
   clerk = newClerk()
-  await until('both groups have their shards, at the newest cluster version', async () => {
-    const statuses = await Promise.all(['kv1-0', 'kv2-0'].map(name => cluster.status(name)))
-    return statuses.every(
-      status =>
-        status?.machine.config === 2 &&
-        status.rules.current === status.rules.newest &&
-        status.machine.shards.every(({ phase }) => phase === 'serving' || phase === 'absent'),
-    )
-  })
   const { shards } = await cluster.shardmasters().query()
   const names = Array.from({ length: 10_000 }, (_, index) => `other/${index}`)
   const keyIn = shard => names.find(name => shardOf(name, 'hash', shards.length) === shard)

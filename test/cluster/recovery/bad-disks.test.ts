@@ -28,12 +28,6 @@ prepare(test, async () => {
     flags: ['--traces', 'off'],
     shardmasterFlags: ['--shards', '8'],
   })
-  const masters = cluster.shardmasters()
-  await until(
-    'both groups join',
-    async () => Object.keys((await masters.query()).groups).length === 2,
-  )
-  await settled(cluster, { config: await masters.query(), leadersOnly: true })
 })
 test.after(() => cluster?.stop())
 process.on('exit', () => {

@@ -6,10 +6,8 @@ import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/local/ports.ts'
-import { RULES } from '../../../server/base/rules.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { reachVersion } from '../../support/cluster/cluster-version.ts'
 import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
 import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl, shardctlSays } from '../../support/cluster/shardctl.ts'
@@ -23,10 +21,8 @@ let typos: string[]
 test.before(async () => {
   const shape = { groups: [3, 1, 1], joining: [1, 2], shardmasters: 2 }
   cluster = await TestCluster.start({ ...shape, shardmasterFlags: ['--shards', '8'] })
-  await reachVersion(cluster, RULES.length - 1)
   await cluster.kill('kv3-0')
   typos = (await freePorts(3)).map(port => `http://127.0.0.1:${port}`)
-  await settled(cluster, { config: await latest(), leadersOnly: true })
   keys = keyPerShard(await latest(), 'key/')
 })
 

@@ -21,7 +21,6 @@ let keys: string[]
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [1, 2], shardmasterFlags: ['--shards', '8'] })
-  await settled(cluster)
   keys = keyPerShard(await latest(), 'kept/')
   const clerk = cluster.clerk()
   for (const key of keys) await clerk.put(key, key)

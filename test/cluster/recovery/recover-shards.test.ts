@@ -1,4 +1,4 @@
-// `shardctl recover` with real processes, where the survivor has missed moves or is only cut off.
+// `shardctl recover` where the survivor has missed moves or is only cut off.
 
 import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
@@ -24,7 +24,6 @@ prepare(test, async () => {
     shardmasterFlags: ['--shards', '8'],
     proxy: node => network.open(node),
   })
-  await settled(cluster, { gids: [2] })
 })
 test.after(async () => {
   await cluster?.stop()
@@ -45,12 +44,7 @@ async function filled() {
   for (const key of keys) await clerk.put(key, 'old')
   await until('all replicas vote and are level', async () => {
     const all = await Promise.all([SURVIVOR, ...MAJORITY].map(name => cluster.status(name)))
-    return all.every(
-      one =>
-        one?.rules.current >= 3 &&
-        one.members.length === 3 &&
-        one.slots.applied === all[0].slots.applied,
-    )
+    return all.every(one => one?.members.length === 3 && one.slots.applied === all[0].slots.applied)
   })
   const shardsOf = gid => [...config.shards.keys()].filter(shard => config.shards[shard] === gid)
   return { keys, clerk, shardsOf }

@@ -5,7 +5,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { benchmark } from '../../support/benchmark.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
-import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 
@@ -14,7 +13,6 @@ let cluster: TestCluster
 
 prepare(test, async () => {
   cluster = await TestCluster.start({ groups: [3] })
-  await settled(cluster)
 })
 test.after(() => cluster?.stop())
 

@@ -7,7 +7,7 @@ import { closeSync, openSync } from 'node:fs'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { cutAt, ORIGIN, put } from '../../support/backup-files.ts'
 import { built } from '../../support/cluster/child.ts'
-import { TestCluster, until } from '../../support/cluster/cluster.ts'
+import { TestCluster } from '../../support/cluster/cluster.ts'
 import { memoryOf } from '../load/memory.ts'
 
 /** Peaks are in MB, without mapped files; `nodeMb` is that of the largest node. */
@@ -45,11 +45,6 @@ export async function withCluster<T>(
 ): Promise<T> {
   const cluster = await TestCluster.start({ processes: true, groups, shardmasters: 1 })
   try {
-    const shardmasters = cluster.shardmasters()
-    await until(
-      'all groups have joined',
-      async () => (await shardmasters.query()).num === groups.length,
-    )
     await cluster.clerk().count()
     return await work(cluster)
   } finally {

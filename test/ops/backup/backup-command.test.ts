@@ -16,7 +16,6 @@ import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
-import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ShardctlProcess } from '../../support/cluster/shardctl-process.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
@@ -65,7 +64,6 @@ test.before(async () => {
     flags: ['--archive', archive.url],
   })
   archive.start(cluster.folder)
-  await settled(cluster)
   const clerk = cluster.clerk()
   await clerk.put('große/値', LARGE, { ttlMs: 3_600_000 })
   await clerk.batch(

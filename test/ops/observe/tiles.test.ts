@@ -31,8 +31,6 @@ prepare(test, async () => {
   const [archive, dashboard] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
   cluster = await TestCluster.start({ groups: [3, 3], flags: ['--archive', `http://${archive}`] })
   await Promise.all([cluster.startArchive(archive), cluster.startDashboard(dashboard)])
-  const shardmasters = cluster.shardmasters()
-  await until('both groups joined', async () => (await shardmasters.query()).num === 2)
   const config = prometheusConfig({
     cluster: 'tiles',
     shardmasters: cluster.shardmasterUrls,

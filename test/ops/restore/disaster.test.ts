@@ -11,6 +11,7 @@ import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ShardctlProcess, spawnShardctl } from '../../support/cluster/shardctl-process.ts'
 
@@ -101,11 +102,7 @@ async function createAnew(admins) {
 }
 
 async function identityOnceJoined() {
-  await until(
-    'both groups have joined',
-    async () => (await cluster.shardmasters().query()).num === 2,
-  )
-  return (await cluster.shardmasters().query()).identity.id
+  return (await settled(cluster)).identity.id
 }
 
 test.before(async () => {

@@ -33,7 +33,6 @@ test.before(async () => {
   clerk = cluster.clerk()
   env = { ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' }
   file = await writeBackup(join(cluster.folder, 'all.backup'), RECORDS, Date.now() - 600_000)
-  await until('both groups have joined', async () => (await latest()).num === 2)
 })
 test.after(() => cluster?.stop())
 

@@ -19,7 +19,6 @@ const envOf = cluster => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' })
 test.before(async () => {
   old = await start([1], '3')
   fresh = await start([1, 1], '16')
-  await until('both groups have joined', async () => (await fresh.shardmasters().query()).num === 2)
 })
 test.after(() => Promise.all([old?.stop(), fresh?.stop()]))
 

@@ -13,7 +13,6 @@ import { suite } from 'uvu'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
-import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { sized } from '../../support/size.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
@@ -85,8 +84,6 @@ test.before(async () => {
   const shape = { groups: [1], shardmasters: 1, shardmasterFlags: ['--shards', '2'] }
   cluster = await TestCluster.start({ ...shape, flags: ['--archive', archive.url] })
   archive.start(cluster.folder)
-  await until('the group has joined', async () => (await cluster.shardmasters().query()).num >= 1)
-  await settled(cluster, { config: await cluster.shardmasters().query(), leadersOnly: true })
   await cluster.clerk().put('large', randomBytes(1024 * 1024))
   await cluster.clerk().put('small', 'value')
   await until('the archive responds', async () => (await archive.client.status()).type === 'found')

@@ -34,12 +34,7 @@ prepare(test, async () => {
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1], flags })
   archive.start(cluster.folder)
   const [clerk, masters] = [cluster.clerk(), cluster.shardmasters()]
-  await until('both groups', async () => Object.keys((await masters.query()).groups).length === 2)
-  await until('a reader token', async () => {
-    reader = (await masters.tokens.create({ name: 'support', role: 'reader' }).catch(() => null))
-      ?.token
-    return reader !== undefined
-  })
+  reader = (await masters.tokens.create({ name: 'support', role: 'reader' })).token
   await masters.tokens.create({ name: 'ward', role: 'writer', prefix: KEY })
   await Promise.all(Array.from({ length: 100 }, () => clerk.put(KEY, VALUE)))
   await clerk.get(KEY)

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
-import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
 import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
 import { replayShardctl } from '../../support/cluster/transcript.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -17,9 +17,6 @@ prepare(test, async () => {
     joining: [1],
     shardmasters: 3,
     shardmasterFlags: ['--shards', '8'],
-  })
-  await until('the group in the configuration', async () => {
-    return (await cluster.shardmasters().query()).groups['1'] !== undefined
   })
 })
 

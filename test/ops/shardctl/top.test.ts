@@ -16,7 +16,6 @@ let keys: { key: string; shard: number; gid: number }[]
 prepare(test, async () => {
   cluster = await TestCluster.start({ shardmasters: 1, groups: [1, 1] })
   const masters = cluster.shardmasters()
-  await until('two groups', async () => Object.keys((await masters.query()).groups).length === 2)
   const { partitioner, shards } = await masters.query()
   const all = Array.from({ length: 200 }, (_, index) => {
     const shard = shardOf(`secret-${index}`, partitioner, shards.length)
@@ -25,7 +24,6 @@ prepare(test, async () => {
   keys = [1, 2]
     .map(gid => all.find(one => one.gid === gid))
     .sort((one, other) => one.shard - other.shard)
-  await until('the moves end', async () => (await masters.handoffs()).length === 0)
 })
 test.after(() => cluster?.stop())
 

@@ -59,7 +59,6 @@ prepare(test, async () => {
   await restart(archive, [])
   const { shardmasterUrls: shardmasters } = cluster
   clerk = new Clerk({ shardmasters, token: TOKEN, ca: BOTH, timeoutMs: 120_000 })
-  await until('both groups', async () => (await cluster.shardmasters().query()).num >= 2)
   writers = new Writers(clerk, 1)
   const watch = async () => {
     for await (const { key } of clerk.watch({ prefix: 'last/' })) watched.add(key)

@@ -7,11 +7,13 @@ import { setPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { localCluster } from '../../../ops/local/defaults.ts'
 import { freePorts, reservePort } from '../../../ops/local/ports.ts'
+import { RULES } from '../../../server/base/rules.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { until } from '../until.ts'
 import { built, Child, ROOT, SAME_PRIORITY } from './child.ts'
 import { InProcessNode } from './in-process-node.ts'
+import { settled } from './settled.ts'
 import {
   archiveFlags,
   type NodeAddress,
@@ -93,11 +95,32 @@ export class TestCluster {
     this.folder = folder
   }
 
-  /** Starts all nodes and waits until each is ready. */
-  static start(options: ClusterOptions = {}): Promise<TestCluster> {
-    return new TestCluster(options.place?.folder).launch(options)
+  /**
+   * Starts all nodes. Groups join in any order after their nodes are ready, so this also waits until
+   * a new cluster has settled, and one of this build until it is at the newest cluster version.
+   */
+  static async start(options: ClusterOptions = {}): Promise<TestCluster> {
+    const cluster = await new TestCluster(options.place?.folder).launch(options)
+    try {
+      if (options.place === undefined) await cluster.formed(options)
+      return cluster
+    } catch (error) {
+      await cluster.stop()
+      throw error
+    }
   }
 
+  private async formed({ joining, root = ROOT }: ClusterOptions): Promise<void> {
+    const { groups } = await settled(this, { gids: joining })
+    if (root !== ROOT) return
+    for (const { name } of this.nodes.filter(({ gid }) => gid === 0 || gid in groups)) {
+      await until(`${name} is at the newest cluster version`, async () => {
+        return (await this.status(name))?.rules.current === RULES.length - 1
+      })
+    }
+  }
+
+  /** Starts all nodes and waits until each is ready. */
   protected async launch(options: ClusterOptions): Promise<this> {
     try {
       await this.plan(options)

@@ -82,7 +82,6 @@ export async function runJob(cluster: TestCluster, job: Job): Promise<JobReport>
 async function disturb(cluster: TestCluster, killed: string[]): Promise<number> {
   const masters = cluster.shardmasters(30_000)
   const urls = cluster.group(3).map(({ url }) => url)
-  await settled(cluster, { gids: [1, 2] })
   let config = await masters.join(3, urls)
   for (let count = 0; count < 20; count++) {
     const shard = (count * 7) % config.shards.length

@@ -1,5 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FaultyProxy } from '../network/faulty-proxy.ts'
+import { TestCluster } from './cluster.ts'
 import { settled } from './settled.ts'
 
 const test = suite('waiting for a cluster to settle')
@@ -44,6 +46,20 @@ test('a timeout names what is missing', async () => {
 test('a given configuration needs no shardmaster, and leadersOnly no follower', async () => {
   const wanted = { config: CONFIG, leadersOnly: true }
   assert.equal(await outcomeOf(clusterWith({ sm: null, b: null }), wanted), CONFIG)
+})
+
+test('a cluster has settled when its start returns, although one group is slow to join', async () => {
+  const network = new FaultyProxy()
+  network.delayMs = (from, to) => ([from, to].includes('kv1-0') ? 100 : 0)
+  const shape = { shardmasters: 1, groups: [1, 1], shardmasterFlags: ['--shards', '2'] }
+  const cluster = await TestCluster.start({ ...shape, proxy: network.open })
+  try {
+    const { shards } = await settled(cluster, { timeoutMs: 0 })
+    assert.equal(shards.toSorted(), [1, 2])
+  } finally {
+    await cluster.stop()
+    network.close()
+  }
 })
 
 test.run()

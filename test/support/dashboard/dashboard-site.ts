@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import type { Child } from '../cluster/child.ts'
-import { TestCluster, TOKEN, until } from '../cluster/cluster.ts'
+import { TestCluster, TOKEN } from '../cluster/cluster.ts'
 
 export class DashboardSite {
   readonly cluster: TestCluster
@@ -29,10 +29,6 @@ export class DashboardSite {
       const flags = ['--nodes', nodes.join(), '--archive', site.archiveUrl]
       site.children.set('archive', await cluster.startArchive(`127.0.0.1:${archive}`))
       site.children.set('dashboard', await cluster.startDashboard(`127.0.0.1:${dashboard}`, flags))
-      await until(
-        'both groups joined',
-        async () => (await cluster.shardmasters().query()).num === 2,
-      )
       return site
     } catch (error) {
       await site.stop()
