@@ -33,6 +33,9 @@ function body(batch: number, count: number): Uint8Array {
 }
 
 test('a large batch is written in parts', async () => {
+  // Made first, so that all are queued while the thread loads and its timer cannot split them.
+  const sizes = [10, HELD_SPANS_MAX, 20, HELD_SPANS_MAX / 2, HELD_SPANS_MAX / 2, 30]
+  const bodies = sizes.map((size, id) => body(id, size))
   const data = { folder, sync: 'normal', bytesMax: 64 * 1024 ** 2, ageMsMax: 86_400_000 }
   const worker = startThread('writer-thread', data)
   const tell = (message: ToWriter): void => worker.postMessage(message)
@@ -46,8 +49,6 @@ test('a large batch is written in parts', async () => {
       answers.push(message.results.map(({ id }) => id))
     })
   })
-  const sizes = [10, HELD_SPANS_MAX, 20, HELD_SPANS_MAX / 2, HELD_SPANS_MAX / 2, 30]
-  const bodies = sizes.map((size, id) => body(id, size))
   for (const [id, bytes] of bodies.entries()) {
     tell({ type: 'store', delivery: { id, encoding: 'json', isGzip: true, body: bytes } })
   }
