@@ -119,6 +119,8 @@ const OTHER_FRAMES = {
 }
 /** The wire version that every release accepts by POST. */
 const POSTED_WIRE = 3
+/** A peer that supports this cluster version is sent every message by POST. */
+const ALL_POSTED_RULES = 5
 
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Live counters. Callers must only read them. */
@@ -189,9 +191,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       else if (this.wasTooOld(address)) byChannel.push(this.recheck(address))
       else if (!this.receiver.answer(address, message)) remote.push(address)
     }
-    // Newer messages need a channel, whose handshake tells whether the peer supports them.
-    const isPosted = mode === 'post' && wireOf(message.type) <= POSTED_WIRE
     for (const address of remote) {
+      const isPosted = mode === 'post' && this.acceptsByPost(address, message)
       const url = resolve(address)
       // A peer without a known URL may still have a channel open to this process.
       if (isPosted && url !== null) this.posts.send(address, url, message)
@@ -365,6 +366,12 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   private recheck(address: Address): Destination {
     this.context.starts.disconnect(address, 'tooOld')
     return { address, url: this.context.resolve(address) }
+  }
+
+  /** If not, the message needs a channel, whose handshake tells whether the peer supports it. */
+  private acceptsByPost(address: Address, { type }: Message): boolean {
+    const rules = this.rulesOf(address)?.to ?? this.context.leastRules()
+    return wireOf(type) <= POSTED_WIRE || rules >= ALL_POSTED_RULES
   }
 
   /** Whether the peer, at its last contact, lacked the cluster version that is required now. */
