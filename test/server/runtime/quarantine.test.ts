@@ -43,6 +43,7 @@ test('a changed value is found, named, kept for inspection and repaired', async 
   const leader = await started.leader(1)
   const [follower] = started.group(1).filter(({ name }) => name !== leader.name)
   if (follower === undefined) throw new Error('no follower')
+  await until('it has the value', async () => (await staleValue(follower, 'key7')) === 'value 7')
   await started.kill(follower.name, 'SIGTERM')
   await damage(follower, 'key7')
   started.restart(follower.name)

@@ -1,6 +1,9 @@
 // A real cluster at work, and what its nodes export: every family of the catalog, none beside it, labels
 // within their bounds, values that fit what was done, exemplars of instances that were kept.
+//
+// The counts are those of one leader, which a stall must not replace.
 
+import '../../../support/steady-clock.ts'
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
