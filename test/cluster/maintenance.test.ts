@@ -29,9 +29,14 @@ async function ctl(expected: number, ...args: string[]): Promise<string> {
   return out + err
 }
 
-/** The reason may be an election at first. */
+/** The reason may be an election at first, and the short timeout also bounds the first request. */
 const refusedWith = (node, reason) =>
-  until(reason, async () => (await ctl(1, 'drain', node, '--timeout', '0.5')).includes(reason))
+  until(reason, async () => {
+    const { code, out, err } = await runShardctl(['drain', node, '--timeout', '0.5'], env)
+    if (code === 3) return false
+    assert.is(code, 1, `${out}${err}`)
+    return `${out}${err}`.includes(reason)
+  })
 
 test('leadership goes to the replica named, and no write fails', async () => {
   const clerk = cluster.clerk()

@@ -27,12 +27,21 @@ async function shardctl(...args: readonly string[]): Promise<string> {
   return `${out}${err}`
 }
 
+async function untilMembersSay(text: string): Promise<void> {
+  let said = ''
+  await until(text, async () => {
+    said = await shardctl('members')
+    return said.includes(text)
+  }).catch(error => assert.unreachable(`${error.message}\n${said}`))
+}
+
 /** A new one comes, and the first one goes. */
 async function exchangeFirst(gid: number): Promise<void> {
   const [first, second] = cluster.group(gid)
   const { url } = await cluster.grow(gid, second?.url ?? '')
   await shardctl('members', 'add', String(gid), url, '--wait')
-  assert.match(await shardctl('members'), '4 of 4 vote: 1 more may fail')
+  // The wait ends with a majority, which need not include the new voter.
+  await untilMembersSay('4 of 4 vote: 1 more may fail')
   const said = await shardctl('members', 'remove', `${gid}/0`, '--wait')
   assert.match(said, `${gid}/0 can be shut down`)
   assert.not.match(said, new RegExp(`${first?.url}\\b`), 'the configuration is shown without it')
@@ -49,9 +58,8 @@ test('no request fails while replicas and shardmasters are added and removed', a
     await writers.stop()
   }
   assert.equal([writers.unknown, writers.refused], [0, 0])
-  const said = await shardctl('members')
-  assert.match(said, 'the shardmasters: 3 of 3 vote: 1 more may fail')
-  assert.match(said, 'group 1: 3 of 3 vote: 1 more may fail')
+  await untilMembersSay('the shardmasters: 3 of 3 vote: 1 more may fail')
+  await untilMembersSay('group 1: 3 of 3 vote: 1 more may fail')
   assert.equal(await writers.check(cluster.clerk()), [])
 })
 

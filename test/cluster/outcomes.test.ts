@@ -16,9 +16,14 @@ let cluster: TestCluster
 let [first, second]: string[][] = []
 
 test.before(async () => {
-  cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, storage: 'memory' })
+  cluster = await TestCluster.start({
+    groups: [3, 1],
+    joining: [1],
+    shardmasters: 1,
+    storage: 'memory',
+  })
   const masters = cluster.shardmasters(60_000)
-  const { shards } = await masters.query()
+  const { shards } = await masters.join(2, [cluster.node('kv2-0').url])
   first = KEYS.filter(key => shards[shardOf(key, 'hash', shards.length)] === 1)
   second = KEYS.filter(key => !first.includes(key))
 })

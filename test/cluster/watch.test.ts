@@ -1,5 +1,6 @@
 // Watchers receive each change once and in order, while shards move, leaders die and streams break.
 
+import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clerk, KeyEvent, ShardmasterClient } from '../../server/client/clerk.ts'
@@ -108,7 +109,8 @@ test('each change comes once and in order, and nothing is missing', async () => 
     for await (const { key, value } of clerk.list({ prefix: PREFIX, values: true })) {
       present.set(key, String(value))
     }
-    await until('all is there', () => witness.present.size === present.size)
+    // Changes are ordered only within a shard, so others may come after the last write.
+    await until('all is there', () => isDeepStrictEqual(witness.present, present))
   } finally {
     witness.end()
   }

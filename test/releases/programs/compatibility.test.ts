@@ -33,7 +33,22 @@ prepare(test, async () => {
   await local.untilLoginLink()
   const nodes = cluster.nodes.filter(({ gid }) => gid > 0).map(({ url }) => url)
   place = { shardmasters: cluster.shardmasters, nodes, token: local.token }
+  for (const key of ['http/a%20b', 'ctl/a']) await putEverywhere(key)
 })
+
+/** For a key that is read stale right after its write, which a follower may not have applied yet. */
+async function putEverywhere(key: string): Promise<void> {
+  const put = await http.asked(site(place.nodes[0]), `/v1/kv/${key}`, {
+    method: 'PUT',
+    body: 'old',
+  })
+  assert.equal(put.status, 204)
+  for (const { url } of cluster.nodes.filter(({ gid }) => gid === 1 || gid === 2)) {
+    await local.until(`${url} has ${key}`, async () => {
+      return (await http.asked(site(url), `/v1/kv/${key}?consistency=stale`)).status === 200
+    })
+  }
+}
 
 test.after(() => Promise.all([processes.stop(), local.stop('SIGTERM')]))
 
