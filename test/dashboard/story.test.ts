@@ -56,10 +56,10 @@ const press = (name: RegExp) => page.getByRole('button', { name }).first().click
  * For a page that is not live. It gives the archive and the nodes a second or two, and shows only
  * the spans that have arrived.
  */
-function loads(text: RegExp) {
+function loads(text: RegExp, tab = page) {
   return until(`a page with ${text}`, async () => {
-    if ((await page.locator('main').filter({ hasText: text }).count()) > 0) return true
-    await page.reload()
+    if ((await tab.locator('main').filter({ hasText: text }).count()) > 0) return true
+    await tab.reload()
     return false
   })
 }
@@ -67,6 +67,26 @@ function loads(text: RegExp) {
 async function plans(button: RegExp) {
   await page.waitForURL(/\/reconfigure\/plan/)
   await loads(button)
+}
+
+/**
+ * Applying a plan makes it again, and gives the shardmasters and the nodes a second or two. If they
+ * are late, the dashboard changes nothing, and the user returns to the plan.
+ */
+function applies(submit: () => Promise<void>, tab = page) {
+  const plan = tab.url()
+  return until('the plan is applied', async () => {
+    const [response] = await Promise.all([
+      tab.waitForResponse(/\/reconfigure\/apply$/),
+      tab.waitForEvent('load'),
+      submit(),
+    ])
+    if (response.status() !== 409) return true
+    assert.match(await tab.innerText('main'), /deadline|has no quorum|servers respond, but/)
+    await tab.goto(plan)
+    await loads(/Reason, recorded in the configuration/, tab)
+    return false
+  })
 }
 
 const SETTLED = /Settled: every shard is where this configuration puts it/
@@ -100,8 +120,10 @@ test('group 3 joins after a preview, and its shards arrive', async () => {
   await press(/Plan the join/)
   await plans(/Join group 3: 21 shards move/)
   await sees(/21 shards; fewer than 21 cannot balance the groups/)
-  await page.getByLabel(/Reason/).fill('more room')
-  await press(/Join group 3: 21 shards move/)
+  await applies(async () => {
+    await page.getByLabel(/Reason/).fill('more room')
+    await press(/Join group 3: 21 shards move/)
+  })
   await page.waitForURL(/\/configs\/3$/)
   await settled()
   assert.match(await bodyText(), /join of group 3 by test \(more room\)/)
@@ -119,7 +141,7 @@ test('a shard is moved from the map', async () => {
   await page.locator('select[name=gid]').last().selectOption({ label: 'group 3' })
   await press(/Plan the move/)
   await plans(/Move shard \d+ to group 3: 1 shard moves/)
-  await press(/Move shard \d+ to group 3: 1 shard moves/)
+  await applies(() => press(/Move shard \d+ to group 3: 1 shard moves/))
   await page.waitForURL(/\/configs\/4$/)
   await settled()
 })
@@ -134,7 +156,8 @@ test('a plan on a configuration that has moved on is refused, and made anew', as
     SETTLED.test(await (await page.request.get(`${site.url}/configs/5`)).text()),
   )
   await press(/Move shard 1 to group 2/)
-  await sees(/The plan was made on configuration 4, and 5 is the latest now\. Nothing was changed/)
+  await page.waitForURL(/\/reconfigure\/apply$/)
+  await loads(/The plan was made on configuration 4, and 5 is the latest now\. Nothing was changed/)
   assert.is((await shardmasters.query()).num, 5)
 })
 
@@ -318,8 +341,10 @@ test('group 1 leaves after its name was typed, and is then safe to stop', async 
   const apply = page.getByRole('button', { name: /Remove group 1/ })
   await apply.click()
   assert.match(page.url(), /plan/, 'the browser asks for the word')
-  await page.getByLabel(/to confirm/).fill('group 1')
-  await apply.click()
+  await applies(async () => {
+    await page.getByLabel(/to confirm/).fill('group 1')
+    await apply.click()
+  })
   await page.waitForURL(/\/configs\/6$/)
   await settled()
   await sees(/group 1 has left and no longer holds any shards: it is safe to stop/i)
@@ -332,6 +357,7 @@ test('a shard is opened by its number, and its pin planned, with the keyboard', 
   await Promise.all([page.waitForURL(/shard=5$/), page.keyboard.press('Enter')])
   await tabTo(page, 'a:text("Pin it")')
   await Promise.all([page.waitForURL(/plan/), page.keyboard.press('Enter')])
+  await loads(/Plan: /)
   assert.match(await page.innerText('h1'), /shard 5 .* and pin/)
 })
 
@@ -350,8 +376,10 @@ test('a shard can be moved by keyboard alone', async () => {
   await page.keyboard.press('Tab')
   await page.keyboard.press('Enter')
   await plans(/Move shard 5/)
-  await tabTo(page, 'form[action="/reconfigure/apply"] button')
-  await page.keyboard.press('Enter')
+  await applies(async () => {
+    await tabTo(page, 'form[action="/reconfigure/apply"] button')
+    await page.keyboard.press('Enter')
+  })
   await page.waitForURL(/\/configs\/\d+$/)
   await settled()
 })
@@ -416,9 +444,14 @@ test('pages work without scripts: the same words, and a change as well', async (
     assert.ok((await plain.page.innerText('main')).length > 40, path)
   }
   await plain.page.goto(`${site.url}/reconfigure/plan?op=move&gid=2&shard=9`)
-  await plain.page.getByRole('button', { name: /Move shard 9/ }).click()
+  await loads(/Move shard 9/, plain.page)
+  await applies(() => plain.page.getByRole('button', { name: /Move shard 9/ }).click(), plain.page)
   await plain.page.waitForURL(/\/configs\/\d+$/)
-  assert.equal(plain.faults, [])
+  // `applies` has checked the reason for each 409.
+  assert.equal(
+    plain.faults.filter(fault => !/status of 409/.test(fault)),
+    [],
+  )
   await plain.context.close()
 })
 
