@@ -49,7 +49,7 @@ export async function watchedPage(
   const faults: string[] = []
   page.on('console', message => {
     if (message.type() === 'error' || message.type() === 'warning')
-      faults.push(`console: ${message.text()}`)
+      faults.push(`console: ${message.text()} at ${message.location().url}`)
   })
   page.on('pageerror', error => faults.push(`error: ${error.message}`))
   page.on('request', request => {
