@@ -139,6 +139,8 @@ export async function untilDone<T>(
       const step = await (started ?? attempt())
       if (step.type === 'done') return step.value
       if (step.error.outcome === 'unknown') mayHaveRun = true
+      // An aborted attempt says nothing about the cluster, so report why the earlier ones failed.
+      if (step.error.code === 'aborted' && time.end === 'aborted' && last !== null) break
       if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
       last = moreInformative(last, step.error, time)
       time.retries ??= new RetryReport(time.startedAt)

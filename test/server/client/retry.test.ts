@@ -30,4 +30,27 @@ test('a client resumes soon after a leaderless second ends', async () => {
   assert.ok(doneAt - lastRefusedAt < 350, `${doneAt - lastRefusedAt} ms`)
 })
 
+for (const moment of ['an attempt', 'a pause']) {
+  for (const outcome of ['not_applied', 'unknown']) {
+    test(`an abort during ${moment} keeps the earlier failure, and the outcome ${outcome}`, async () => {
+      const abort = new AbortController()
+      const last =
+        moment === 'a pause'
+          ? { type: 'again', error: outcome === 'unknown' ? refusal.asUnknown() : refusal }
+          : { type: 'failed', error: new ShardglassError({ code: 'aborted', detail: '', outcome }) }
+      const attempt = async () => {
+        abort.abort()
+        return last
+      }
+      const time = new CallTime(10_000, abort.signal)
+      const first = { type: 'again', error: refusal }
+      const error = await untilDone(time, attempt, first).catch(thrown => thrown)
+      assert.equal(
+        [error.code, error.cause?.code, error.outcome],
+        ['aborted', 'no-leader', outcome],
+      )
+    })
+  }
+}
+
 test.run()
