@@ -80,6 +80,7 @@ function parseCommandLine(): Flags {
     .option('--extended', 'run all parts of the long tier')
     .option('--all', 'run every tier')
     .option('--bench', 'enforce the bounds on time and memory, one file at a time')
+    .option('--stress <rounds>', 'repeat the files with other jitter and random pauses', Number)
     .option('--update', 'rewrite the golden files')
     .option('--no-mutants', 'leave out the planted bugs')
     .option('--jobs <count>', 'files at a time', Number, availableParallelism())
@@ -90,7 +91,10 @@ function parseCommandLine(): Flags {
     console.log(LONG_PARTS.join('\n'))
     process.exit(0)
   }
-  if (!Number.isInteger(flags.jobs) || flags.jobs < 1) command.error('--jobs must be 1 or more')
+  for (const name of ['jobs', 'stress']) {
+    const count = flags[name] ?? 1
+    if (!Number.isInteger(count) || count < 1) command.error(`--${name} must be 1 or more`)
+  }
   const part = long.find(name => !LONG_PARTS.includes(name))
   if (part !== undefined) command.error(`no part is called "${part}": ${LONG_PARTS.join(', ')}`)
   const unknown = command.args.find(name => testFiles(import.meta.dirname, [name]).length === 0)
@@ -101,17 +105,21 @@ function parseCommandLine(): Flags {
 const results = new Map<string, Result>()
 const costs: Cost[] = []
 
-async function runFile(file: string, { isFullSize }: Stage, total: number): Promise<void> {
+async function runFile(file: string, { isFullSize, round }: Stage, total: number): Promise<void> {
   const startedAt = performance.now()
+  const jitterSeed = Number(process.env.JITTER_SEED ?? 0) + (round ?? 0)
   const env = {
+    JITTER_SEED: String(jitterSeed),
     ...(!runsNpm(ROOT, file) && WITHOUT_EXTRA_CERTIFICATES),
     ...(isFullSize && { TEST_SIZE: 'full' }),
   }
   const secondsMax = FILE_SECONDS_MAX[isFullSize ? 'full' : 'small']
   const timeoutMs = Number(process.env.TEST_FILE_SECONDS ?? secondsMax) * 1000
-  const run = await runNode(startArguments(file), { cwd: ROOT, env, timeoutMs })
+  const hasPauses = round !== undefined
+  const run = await runNode(startArguments(file), { cwd: ROOT, env, timeoutMs, hasPauses })
   const tier = isFullSize ? 'long' : tierOf(file)
-  const name = tier === tierOf(file) ? file : `${file} at full size`
+  const size = tier === tierOf(file) ? '' : ' at full size'
+  const name = `${file}${size}${hasPauses ? ` with JITTER_SEED=${jitterSeed}` : ''}`
   const result = resultOf(name, run.output, run)
   const seconds = (performance.now() - startedAt) / 1000
   const cpuSeconds = Number(CPU.exec(run.output)?.[1] ?? 0)

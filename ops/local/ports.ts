@@ -1,6 +1,7 @@
 // Port checks for the local cluster, readiness checks for its nodes, and port reservation for
 // temporary clusters.
 
+import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { createConnection, createServer } from 'node:net'
 
@@ -47,7 +48,7 @@ export async function freePorts(
   { from = FIRST_PORT, host = HOST } = {},
 ): Promise<number[]> {
   const ports: number[] = []
-  for (let port = from + Math.floor(Math.random() * SPREAD); ports.length < count; port++) {
+  for (let port = from + randomInt(SPREAD); ports.length < count; port++) {
     if (await reservePort(port, host)) ports.push(port)
   }
   return ports

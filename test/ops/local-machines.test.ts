@@ -1,5 +1,6 @@
 // `shardglass start --machines 4`, as the README shows it.
 
+import { randomInt } from 'node:crypto'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,7 +25,7 @@ test.after(async () => {
 
 async function freeBasePort() {
   for (;;) {
-    const base = 12_000 + Math.floor(Math.random() * 4_000)
+    const base = 12_000 + randomInt(4_000)
     const ports = [0, 1, 2, 3].flatMap(index =>
       ['agent', 0, 1, 2, 'archive', 'dashboard'].map(one =>
         portOf({ basePort: base + 1000 * index }, one),

@@ -2,6 +2,7 @@
 // nodes run inside the test's process unless `processes` is set; either way they can be killed,
 // frozen and restarted. Everything ends with `stop`, and with the test's own process at the latest.
 
+import { randomInt } from 'node:crypto'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { setPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -479,7 +480,7 @@ export { until }
 /** A base port whose local cluster finds all its ports free. */
 export async function freeBase(): Promise<number> {
   for (;;) {
-    const base = 12_000 + Math.floor(Math.random() * 7_000)
+    const base = 12_000 + randomInt(7_000)
     const { nodes, ports } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
     const all = [...nodes.map(({ port }) => port), ...Object.values(ports)]
     const free = await Promise.all(all.map(port => reservePort(port)))

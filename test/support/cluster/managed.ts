@@ -1,6 +1,7 @@
 // A cluster of machines under agents, made and run by the real commands. Machines are numbered from
 // 1; each is a loopback address and a copy of its folder. Needs Linux, and a built dist/.
 
+import { randomInt } from 'node:crypto'
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -75,7 +76,7 @@ export class ManagedCluster {
 
   /** Reserves addresses and a folder, for a test that runs `init` itself. */
   static async empty(sharesSession = false): Promise<ManagedCluster> {
-    const net = `127.${64 + randomBelow(64)}.${randomBelow(256)}`
+    const net = `127.${64 + randomInt(64)}.${randomInt(256)}`
     return new ManagedCluster({
       parentFolder: tmpdir(),
       basePort: await freeBase(),
@@ -370,8 +371,4 @@ function statOf(pid: number): { state: string; parent: number } | null {
 
 export function numbersTo(last: number): number[] {
   return Array.from({ length: last }, (_, index) => index + 1)
-}
-
-function randomBelow(bound: number): number {
-  return Math.floor(Math.random() * bound)
 }

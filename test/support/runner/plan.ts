@@ -10,6 +10,8 @@ export type Selection = Partial<Readonly<Record<'ci' | 'all' | 'extended' | 'ben
   readonly names: readonly string[]
   readonly long: readonly string[]
   readonly mutants: boolean
+  /** How many rounds to run under stress. */
+  readonly stress?: number
 }
 
 export type Stage = {
@@ -18,6 +20,8 @@ export type Stage = {
   readonly isSerial?: true
   readonly isFullSize?: true
   readonly mutants?: 'sample' | 'all'
+  /** Under stress, from 1. */
+  readonly round?: number
 }
 
 const GROUPS = Object.entries({ ci: CI, story: STORIES, ...LONG })
@@ -45,9 +49,13 @@ export function planOf(root: string, files: readonly string[], selection: Select
     const benchmarks = files.filter(file => mentions(root, file, /\/benchmark\.ts'/))
     return [{ name: 'benchmarks', files: benchmarks, isSerial: true, isFullSize: true }]
   }
-  return stageNames(selection)
+  const stages = stageNames(selection)
     .map(name => stageOf(root, name, files))
     .filter(stage => stage.files.length > 0 || (stage.mutants && selection.mutants))
+  if (selection.stress === undefined) return stages
+  return Array.from({ length: selection.stress }, (_, index) =>
+    stages.filter(stage => !stage.mutants).map(stage => ({ ...stage, round: index + 1 })),
+  ).flat()
 }
 
 function stageNames({ names, long, ci, all, extended }: Selection): readonly string[] {

@@ -1,7 +1,8 @@
 // Runs test processes side by side. Each has its own process group, so that whatever it starts ends
 // with it, also when the run is interrupted.
 
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { stripVTControlCharacters } from 'node:util'
 
 export type Ending = { readonly code: number | null; readonly isTimedOut: boolean }
@@ -13,7 +14,12 @@ type RunOptions = {
   readonly timeoutMs: number
   /** Ends the process as soon as this holds for its output so far. */
   readonly isEnough?: (output: string) => boolean
+  /** Stops the process now and then, as a busy machine would. */
+  readonly hasPauses?: boolean
 }
+
+const PAUSE_MS_MAX = 300
+const BETWEEN_PAUSES_MS_MAX = 2_000
 
 /**
  * For tests that stay on this machine. Where the variable is set, Node 20 parses all its root
@@ -31,6 +37,7 @@ export function runNode(args: readonly string[], options: RunOptions): Promise<R
     detached: true,
   })
   running.add(child.pid)
+  if (options.hasPauses) void pauseUntilExit(child)
   let output = ''
   let isTimedOut = false
   const timer = setTimeout(() => {
@@ -51,6 +58,15 @@ export function runNode(args: readonly string[], options: RunOptions): Promise<R
       done({ output, code, isTimedOut })
     })
   })
+}
+
+/** Leaves its children alone: SIGCONT would wake those that the test has frozen. */
+async function pauseUntilExit(child: ChildProcess): Promise<void> {
+  do {
+    await sleep(Math.random() * BETWEEN_PAUSES_MS_MAX, null, { ref: false })
+    child.kill('SIGSTOP')
+    await sleep(Math.random() * PAUSE_MS_MAX, null, { ref: false })
+  } while (child.kill('SIGCONT'))
 }
 
 /** Process groups do not get the terminal's Ctrl-C. */

@@ -32,9 +32,9 @@ const importing = (names, path) => `import ${names} from '${path}'`
 
 const copy = file => write(file, readFileSync(join(ROOT, file), 'utf8'))
 
-async function outputOf(file) {
+async function outputOf(file, env) {
   await compile(project)
-  return (await runNode(startArguments(file), { cwd: project, timeoutMs: 60_000 })).output
+  return (await runNode(startArguments(file), { cwd: project, env, timeoutMs: 60_000 })).output
 }
 
 test.before.each(() => {
@@ -129,6 +129,29 @@ test('modules run once and in order, and see the functions of Node that a test r
   for (const cache of ['cold', 'warm']) {
     assert.match(await outputOf('test/a.ts'), /^first replaced\nsecond\nb b 2\nCPU: /, cache)
   }
+})
+
+test('stress repeats the files in rounds, without planted bugs', () => {
+  write('test/new.test.ts', '')
+  assert.equal(
+    planned(project, { ci: true, stress: 2 }),
+    [1, 2].map(round => ({ name: 'quick', files: ['test/new.test.ts'], round })),
+  )
+})
+
+test('a paused process is continued', async () => {
+  const program = "process.on('SIGCONT', () => process.exit(7)); setInterval(() => {}, 1_000)"
+  const run = await runNode(['-e', program], { cwd: project, timeoutMs: 60_000, hasPauses: true })
+  assert.is(run.code, 7)
+})
+
+test('JITTER_SEED determines Math.random', async () => {
+  const support = ['test/support/jitter.ts', 'test/support/random.ts', 'test/lab/history/random.ts']
+  for (const file of [...support, 'server/base/bytes.ts', 'server/base/assert.ts']) copy(file)
+  write('test/a.ts', 'console.log(Math.random())')
+  const drawn = async seed => Number.parseFloat(await outputOf('test/a.ts', { JITTER_SEED: seed }))
+  assert.is(await drawn('1'), await drawn('1'))
+  assert.is.not(await drawn('1'), await drawn('2'))
 })
 
 test('a process that hangs is killed', async () => {

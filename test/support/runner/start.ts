@@ -117,8 +117,10 @@ process.on('exit', () => {
 })
 
 // Through this loader: `node --import` would turn on the assertions of a second copy of the core.
-const strict = `${COMPILED}test/support/strict.js`
-if (existsSync(new URL(strict))) await importModule(strict)
+for (const name of ['strict', 'jitter']) {
+  const url = `${COMPILED}test/support/${name}.js`
+  if (existsSync(new URL(url))) await importModule(url)
+}
 
 const main = resolve(process.argv[2] ?? '')
 process.argv.splice(1, 2, main)
