@@ -260,9 +260,11 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   }
 
   private retry(pending: PendingRequest<Request, Reply>): void {
+    const now = this.context.nowMs()
+    pending.finishIfOverdue(now)
     if (pending.isFinished) return
     pending.retries += 1
-    pending.beginAttempt(this.context.nowMs())
+    pending.beginAttempt(now)
     try {
       this.submitLocally(pending)
     } catch (error) {

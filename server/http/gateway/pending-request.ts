@@ -131,6 +131,14 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.finish(this.isInFlight ? null : this.lastRejection)
   }
 
+  /**
+   * Ends a waiting request whose deadline has passed. After a stall its backoff fires before its
+   * deadline does, and a retry would only turn a definite rejection into `unknown`.
+   */
+  finishIfOverdue(nowMs: number): void {
+    if (nowMs >= this.deadlineAt) this.finish(this.lastRejection)
+  }
+
   /** Ends the request after an unexpected exception. */
   fail(error: unknown): void {
     this.context.onFault(error)

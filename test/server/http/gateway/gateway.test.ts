@@ -257,6 +257,20 @@ test('a refusal by admission is definite only if no attempt was lost', async () 
   assert.equal(await fixture.execute(PUT, 120), { reply: shed, isDefinite: false })
 })
 
+test('a backoff that a stall extends past the deadline ends with the last refusal', async () => {
+  const fixture = new Fixture()
+  let stallMs = 0
+  const nowMs = () => performance.now() + stallMs
+  Object.assign(fixture, { gateway: createGateway({ ...fixture.gatewayOptions(), nowMs }) })
+  inTurn(fixture.local, NO_LEADER, 'silence')
+  fixture.node('1/1', NO_LEADER)
+  fixture.node('1/2').script = () => {
+    stallMs = 1_000
+    return NO_LEADER
+  }
+  assert.equal(await fixture.execute(PUT, 200), { reply: NO_LEADER, isDefinite: true })
+})
+
 test('a refusal that is pending at the deadline is awaited', async () => {
   const fixture = new Fixture()
   fixture.local.submit = (_, done) => {
