@@ -140,8 +140,10 @@ function clientParts({ request, hadElection }: Evidence): readonly Part[] {
   const micros = numberIn(request.attributes, ATTR.retried)
   if (micros === null) return []
   const reported = String(request.attributes[ATTR.retryCause])
-  const isLeaderless = hadElection && ['unreachable', 'wrong-group'].includes(reported)
-  return [partFor(micros, isLeaderless ? 'no-leader' : reported, groupOf(request))]
+  const isLeaderless = hadElection && ['unreachable', 'wrong-group', 'timeout'].includes(reported)
+  const part = partFor(micros, isLeaderless ? 'no-leader' : reported, groupOf(request))
+  // A slow disk can cause both a timeout and an election, and is then the better explanation.
+  return [{ ...part, isVague: reported === 'timeout' }]
 }
 
 type Attempt = {

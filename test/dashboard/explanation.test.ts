@@ -140,6 +140,19 @@ for (const [sentence, ...evidence] of [
     null,
     [{ kind: 'election', gids: [1], at: 4000 }],
   ],
+  ['3.0 of 3.1 s: group 1 did not finish it in time', request(3100, [], retried(3000, 'timeout'))],
+  [
+    '3.0 of 3.1 s: group 1 had no leader',
+    request(3100, [], retried(3000, 'timeout')),
+    null,
+    [{ kind: 'election', gids: [1], at: 4000 }],
+  ],
+  [
+    '400 of 600 ms: kv1c was syncing it to disk',
+    request(600, [], retried(500, 'timeout')),
+    instance(1, 400, 405),
+    [{ kind: 'election', gids: [1], at: 500 }],
+  ],
 ]) {
   test(sentence, async () => {
     const [span, ...rest] = evidence
