@@ -18,6 +18,7 @@ type RunOptions = {
   readonly hasPauses?: boolean
 }
 
+/** Longer pauses depose leaders so often that none lasts long enough to replace a voter. */
 const PAUSE_MS_MAX = 300
 const BETWEEN_PAUSES_MS_MAX = 2_000
 
