@@ -2,9 +2,9 @@
 // own exits and is started again, to heal or after a broken invariant, this one restarts in place.
 // Between two runs its port is closed, so clients and peers turn to other replicas at once.
 
-import { describe, type Lifecycle, type Running } from '../process/lifecycle.ts'
+import { describe, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
-import { NodeRun, type StartNode } from './node-run.ts'
+import { type NodeLifecycle, NodeRun, type StartNode } from './node-run.ts'
 
 /** `failed`: the node refuses to start until an operator acts. */
 export type KeptState = 'waiting' | 'copying' | 'running' | 'failed'
@@ -31,7 +31,7 @@ export class NodeKeeper<Node extends Running> implements Running {
   /** Null unless the state is `running`. */
   node: Node | null = null
   private readonly startNode: StartNode<Node>
-  private readonly process: Lifecycle
+  private readonly process: NodeLifecycle
   private readonly times: KeeperTimes
   private run: NodeRun
   /** The current run's functions for SIGHUP. */
@@ -42,7 +42,11 @@ export class NodeKeeper<Node extends Running> implements Running {
   private isRefused = false
   private isEnded = false
 
-  constructor(startNode: StartNode<Node>, process: Lifecycle, times: Partial<KeeperTimes> = {}) {
+  constructor(
+    startNode: StartNode<Node>,
+    process: NodeLifecycle,
+    times: Partial<KeeperTimes> = {},
+  ) {
     this.startNode = startNode
     this.process = { ...process, onReload: read => void this.readers.push(read) }
     this.times = { ...TIMES, ...times }
