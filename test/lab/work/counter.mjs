@@ -1,8 +1,8 @@
-// Preloaded into a node by run-work.ts. On SIGUSR2 it prints the work since the last signal: calls of
+// Preloaded into a node by run-work.ts. On SIGUSR2 it saves the work since the last signal: calls of
 // JavaScript functions and heap allocation on the main thread, and the system calls of all threads
 // that read or write. Counting calls turns V8's optimizer off, which makes allocation repeatable too.
 
-import { readFileSync } from 'node:fs'
+import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
@@ -12,6 +12,31 @@ const sum = numbers => numbers.reduce((one, other) => one + other, 0)
 function systemCalls() {
   const counts = readFileSync('/proc/self/io', 'utf8').matchAll(/^sysc[rw]: (\d+)/gm)
   return sum([...counts].map(([, count]) => Number(count)))
+}
+
+const bundles = new Map()
+
+/** Where each module begins in a bundle. The bundler marks that with a comment. */
+function modulesOf(url) {
+  if (!url.startsWith('file:')) return []
+  if (!bundles.has(url)) {
+    const marks = readFileSync(new URL(url), 'utf8').matchAll(/^\/\/ (\S+)\.[cm]?js$/gm)
+    bundles.set(
+      url,
+      [...marks].map(mark => ({ start: mark.index, file: mark[1] })),
+    )
+  }
+  return bundles.get(url)
+}
+
+/** The functions of one script, as pairs of `file function` and calls. */
+function callsIn({ url, functions }) {
+  const modules = modulesOf(url)
+  const fileAt = offset => modules.findLast(({ start }) => start <= offset)?.file ?? url
+  return functions.map(({ functionName, ranges }) => [
+    `${fileAt(ranges[0].startOffset).replace(/^(.*\/)?(dist[.\d]*|node_modules)\//, '')} ${functionName || '(anonymous)'}`,
+    ranges[0].count,
+  ])
 }
 
 /** Starts to count, and returns the function that stops. */
@@ -37,10 +62,8 @@ function count(session) {
       ms: performance.now() - before.at,
     }
     const { result } = await session.post('Profiler.takePreciseCoverage')
-    const functions = result
-      .filter(({ url }) => url !== import.meta.url)
-      .flatMap(script => script.functions)
-    return { ...work, calls: sum(functions.map(({ ranges }) => ranges[0].count)) }
+    const functions = result.filter(({ url }) => url !== import.meta.url).flatMap(callsIn)
+    return { ...work, calls: sum(functions.map(([, calls]) => calls)), functions }
   }
 }
 
@@ -51,7 +74,9 @@ if (isMainThread) {
   await session.post('Profiler.startPreciseCoverage', { callCount: true })
   let stop = count(session)
   process.on('SIGUSR2', async () => {
-    console.log(`work ${JSON.stringify(await stop())}`)
+    const path = `${process.env.WORK_FOLDER}/${process.pid}`
+    writeFileSync(`${path}.new`, JSON.stringify(await stop()))
+    renameSync(`${path}.new`, `${path}.json`)
     stop = count(session)
   })
 }

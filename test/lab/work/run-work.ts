@@ -3,7 +3,7 @@
 // periodic flush of the store out of the counts.
 
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,11 +18,17 @@ import { spreadOf } from '../compare/pairs.ts'
 import { markdownTable } from '../compare/table.ts'
 import { sampleValue } from '../load/target.ts'
 import { flagsOf } from '../usage.ts'
+import { callListing } from './call-listing.ts'
 
-const USAGE = `npm run lab -- work [--requests 600] [--root DIR]
+const USAGE = `npm run lab -- work [--requests 600] [--root DIR] [--by-file]
 
---root counts another built checkout.`
-const options = { requests: { type: 'string', default: '600' }, root: { type: 'string' } } as const
+--root counts another built checkout.
+--by-file also lists the calls of each operation, and of an idle second, by file and function.`
+const options = {
+  requests: { type: 'string', default: '600' },
+  root: { type: 'string' },
+  'by-file': { type: 'boolean' },
+} as const
 const { values } = flagsOf(USAGE, { options }, ['requests'])
 const REQUESTS = Number(values.requests)
 const VALUE = sampleValue(256)
@@ -38,18 +44,24 @@ type Workload = {
   run(index: number): Promise<unknown>
 }
 
-async function workOf(node: ClusterNode) {
-  const report = () => node.output.match(/(?<=^work ).*\n/gm)?.at(-1)
-  const previous = report()
+/** The keys of `COUNTS`, `ms`, and each `file function` → the sum over the replicas. */
+type Work = ReadonlyMap<string, number>
+
+async function workOf(node: ClusterNode): Promise<[string, number][]> {
+  const path = join(folder, `${node.pid}.json`)
+  rmSync(path, { force: true })
   process.kill(node.pid, 'SIGUSR2')
-  await until(`${node.name} reports its work`, () => report() !== previous)
-  return JSON.parse(report())
+  await until(`${node.name} reports its work`, () => existsSync(path))
+  const { functions, ...totals } = JSON.parse(readFileSync(path, 'utf8'))
+  return [...Object.entries(totals), ...functions]
 }
 
 /** The replicas' work since the last call. */
-async function takeWork(cluster: TestCluster) {
+async function takeWork(cluster: TestCluster): Promise<Work> {
   const reports = await Promise.all(cluster.group(1).map(workOf))
-  return (name: string): number => reports.reduce((sum, report) => sum + report[name], 0)
+  const work = new Map<string, number>()
+  for (const [name, count] of reports.flat()) work.set(name, (work.get(name) ?? 0) + count)
+  return work
 }
 
 async function workloads(cluster: TestCluster, connections: Connections): Promise<Workload[]> {
@@ -90,7 +102,8 @@ async function repeat({ run }: Workload, times: number): Promise<void> {
   for (let index = 0; index < times; index++) await run(index)
 }
 
-async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<string[][]> {
+/** The work of one operation of each workload, then that of an idle second. */
+async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<[string, Work][]> {
   for (const workload of all) await repeat(workload, REQUESTS / 10)
   await pause(TAIL_MS)
   await takeWork(cluster)
@@ -104,14 +117,28 @@ async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<
   }
   // The median, because a background job can multiply the work of one idle period.
   const idlePerMs = (name: string) =>
-    spreadOf(turns.map(({ idle }) => idle(name) / idle('ms'))).median
-  return turns.map(({ workload, work }) => {
-    const cells = Object.keys(COUNTS).map(name => {
-      const own = work(name) - idlePerMs(name) * work('ms')
-      return Number((own / (REQUESTS * workload.operations)).toPrecision(3)).toLocaleString('en')
-    })
-    return [workload.name, ...cells]
+    spreadOf(turns.map(({ idle }) => (idle.get(name) ?? 0) / idle.get('ms'))).median
+  const names = [...new Set(turns.flatMap(({ work }) => [...work.keys()]))]
+  const each = (count: (name: string) => number): Work =>
+    new Map(names.map(name => [name, count(name)]))
+  const busy = turns.map(({ workload, work }): [string, Work] => {
+    const own = (name: string) => (work.get(name) ?? 0) - idlePerMs(name) * work.get('ms')
+    return [workload.name, each(name => own(name) / (REQUESTS * workload.operations))]
   })
+  const replicas = cluster.group(1).length
+  return [...busy, ['an idle second', each(name => idlePerMs(name) * replicas * 1_000)]]
+}
+
+function print(results: readonly [string, Work][]): void {
+  if (values['by-file']) {
+    for (const [title, work] of results)
+      console.log(callListing(title, new Map([...work].filter(([name]) => name.includes(' ')))))
+  }
+  const rows = results.map(([title, work]) => [
+    title,
+    ...Object.keys(COUNTS).map(name => Number(work.get(name).toPrecision(3)).toLocaleString('en')),
+  ])
+  console.log(markdownTable(['work per operation', ...Object.values(COUNTS)], rows))
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-work-'))
@@ -125,6 +152,7 @@ try {
   const ca = createCa()
   const tls = tlsFiles(folder, loopbackCertificate(ca), ca.cert)
   setTlsConnector(await TlsContext.open(tls.options, { isPeer: false }))
+  process.env.WORK_FOLDER = folder
   process.env.NODE_OPTIONS = `--import ${new URL('counter.mjs', import.meta.url)}`
   cluster = await TestCluster.start({
     processes: true,
@@ -132,8 +160,7 @@ try {
     flags: [...tls.flags, '--archive', `http://127.0.0.1:${collector.address().port}`],
     proxy: async ({ port }) => `https://127.0.0.1:${port}`,
   })
-  const rows = await measure(cluster, await workloads(cluster, connections))
-  console.log(markdownTable(['work per operation', ...Object.values(COUNTS)], rows))
+  print(await measure(cluster, await workloads(cluster, connections)))
 } finally {
   await Promise.all([cluster?.stop(), connections.close()])
   collector.close()

@@ -1,0 +1,28 @@
+// Lists counted calls by source file, each with its most frequent functions.
+
+/** `file function` → calls. */
+export type Calls = ReadonlyMap<string, number>
+
+/** Rarer calls are noise from background jobs. */
+const CALLS_MIN = 0.5
+
+const total = (rows: Iterable<readonly [string, number]>): number =>
+  [...rows].reduce((sum, [, calls]) => sum + calls, 0)
+
+/** A title with the total, then one line per file, most calls first. */
+export function callListing(title: string, calls: Calls): string {
+  const files = new Map<string, [string, number][]>()
+  for (const [place, count] of [...calls].sort((one, other) => other[1] - one[1])) {
+    const [file, ...name] = place.split(' ')
+    files.set(file, [...(files.get(file) ?? []), [name.join(' '), count]])
+  }
+  const lines = [...files]
+    .filter(([, functions]) => total(functions) >= CALLS_MIN)
+    .sort((one, other) => total(other[1]) - total(one[1]))
+    .map(([file, functions]) => {
+      const frequent = functions.filter(([, count]) => count >= CALLS_MIN)
+      const names = frequent.map(([name, count]) => `${name} ${Math.round(count)}`)
+      return `${total(functions).toFixed(0).padStart(6)}  ${file}: ${names.join(', ')}`
+    })
+  return [`# ${title}: ${total(calls).toFixed(0)} calls`, ...lines, ''].join('\n')
+}
