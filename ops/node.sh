@@ -9,5 +9,5 @@
 #   under load ran a full collection every 1.5 s, which took a tenth of its CPU time.
 # --no-memory-reducer, for shardkv: some seconds after the load ends, V8 would shrink the heap, and
 #   with it discard the optimized code of the request path. Each burst would compile it again.
-case $1 in *start-shardkv.js) set -- --no-memory-reducer "$@" ;; esac
+case $1 in *start-shardkv.js | *start-host.js) set -- --no-memory-reducer "$@" ;; esac
 exec "${NODE:-node}" --v8-pool-size=1 --heap-growing-percent=300 "$@"

@@ -227,6 +227,8 @@ export class Agent {
     const { listed: directories, isConfirmed } = this
     const plan = planMachine(state, { address, directories, isConfirmed })
     if ((await this.children.stopOthers(plan)) > 0) this.reportSoon()
+    const isAdmitted = state.assignment !== null && state.refusal === null
+    await this.children.setMember(isAdmitted || plan.replicas.length > 0)
     await this.closeForwarders(plan.forward)
     await this.moveDirectories(plan)
     let isDone = true

@@ -2,10 +2,10 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { crashCount, NO_CRASHES, withCrash } from '../../server/process/crash-streak.ts'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import { OBSTACLES, type Obstacle } from '../../server/shardmaster/fleet/report.ts'
+import type { HostMessage, HostOrder } from '../host/protocol.ts'
+import { type Exit, Exits, obstacleIn } from './exits.ts'
 
 export type ChildOptions = {
   readonly name: string
@@ -15,7 +15,9 @@ export type ChildOptions = {
   readonly env: NodeJS.ProcessEnv
   readonly log: Log
   readonly print: (line: string) => void
-  readonly onExit: () => void
+  readonly onExit: (exit: Exit) => void
+  /** Given for a host process, which then gets an IPC channel. */
+  readonly onMessage?: (message: HostMessage) => void
 }
 
 const RESTART_MS = [200, 600, 1_000, 2_000, 5_000]
@@ -24,18 +26,10 @@ const RESTART_MS_BY_CODE = new Map<number | null, readonly number[]>([
   [EXIT.transient, [2_000, 5_000, 10_000]],
   [EXIT.refused, [2_000, 5_000, 15_000, 60_000]],
 ])
-/** A process that has run this long is restarted without backoff. */
-const STEADY_MS = 10_000
 /** A process ends by itself within 3 s of SIGTERM, unless it is stuck. */
 const KILL_AFTER_MS = 5_000
 /** Log lines, as text or JSON, already have a time and the process's name. */
 const LOG_LINE = /^(?:\d{4}-\S+Z \S+ (?:error|warn|info|debug) |\{"time":)/
-/** How Node and LMDB name each obstacle in the error that a process logs last. */
-const SIGNS: Readonly<Record<Obstacle, RegExp>> = {
-  port: /\bEADDRINUSE\b/,
-  io: /\bEIO\b|Input\/output error/,
-  'read-only': /\bEROFS\b|read-only file system/i,
-}
 
 /** The pause before a restart, after this many quick exits in a row. */
 export function restartDelayMs(code: number | null, quickExits: number): number {
@@ -46,14 +40,12 @@ export function restartDelayMs(code: number | null, quickExits: number): number 
 export class Child {
   /** The command of the latest start. */
   startedAs: readonly string[] = []
-  private crashes = NO_CRASHES
+  readonly exits = new Exits()
   private readonly options: ChildOptions
   private process: ChildProcess | null = null
   private ended: Promise<void> = Promise.resolve()
   private restartTimer: NodeJS.Timeout | undefined
   private quickExits = 0
-  private startedAt = 0
-  private lastObstacle: Obstacle | null = null
   private isStopping = false
 
   /** Starts the process. */
@@ -62,19 +54,9 @@ export class Child {
     this.start()
   }
 
-  /** Falls to 0 after 15 minutes without one. */
-  get uncleanExits(): number {
-    return crashCount(this.crashes, Date.now())
-  }
-
-  /** The cause of the last exit, if it is a known one and the process has not run steadily since. */
-  get obstacle(): Obstacle | null {
-    const isSteady = this.isRunning && performance.now() - this.startedAt >= STEADY_MS
-    return isSteady ? null : this.lastObstacle
-  }
-
-  get isRunning(): boolean {
-    return this.process !== null
+  /** An order that cannot be sent is lost with the process, whose exit follows. */
+  send(order: HostOrder): void {
+    this.process?.send(order, () => undefined)
   }
 
   /** Passes on SIGHUP. An operator may have fixed a file, so a pending restart happens at once. */
@@ -94,32 +76,36 @@ export class Child {
 
   /** Resolves when the process has ended. */
   async stop(): Promise<void> {
-    const { process, options } = this
-    if (!this.isStopping) process?.kill('SIGTERM')
+    if (!this.isStopping) this.process?.kill('SIGTERM')
     this.isStopping = true
     clearTimeout(this.restartTimer)
-    const killer = setTimeout(() => {
-      options.log('warn', 'killing a process that did not stop', { process: options.name })
-      process?.kill('SIGKILL')
-    }, KILL_AFTER_MS)
+    const killer = setTimeout(() => this.kill(), KILL_AFTER_MS)
     await this.ended
     clearTimeout(killer)
   }
 
+  kill(): void {
+    this.options.log('warn', 'killing a process that did not stop', { process: this.options.name })
+    this.process?.kill('SIGKILL')
+  }
+
   private start(): void {
-    const { name, command, cwd, env, log, print } = this.options
+    const { name, command, cwd, env, log, print, onMessage } = this.options
     clearTimeout(this.restartTimer)
     this.startedAs = command()
     const [program = '', ...args] = this.startedAs
-    this.startedAt = performance.now()
-    const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
+    this.exits.onRunning()
+    const channel = onMessage === undefined ? 'ignore' : 'ipc'
+    const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', channel] })
+    if (onMessage !== undefined) child.on('message', onMessage)
     this.process = child
     let lastLine = ''
     child.on('error', error => {
       lastLine = describe(error)
     })
     // The streams are missing if the system has run out of file descriptors.
-    for (const input of [child.stdout, child.stderr].filter(Boolean)) {
+    for (const input of [child.stdout, child.stderr]) {
+      if (!input) continue
       createInterface({ input }).on('line', line => {
         lastLine = line
         print(LOG_LINE.test(line) ? line : `${new Date().toISOString()} ${name} ${line}`)
@@ -130,8 +116,9 @@ export class Child {
       child.on('close', (code, signal) => {
         this.process = null
         resolve()
-        if (performance.now() - this.startedAt >= STEADY_MS) this.quickExits = 0
-        if (!this.isStopping) this.restartLater(code, signal, lastLine)
+        if (this.exits.isSteady) this.quickExits = 0
+        if (this.isStopping) this.exits.onExit({ isClean: true, obstacle: this.exits.obstacle })
+        else this.restartLater(code, signal, lastLine)
       })
     })
   }
@@ -140,16 +127,15 @@ export class Child {
     const { name, log, onExit } = this.options
     const isRefusal = code === EXIT.refused || code === EXIT.transient
     const hasReason = isRefusal || code === EXIT.failed
-    this.lastObstacle = OBSTACLES.find(one => hasReason && SIGNS[one].test(lastLine)) ?? null
     // SIGTERM itself ends a process that has not installed its handler yet.
     const isClean = code === EXIT.stopped || signal === 'SIGTERM'
-    // Waiting for a port is no crash, and must leave no alert behind once the port is free.
-    if (!isClean && this.lastObstacle !== 'port') this.crashes = withCrash(this.crashes, Date.now())
+    const exit = { isClean, isRefusal, obstacle: hasReason ? obstacleIn(lastLine) : null }
+    this.exits.onExit(exit)
     const restartMs = restartDelayMs(code, this.quickExits++)
     const fields = { process: name, restartMs }
     if (isRefusal) log('error', 'a process refuses to start', { ...fields, lastLine })
     else log('warn', 'a process exited', { ...fields, exit: signal ?? code })
     this.restartTimer = setTimeout(() => this.start(), restartMs)
-    onExit()
+    onExit(exit)
   }
 }

@@ -1,4 +1,5 @@
-// The replicas and services that run on a machine, and what their status says.
+// The replicas and services that run on a machine, and what their status says. The shardmaster and
+// each service have a process of their own, so that no crash of a shardkv replica can take them.
 
 import { join } from 'node:path'
 import type { ReplicaStatus } from '../../server/base/contract.ts'
@@ -19,9 +20,12 @@ import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import type { ReportedService } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
-import { Child } from './child.ts'
+import { Child, type ChildOptions } from './child.ts'
 import { replicaName } from './directories.ts'
 import type { MachineFile } from './folder.ts'
+import { HOSTS_VARIABLE, hostCount } from './host-count.ts'
+import type { HostHandlers } from './host-link.ts'
+import { Hosts } from './hosts.ts'
 import {
   argumentsOf,
   listenAddress,
@@ -31,6 +35,7 @@ import {
   type Surroundings,
   serviceProgram,
 } from './programs.ts'
+import type { RunningReplica } from './running-replica.ts'
 
 export type ChildrenOptions = {
   readonly folder: string
@@ -42,15 +47,8 @@ export type ChildrenOptions = {
   readonly onExit: () => void
 }
 
-type RunningReplica = {
-  planned: PlannedReplica
-  readonly child: Child
-  /** The status that has arrived since the last report. */
-  status: ReplicaStatus | null
-  epoch: number
-  polling: Promise<void> | null
-}
-
+/** Log syncs run in this pool, and those of a host's replicas should not wait for each other. */
+const HOST_THREADS = 16
 const STATUS_TIMEOUT_MS = 5_000
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
 
@@ -60,11 +58,20 @@ export class Children {
   /** By gid. */
   private readonly replicas = new Map<number, RunningReplica>()
   private readonly services = new Map<Service, Child>()
+  private readonly hosts: Hosts
+  private shardmaster: Child | null = null
+  private polling: Promise<void> | null = null
+  private isStopping = false
 
   constructor(options: ChildrenOptions) {
     const { tls, machine } = options
     this.options = options
-    // Children are polled where they listen. The machine's own address may lead through a NAT, or
+    this.hosts = new Hosts({
+      ...options,
+      count: hostCount(process.env[HOSTS_VARIABLE]),
+      start: (name, handlers) => this.startHost(name, handlers),
+    })
+    // The shardmaster is polled where it listens. The machine's address may lead through a NAT, or
     // to another machine if this folder is a stray copy.
     const checkServerIdentity = (_: string, certificate: Parameters<typeof serverNameError>[1]) =>
       serverNameError(machine.host, certificate)
@@ -74,6 +81,12 @@ export class Children {
     })
   }
 
+  /** Host 0 runs on every machine that is part of the cluster, with or without replicas. */
+  async setMember(isMember: boolean): Promise<void> {
+    if (isMember && !this.isStopping) this.hosts.open()
+    else await this.hosts.close()
+  }
+
   /** Ends the processes that the plan does not list, and those whose directory has gone. */
   async stopOthers({ replicas, services }: Pick<MachinePlan, 'replicas' | 'services'>) {
     const ending = [...this.replicas].filter(
@@ -81,7 +94,7 @@ export class Children {
     )
     const moved = [...this.services].filter(([service]) => !services.includes(service))
     await Promise.all([
-      ...ending.map(([gid, { child }]) => child.stop().then(() => this.replicas.delete(gid))),
+      ...ending.map(([gid, replica]) => replica.stop().then(() => this.replicas.delete(gid))),
       ...moved.map(([service, child]) => child.stop().then(() => this.services.delete(service))),
     ])
     return ending.length + moved.length
@@ -95,10 +108,7 @@ export class Children {
       running.planned = planned
       return false
     }
-    const child = this.start(replicaName(gid), surroundings =>
-      replicaProgram(surroundings, this.replicas.get(gid)?.planned ?? planned),
-    )
-    this.replicas.set(gid, { planned, child, status: null, epoch: 0, polling: null })
+    this.replicas.set(gid, gid === 0 ? this.startShardmaster(planned) : this.hosts.add(planned))
     return true
   }
 
@@ -112,13 +122,10 @@ export class Children {
 
   /** Asks each replica for its status, unless the previous request is still open. */
   async poll(): Promise<void> {
-    const polls = [...this.replicas.values()].map(running => {
-      running.polling ??= this.fetchStatus(running).finally(() => {
-        running.polling = null
-      })
-      return running.polling
+    this.polling ??= this.pollShardmaster().finally(() => {
+      this.polling = null
     })
-    await Promise.all(polls)
+    await Promise.all([this.polling, this.hosts.poll()])
   }
 
   /** The newest recovery epoch that the running replica has shown. */
@@ -131,9 +138,9 @@ export class Children {
   takeReport(): { processes: ReplicaProcess[]; services: ReportedService[] } {
     const processes = [...this.replicas.values()].map(running => {
       const { gid, replica, since } = running.planned
-      const { isRunning, uncleanExits, obstacle } = running.child
-      const observed = isRunning && running.status !== null ? observe(running.status) : null
-      running.status = null
+      const { isRunning, uncleanExits, obstacle } = running.exits
+      const observed = isRunning ? running.observed : null
+      running.observed = null
       return {
         gid,
         replica,
@@ -144,47 +151,75 @@ export class Children {
         ...(obstacle && { obstacle }),
       }
     })
-    const services = [...this.services].map(([service, { isRunning, uncleanExits, obstacle }]) => {
+    const services = [...this.services].map(([service, { exits }]) => {
+      const { isRunning, uncleanExits, obstacle } = exits
       return { service, isRunning, uncleanExits, ...(obstacle && { obstacle }) }
     })
     return { processes, services }
   }
 
   reload(): void {
-    for (const { child } of this.replicas.values()) child.reload()
+    this.hosts.reload()
+    this.shardmaster?.reload()
     for (const child of this.services.values()) child.reload()
   }
 
   restartOutdated(): void {
-    for (const { child } of this.replicas.values()) child.restartIfOutdated()
+    this.hosts.restartOutdated()
+    this.shardmaster?.restartIfOutdated()
     for (const child of this.services.values()) child.restartIfOutdated()
   }
 
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
-    await this.stopOthers({ replicas: [], services: [] })
+    this.isStopping = true
+    await Promise.all([this.hosts.close(), this.stopOthers({ replicas: [], services: [] })])
     await this.connections.close()
   }
 
+  private startShardmaster(planned: PlannedReplica): RunningReplica {
+    const child = this.start(replicaName(0), surroundings =>
+      replicaProgram(surroundings, this.replicas.get(0)?.planned ?? planned),
+    )
+    this.shardmaster = child
+    return { planned, exits: child.exits, observed: null, epoch: 0, stop: () => child.stop() }
+  }
+
+  private startHost(name: string, handlers: HostHandlers): Child {
+    const files = ['ops/node.sh', 'dist/ops/start-host.js'].map(file => join(ROOT, file))
+    const command = () => ['/bin/sh', ...files, '--name', name]
+    return this.spawn({ name, command, ...handlers }, { UV_THREADPOOL_SIZE: `${HOST_THREADS}` })
+  }
+
   private start(name: string, program: (surroundings: Surroundings) => Program): Child {
-    const { folder: cwd, log, surroundings, onExit } = this.options
+    const { surroundings, onExit } = this.options
+    const script = join(ROOT, 'ops/shardglass.sh')
+    const command = () => ['/bin/sh', script, ...argumentsOf(program(surroundings()))]
+    return this.spawn({ name, command, onExit })
+  }
+
+  private spawn(
+    options: Pick<ChildOptions, 'name' | 'command' | 'onExit' | 'onMessage'>,
+    defaults: NodeJS.ProcessEnv = {},
+  ): Child {
+    const { folder: cwd, log } = this.options
     const env = {
       NODE: process.execPath,
+      ...defaults,
       ...process.env,
       SHARDGLASS_ENV_APPLIED: 'yes',
       // A child watches this pid, and so ends even if the agent is killed.
       SHARDGLASS_SUPERVISOR: String(process.pid),
       SHARDGLASS_STARTER: undefined,
     }
-    const script = join(ROOT, 'ops/shardglass.sh')
-    const command = () => ['/bin/sh', script, ...argumentsOf(program(surroundings()))]
     const print = (line: string): void => void process.stdout.write(`${line}\n`)
-    return new Child({ name, command, cwd, env, log, print, onExit })
+    return new Child({ ...options, cwd, env, log, print })
   }
 
-  private async fetchStatus(running: RunningReplica): Promise<void> {
+  private async pollShardmaster(): Promise<void> {
+    const [running, child] = [this.replicas.get(0), this.shardmaster]
+    if (running === undefined || !child?.exits.isRunning) return
     const { gid, replica } = running.planned
-    if (!running.child.isRunning) return
     const { host, port } = listenAddress(this.options.machine, gid)
     const url = `https://${formatHostPort({ host: LOOPBACK[host] ?? host, port })}`
     const response = await callNode(url, {
@@ -196,9 +231,9 @@ export class Children {
     if (response.type !== 'answer' || response.status !== 200) return
     const status = jsonOf(response.body)
     if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
-    running.status = status
+    running.observed = observe(status)
     running.epoch = Math.max(running.epoch, epochOf(status))
-    if (missesPeer(status, running.child.startedAs, running.planned.peers)) running.child.restart()
+    if (missesPeer(status, child.startedAs, running.planned.peers)) child.restart()
   }
 }
 

@@ -6,10 +6,12 @@ import type { MachineEnv } from '../deploy/machine-env.ts'
 import { readEnvFile } from '../local/env-file.ts'
 import { flagOf, PROCESS_VARIABLES } from '../local/variables.ts'
 import { FILES, type MachineFile } from './folder.ts'
+import { HOSTS_VARIABLE } from './host-count.ts'
 import { argumentsOf, replicaProgram, serviceProgram } from './programs.ts'
 
 export function readAgentEnv(folder: string, machine: MachineFile): MachineEnv {
-  const { settings, warnings } = readEnvFile(join(folder, FILES.env), PROCESS_VARIABLES)
+  const known = new Set([...PROCESS_VARIABLES, HOSTS_VARIABLE])
+  const { settings, warnings } = readEnvFile(join(folder, FILES.env), known)
   const surroundings = { machine, id: '', shardmasters: [] }
   const programs = [
     ...[0, 1].map(gid =>

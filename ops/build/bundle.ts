@@ -14,6 +14,7 @@ import { withStableShapes } from './stable-shapes.ts'
 const PROGRAMS = [
   'ops/start-shardmaster',
   'ops/start-shardkv',
+  'ops/start-host',
   'ops/start-archive',
   'ops/start',
   'ops/start-dev',

@@ -25,30 +25,34 @@ export function withCrash(streak: CrashStreak, nowMs: number): CrashStreak {
 
 let ownStreak = NO_CRASHES
 
-/** The recent crashes of this process's predecessors in the same data directory. */
-export function recentCrashes(): number {
-  return crashCount(ownStreak, Date.now())
+/** The recent crashes in a data directory; by default in that of this process. */
+export function recentCrashes(streak: CrashStreak = ownStreak): number {
+  return crashCount(streak, Date.now())
 }
 
-/**
- * Marks the locked data directory as in use until this process exits cleanly. A mark that is still
- * there from the previous process counts as a crash.
- */
+/** Marks the locked data directory as in use until this process exits cleanly. */
 export function trackCrashes(dir: string, log: Log): void {
+  const { streak, clear } = markInUse(dir, log)
+  ownStreak = streak
+  process.once('exit', code => {
+    if (code === EXIT.stopped) clear()
+  })
+}
+
+/** A mark that the previous user of the directory has not cleared counts as a crash. */
+export function markInUse(dir: string, log: Log): { readonly streak: CrashStreak; clear(): void } {
   const path = join(dir, FILE)
-  ownStreak = readStreak(path)
+  const streak = readStreak(path)
   const save = (isRunning: boolean): void => {
     try {
-      writeFileSync(path, `${JSON.stringify({ ...ownStreak, isRunning })}\n`, { mode: 0o600 })
+      writeFileSync(path, `${JSON.stringify({ ...streak, isRunning })}\n`, { mode: 0o600 })
     } catch (error) {
       // A full disk must not keep the process from serving reads and deletes.
       if (isRunning) log('warn', 'cannot record crashes', { reason: describe(error) })
     }
   }
   save(true)
-  process.once('exit', code => {
-    if (code === EXIT.stopped) save(false)
-  })
+  return { streak, clear: () => save(false) }
 }
 
 function readStreak(path: string): CrashStreak {

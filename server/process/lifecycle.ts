@@ -48,7 +48,7 @@ export type Running = {
  * The time limit for stopping. It is shorter than the time after which supervisors send SIGKILL: 5
  * s under foreman, 4 s under the local supervisor.
  */
-const STOP_MS_MAX = 3_000
+export const STOP_MS_MAX = 3_000
 /** How often the parent processes are checked. Each check wakes an idle process. */
 const WATCH_MS = 2_000
 /**

@@ -2,17 +2,26 @@
 // own exits and is started again, to heal or after a broken invariant, this one restarts in place.
 // Between two runs its port is closed, so clients and peers turn to other replicas at once.
 
+import type { ReplicaStatus } from '../base/contract.ts'
 import { describe, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
 import { type NodeLifecycle, NodeRun, type StartNode } from './node-run.ts'
 
-/** `failed`: the node refuses to start until an operator acts. */
+/** `failed`: the node refuses to start until an operator acts, and is retried only rarely. */
 export type KeptState = 'waiting' | 'copying' | 'running' | 'failed'
+
+export type KeeperOptions = Omit<NodeLifecycle, 'onReload'> & {
+  /** Called when a run fails or refuses to start. */
+  readonly onFailure?: (error: unknown) => void
+}
 
 export type KeeperTimes = {
   /** The pause before a restart. It doubles with each further one, up to `backoffMsMax`. */
   readonly backoffMs: number
   readonly backoffMsMax: number
+  /** The same two for a node that has refused to start. */
+  readonly refusedMs: number
+  readonly refusedMsMax: number
   /** After a run of this length the pause is short again. */
   readonly stableMs: number
   /** An abort that takes longer ends the process, which is then the only way to free the lock. */
@@ -21,8 +30,10 @@ export type KeeperTimes = {
 
 const TIMES: KeeperTimes = {
   backoffMs: 100,
-  backoffMsMax: 10_000,
-  stableMs: 60_000,
+  backoffMsMax: 5_000,
+  refusedMs: 2_000,
+  refusedMsMax: 60_000,
+  stableMs: 10_000,
   abortMsMax: 30_000,
 }
 
@@ -31,28 +42,28 @@ export class NodeKeeper<Node extends Running> implements Running {
   /** Null unless the state is `running`. */
   node: Node | null = null
   private readonly startNode: StartNode<Node>
-  private readonly process: NodeLifecycle
+  private readonly process: KeeperOptions & NodeLifecycle
   private readonly times: KeeperTimes
   private run: NodeRun
   /** The current run's functions for SIGHUP. */
   private readers: (() => void)[] = []
   private pauseMs = 0
   private startedAt = 0
+  /** Set while the next run waits for its pause to end. */
   private timer: NodeJS.Timeout | undefined
+  /** The current run is ending, and the next one is taken care of. */
+  private isRestarting = false
   private isRefused = false
   private isEnded = false
 
   constructor(
     startNode: StartNode<Node>,
-    process: NodeLifecycle,
+    process: KeeperOptions,
     times: Partial<KeeperTimes> = {},
   ) {
     this.startNode = startNode
     this.process = { ...process, onReload: read => void this.readers.push(read) }
     this.times = { ...TIMES, ...times }
-    process.onReload(() => {
-      for (const read of this.readers) read()
-    })
     this.run = this.begin()
   }
 
@@ -62,10 +73,40 @@ export class NodeKeeper<Node extends Running> implements Running {
     return this.run.isCopying ? 'copying' : 'waiting'
   }
 
+  /** False between two runs. */
+  get hasRun(): boolean {
+    return !this.isRestarting && !this.run.signal.aborted
+  }
+
+  /** Null while there is none. A status that breaks an invariant ends the run. */
+  status(): ReplicaStatus | null {
+    try {
+      return this.hasRun ? (this.run.status?.() ?? null) : null
+    } catch (error) {
+      this.run.onFatal(error)
+      return null
+    }
+  }
+
+  /** Passes on SIGHUP. An operator may have fixed a file, so a pending restart happens at once. */
+  reload(): void {
+    for (const read of this.readers) read()
+    if (this.timer !== undefined && !this.isEnded) this.run = this.begin()
+  }
+
+  /** Stops the node in order, and starts it again. */
+  async restart(): Promise<void> {
+    if (this.isRestarting || this.isEnded) return
+    this.isRestarting = true
+    await this.stopNode()
+    await this.beginAfter(0)
+  }
+
   /** Stops the node in order, for good. */
   async stop(): Promise<void> {
     this.isEnded = true
-    await this.node?.stop()
+    clearTimeout(this.timer)
+    await this.stopNode()
     await this.abort()
   }
 
@@ -76,7 +117,17 @@ export class NodeKeeper<Node extends Running> implements Running {
     await this.abortRun()
   }
 
+  private async stopNode(): Promise<void> {
+    const { node } = this
+    this.node = null
+    await node?.stop().catch(this.run.onFatal)
+  }
+
   private begin(): NodeRun {
+    clearTimeout(this.timer)
+    this.timer = undefined
+    this.isRestarting = false
+    this.isRefused = false
     const run = new NodeRun(this.process, error => this.onFailure(error))
     this.readers = []
     this.startedAt = performance.now()
@@ -97,23 +148,30 @@ export class NodeKeeper<Node extends Running> implements Running {
 
   private onFailure(error: unknown): void {
     this.process.log('error', 'restarting after a fatal error', { error: describe(error) })
-    void this.restart()
+    this.restartLater(error)
   }
 
   private onRefusal(error: unknown): void {
     this.process.log('error', 'refuses to start', { reason: describe(error) })
     this.isRefused = !isTransient(error)
-    void (this.isRefused ? this.abortRun() : this.restart())
+    this.restartLater(error)
   }
 
-  private async restart(): Promise<void> {
-    const { backoffMs, backoffMsMax, stableMs } = this.times
+  private restartLater(error: unknown): void {
+    const { backoffMs, backoffMsMax, refusedMs, refusedMsMax, stableMs } = this.times
+    const [least, most] = this.isRefused ? [refusedMs, refusedMsMax] : [backoffMs, backoffMsMax]
     if (performance.now() - this.startedAt >= stableMs) this.pauseMs = 0
-    this.pauseMs = Math.min(backoffMsMax, Math.max(backoffMs, 2 * this.pauseMs))
+    this.pauseMs = Math.min(most, Math.max(least, 2 * this.pauseMs))
+    void (this.isRestarting ? this.abortRun() : this.beginAfter(this.pauseMs))
+    this.process.onFailure?.(error)
+  }
+
+  private async beginAfter(pauseMs: number): Promise<void> {
+    this.isRestarting = true
     if (!(await this.abortRun()) || this.isEnded) return
     this.timer = setTimeout(() => {
       this.run = this.begin()
-    }, this.pauseMs)
+    }, pauseMs)
   }
 
   /** Resolves with whether the run has released everything. If not, the process is told to end. */

@@ -15,6 +15,7 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
 import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
+import { processMetricsOf } from './host-parts.ts'
 import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeRun } from './node-run.ts'
@@ -56,10 +57,9 @@ export class NodeProcess {
     run.onAbort(() => this.tokens.stop())
     this.auth = this.tokens.auth
     this.peerLines = peerLines(run.log)
-    this.telemetry = new NodeTelemetry(parts.gid)
+    this.telemetry = new NodeTelemetry(parts.gid, processMetricsOf(run))
     this.telemetry.traffic.clients.tokens = this.tokens
     this.telemetry.traffic.clients.onRefusal = refusalLines(run.log)
-    run.onAbort(() => this.telemetry.stop())
   }
 
   /**

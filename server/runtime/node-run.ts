@@ -7,6 +7,8 @@
 // the disk, as after a crash.
 
 import { randomBytes } from 'node:crypto'
+import type { ReplicaStatus } from '../base/contract.ts'
+import type { CrashStreak } from '../process/crash-streak.ts'
 import type { Lifecycle, Running } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 
@@ -25,6 +27,10 @@ export class NodeRun implements Lifecycle {
   readonly startId: string = randomBytes(8).toString('hex')
   /** Whether the run is fetching a peer's store, before its replica exists. */
   isCopying = false
+  /** Null until the run has a replica or a copy in progress. */
+  status: (() => ReplicaStatus) | null = null
+  /** The earlier crashes of a hosted replica. A lone node has those of its process. */
+  crashes: CrashStreak | undefined
   readonly unlessStopped: Lifecycle['unlessStopped']
   private readonly process: Lifecycle
   private readonly onFailure: Lifecycle['onFatal']

@@ -18,7 +18,7 @@ import type { NodeRun } from './node-run.ts'
 import { openDirectory, openStorage } from './storage.ts'
 import { copyStore } from './store-copy/copier.ts'
 import { dropPart } from './store-copy/part-file.ts'
-import { StartupServer } from './store-copy/startup-server.ts'
+import { StartupServer, statusOf } from './store-copy/startup-server.ts'
 
 export type StartedNode<Request, Reply> = Running & {
   readonly host: Host<Request, Reply>
@@ -66,12 +66,13 @@ export async function startNode<Request, Reply>(
   const port = await process.listen(replica.service())
   run.signal.throwIfAborted()
   replica.connectToPeers()
+  run.status = () => replica.host.status()
   return {
     host: replica.host,
     peers: replica.transport,
     incarnation: storage.incarnation,
     startId: run.startId,
-    status: () => replica.host.status(),
+    status: run.status,
     peerTokens: process.peerTokens,
     peerLines: process.peerLines,
     port,
@@ -127,6 +128,7 @@ async function copyIfNew<Request, Reply>(
       ...{ ...identity, folders: directory, urls, peerTokens, log, signal },
       onProgress: progress => {
         run.isCopying = true
+        run.status = () => ({ ...statusOf(identity), snapshot: progress })
         return startupServer.show(progress)
       },
     })

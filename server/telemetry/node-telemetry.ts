@@ -4,12 +4,10 @@
 import { Histogram, ROUND_TRIP_SECONDS } from '../base/histogram.ts'
 import { Traffic } from '../http/traffic.ts'
 import { systemClock } from '../process/clock.ts'
-import { version } from '../process/version.ts'
 import { EventMetrics } from './metrics/event-metrics.ts'
 import type { MetricRegistry } from './metrics/metric-registry.ts'
 import { cachedFor } from './metrics/metric-sources.ts'
 import { type NodeNumbers, nodeRegistry, type OwnSources } from './metrics/node-metrics.ts'
-import { watchProcess } from './metrics/process-metrics.ts'
 import { StorageMetrics } from './metrics/storage-metrics.ts'
 
 /** How long the replica's status is cached, so that all metrics of one scrape share it. */
@@ -29,9 +27,10 @@ export class NodeTelemetry implements Counted {
   /** Round trips of pings and POSTs to peers. */
   readonly roundTrips = new Histogram(ROUND_TRIP_SECONDS)
   readonly nowMicros = () => systemClock.now().micros
-  private readonly process = watchProcess(version)
+  private readonly process: NodeNumbers['process']
 
-  constructor(gid: number) {
+  constructor(gid: number, process: NodeNumbers['process']) {
+    this.process = process
     this.traffic = new Traffic(gid)
     this.events = new EventMetrics(gid, this.nowMicros)
   }
@@ -45,13 +44,8 @@ export class NodeTelemetry implements Counted {
     parts: Omit<NodeNumbers, keyof Counted | 'storage' | 'roundTrips' | 'process'>,
     own: OwnSources,
   ): MetricRegistry {
-    const { traffic, events, storage, roundTrips } = this
+    const { traffic, events, storage, roundTrips, process } = this
     const status = cachedFor(READING_MS, parts.status)
-    const process = this.process.sources
     return nodeRegistry({ ...parts, status, traffic, events, storage, roundTrips, process }, own)
-  }
-
-  stop(): void {
-    this.process.stop()
   }
 }

@@ -110,7 +110,7 @@ function rejectingOtherPaths(app: HttpApp, why: string): HttpApp {
 }
 
 /** The status of a learner that has received nothing yet. */
-function statusOf(identity: Identity): NodeStatus {
+export function statusOf(identity: Identity): NodeStatus {
   return {
     ...{ ...identity, version, commit, uptimeSeconds: process.uptime(), storage: 'disk' },
     ...{ role: 'stranger', isReady: false },

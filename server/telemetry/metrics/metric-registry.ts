@@ -114,7 +114,15 @@ function register(collectors: readonly Collector[], format: Format): Registry<Re
   return registry
 }
 
+/** Made once per process, since each set observes the garbage collector for good. */
+let ofProcess: readonly Collector[] | null = null
+
 function processCollectors(): readonly Collector[] {
+  ofProcess ??= defaultCollectors()
+  return ofProcess
+}
+
+function defaultCollectors(): readonly Collector[] {
   const defaults = new Registry()
   collectDefaultMetrics({
     register: defaults,

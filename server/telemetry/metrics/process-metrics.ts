@@ -54,7 +54,6 @@ export function watchProcess(version: string): {
     timer.unref()
   }
   sampleIn(BUSY_SAMPLE_MS)
-  let before: EventLoopUtilization = performance.eventLoopUtilization()
   const sources: SourcesOf<ProcessFamilyName> = {
     build_info: () => [{ labels: { version, node_version: process.version }, value: 1 }],
     tls_expiry_timestamp_seconds: () =>
@@ -62,15 +61,21 @@ export function watchProcess(version: string): {
         labels: { certificate },
         value: ms / 1000,
       })),
-    recent_crashes: recentCrashes,
+    recent_crashes: () => recentCrashes(),
     event_loop_frozen_ratio: () => freezes.ratio(performance.now()),
     event_loop_lag_seconds: () => lag,
-    event_loop_utilization_ratio: () => {
-      const now = performance.eventLoopUtilization()
-      const { utilization } = performance.eventLoopUtilization(now, before)
-      before = now
-      return utilization
-    },
+    event_loop_utilization_ratio: utilizationMeter(),
   }
   return { sources, stop: () => clearTimeout(timer) }
+}
+
+/** Returns a function that gives the event loop's utilization since its previous call. */
+export function utilizationMeter(): () => number {
+  let before: EventLoopUtilization = performance.eventLoopUtilization()
+  return () => {
+    const now = performance.eventLoopUtilization()
+    const { utilization } = performance.eventLoopUtilization(now, before)
+    before = now
+    return utilization
+  }
 }

@@ -18,7 +18,7 @@ function start(command: readonly string[]) {
 test('a process that fails is restarted and counted, and its output gets its name', async () => {
   const line = '2026-01-01T00:00:00.000Z kv1-a info serving'
   const { child, lines } = start(['sh', '-c', `echo ${line}; echo trouble; exit 70`])
-  await until('two exits', () => child.uncleanExits >= 2)
+  await until('two exits', () => child.exits.uncleanExits >= 2)
   await child.stop()
   assert.is(lines[0], line)
   assert.match(lines[1], /^\S+Z kv1 trouble$/)
@@ -26,14 +26,14 @@ test('a process that fails is restarted and counted, and its output gets its nam
 
 test('a program that does not exist counts as a failure', async () => {
   const { child } = start(['/nonexistent/program'])
-  await until('two exits', () => child.uncleanExits >= 2)
+  await until('two exits', () => child.exits.uncleanExits >= 2)
   await child.stop()
-  assert.not(child.isRunning)
+  assert.not(child.exits.isRunning)
 })
 
 test('a refusal to start is reported with its reason, and retried ever more rarely', async () => {
   const { child, logged } = start(['sh', '-c', 'echo the port is in use; exit 78'])
-  await until('an exit', () => child.uncleanExits > 0)
+  await until('an exit', () => child.exits.uncleanExits > 0)
   await child.stop()
   const { text, lastLine } = logged.find(({ level }) => level === 'error')
   assert.equal([text, lastLine], ['a process refuses to start', 'the port is in use'])
@@ -56,7 +56,7 @@ test('the last line of a failed process names its obstacle, and a port in use is
     const { child, logged } = start(['sh', '-c', `echo '${line}'; exit ${code}`])
     await until('an exit', () => logged.length > 1)
     await child.stop()
-    assert.equal([child.obstacle, child.uncleanExits > 0], expected, line)
+    assert.equal([child.exits.obstacle, child.exits.uncleanExits > 0], expected, line)
   }
 })
 
@@ -72,7 +72,7 @@ test('SIGHUP is passed on, and a stop outlasts a process that ignores SIGTERM', 
     await child.stop()
   }
   assert.throws(() => process.kill(logged[0].pid, 0), /ESRCH/)
-  assert.is(child.uncleanExits, 0)
+  assert.is(child.exits.uncleanExits, 0)
 })
 
 test.run()

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { NodeRun } from '../../../server/runtime/node-run.ts'
 import { openDirectory, openStorage } from '../../../server/runtime/storage.ts'
 import { StorageLines } from '../../../server/telemetry/logs/storage-lines.ts'
-import { NodeTelemetry } from '../../../server/telemetry/node-telemetry.ts'
+import { StorageMetrics } from '../../../server/telemetry/metrics/storage-metrics.ts'
 
 const test = suite('aborting a run')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-abort-'))
@@ -21,9 +21,7 @@ async function openIn(run: NodeRun) {
   const node = { storage: 'disk', data: join(folder, 'data'), cluster: 'test', replica: 0 }
   const directory = await openDirectory({ node, kind: 'shardkv', gid: 1 })
   run.defer(() => directory.release())
-  const telemetry = new NodeTelemetry(1)
-  run.onAbort(() => telemetry.stop())
-  const [metrics, lines] = [telemetry.storage, new StorageLines(log)]
+  const [metrics, lines] = [new StorageMetrics(), new StorageLines(log)]
   return openStorage(directory, run, { header: () => [], onDurable: log, metrics, lines })
 }
 

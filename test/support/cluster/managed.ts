@@ -158,7 +158,7 @@ export class ManagedCluster {
     const command = [...prefix, 'sh', join(this.root, SCRIPT), 'run', folder]
     return this.agentIn(folder).run(
       command,
-      { NODE: process.execPath },
+      { NODE: process.execPath, SHARDGLASS_HOSTS: '1' },
       { detached: !this.hosting.sharesSession },
     )
   }

@@ -6,6 +6,7 @@ import { ALERTS } from '../../../../ops/observe/alert-rules.ts'
 import { RECORDINGS } from '../../../../ops/observe/recording-rules.ts'
 import { Histogram, LATENCY_SECONDS } from '../../../../server/base/histogram.ts'
 import { createPeerCounters } from '../../../../server/network/counters.ts'
+import { version } from '../../../../server/process/version.ts'
 import type { ShardkvStatus } from '../../../../server/shardkv/status.ts'
 import { MemoryStore } from '../../../../server/storage/memory.ts'
 import { FAILURE_CODES } from '../../../../server/telemetry/metrics/families-requests.ts'
@@ -16,6 +17,7 @@ import {
 } from '../../../../server/telemetry/metrics/metric-registry.ts'
 import type { Sources } from '../../../../server/telemetry/metrics/metric-sources.ts'
 import { formatFor } from '../../../../server/telemetry/metrics/metrics-route.ts'
+import { watchProcess } from '../../../../server/telemetry/metrics/process-metrics.ts'
 import { shardkvSources } from '../../../../server/telemetry/metrics/shardkv-metrics.ts'
 import { shardmasterSources } from '../../../../server/telemetry/metrics/shardmaster-metrics.ts'
 import { NodeTelemetry } from '../../../../server/telemetry/node-telemetry.ts'
@@ -132,7 +134,7 @@ test('a source that fails fails its scrape, and not the next one', async () => {
 
 /** A node of either kind, just started. */
 function fresh(kind: 'shardkv' | 'shardmaster') {
-  const telemetry = new NodeTelemetry(1)
+  const telemetry = new NodeTelemetry(1, watchProcess(version).sources)
   const numbers = {
     name: 'n',
     status: () => ({ ...STATUS, kind, formation: 'f' }),
@@ -179,9 +181,8 @@ const IDLE: ShardkvStatus = {
 test('counters that alerts use are exported before their first event', async () => {
   const found = new Map<string, string>()
   for (const kind of ['shardkv', 'shardmaster'] as const) {
-    const { telemetry, registry } = fresh(kind)
+    const { registry } = fresh(kind)
     found.set(kind, await registry.scrape('text'))
-    telemetry.stop()
   }
   found.set('archive', await archive().scrape('text'))
   const rules = [...ALERTS, ...RECORDINGS].flatMap(({ expr }) => familiesIn(expr))
@@ -207,22 +208,18 @@ test('counters that alerts use are exported before their first event', async () 
 
 test('OpenMetrics carries the trace of a kept instance, and the text format does not', async () => {
   const { telemetry, registry } = fresh('shardmaster')
-  try {
-    telemetry.events.paxos.ownInstances.addMarked(0.003, 42, performance.now())
-    const trace = instanceTraceId({ cluster: 'test', gid: 1, formation: 'f' }, 42)
-    const open = await registry.scrape('openMetrics')
-    const wanted =
-      'shardglass_paxos_instance_duration_seconds_bucket{le="0.004",path="accept_only"} 1'
-    const line = open.split('\n').find(text => text.startsWith(wanted))
-    const [marked, time] = line?.split(/ (?=[\d.]+$)/) ?? []
-    assert.is(marked, `${wanted} # {trace_id="${trace}"} 0.003`)
-    assert.ok(Math.abs(Number(time) - Date.now() / 1000) < 5)
-    const text = await registry.scrape('text')
-    assert.ok(text.includes(`${wanted}\n`))
-    assert.not.match(text, /trace_id|# EOF/)
-  } finally {
-    telemetry.stop()
-  }
+  telemetry.events.paxos.ownInstances.addMarked(0.003, 42, performance.now())
+  const trace = instanceTraceId({ cluster: 'test', gid: 1, formation: 'f' }, 42)
+  const open = await registry.scrape('openMetrics')
+  const wanted =
+    'shardglass_paxos_instance_duration_seconds_bucket{le="0.004",path="accept_only"} 1'
+  const line = open.split('\n').find(text => text.startsWith(wanted))
+  const [marked, time] = line?.split(/ (?=[\d.]+$)/) ?? []
+  assert.is(marked, `${wanted} # {trace_id="${trace}"} 0.003`)
+  assert.ok(Math.abs(Number(time) - Date.now() / 1000) < 5)
+  const text = await registry.scrape('text')
+  assert.ok(text.includes(`${wanted}\n`))
+  assert.not.match(text, /trace_id|# EOF/)
 })
 
 test('an exemplar has one time, however often it is read, and the next one a later one', async () => {
@@ -244,7 +241,6 @@ test('an exemplar has one time, however often it is read, and the next one a lat
     await read()
   } finally {
     Date.now = clock
-    telemetry.stop()
   }
   const [first = 0, second, third, next = 0] = times
   assert.equal([second, third], [first, first])

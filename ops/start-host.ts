@@ -1,0 +1,35 @@
+// A process that holds several of a machine's shardkv replicas. Only the machine's agent starts it,
+// in the machine's folder, and sends it a plan (host/protocol.ts).
+
+import { once } from 'node:events'
+import { parseFlags } from '../server/process/flags.ts'
+import { Refusal, type Running, runProcess } from '../server/process/lifecycle.ts'
+import { NodeRun } from '../server/runtime/node-run.ts'
+import { nameOf } from '../server/runtime/options.ts'
+import { urlAt } from '../server/shardmaster/fleet/ports.ts'
+import { startTls } from '../server/tls/process-tls.ts'
+import { TLS_FLAGS } from '../server/tls/tls-flags.ts'
+import { FILES, readMachineFile } from './agent/folder.ts'
+import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './host/protocol.ts'
+import { ReplicaHost } from './host/replica-host.ts'
+
+/** The agent may have gone, which the `disconnect` event handles. */
+function send(message: HostMessage): void {
+  process.send?.(message, () => undefined)
+}
+
+async function start(run: NodeRun): Promise<Running> {
+  if (!process.connected) throw new Refusal('a host needs its agent: use shardglass run')
+  // Stop at once, so that the next agent finds the ports and the directories free.
+  void once(process, 'disconnect').then(() => process.kill(process.pid, 'SIGTERM'))
+  const machine = readMachineFile('.')
+  const files = ['--tls-cert', FILES.tlsCert, '--tls-key', FILES.tlsKey, '--tls-ca', FILES.tlsCa]
+  const tls = { ...parseFlags('start-host', TLS_FLAGS, files), peers: [urlAt(machine, 'agent')] }
+  await startTls(tls, { isPeer: true, host: machine.host }, run)
+  const host = new ReplicaHost(run, send)
+  process.on('message', (order: HostOrder) => host.obey(order))
+  send({ type: 'hello', protocol: HOST_PROTOCOL })
+  return { stop: () => host.stop() }
+}
+
+await runProcess(nameOf(process.argv, 'host'), lifecycle => new NodeRun(lifecycle).start(start))
