@@ -1,9 +1,8 @@
 // Parses the forms that change the fleet, and names their actions.
 
 import { ambiguityOf, durationOf, periodText } from '../../server/base/duration.ts'
-import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
+import { GID_MAX, GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 import type { FleetAction } from '../../server/client/fleet.ts'
-import { MANAGED_GID_MAX } from '../../server/client/fleet.ts'
 import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
@@ -40,9 +39,9 @@ export function parseAction(form: URLSearchParams): FormAction | string {
 }
 
 function parseGroup(gidText: string, sizeText: string): FormAction | string {
-  const gid = wholeParam(gidText, 1, MANAGED_GID_MAX)
+  const gid = wholeParam(gidText, 1, GID_MAX)
   const size = wholeParam(sizeText, 1, GROUP_SERVERS_MAX)
-  if (gid === null && gidText !== '') return `A group's id is from 1 to ${MANAGED_GID_MAX}.`
+  if (gid === null && gidText !== '') return `A group's id is from 1 to ${GID_MAX}.`
   if (size === null && sizeText !== '') return `A group has 1 to ${GROUP_SERVERS_MAX} replicas.`
   return { op: 'addGroup', gid, size }
 }

@@ -6,7 +6,7 @@ import * as z from 'zod'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { MANAGED_GID_MAX, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 
 /** Paths relative to the folder. */
@@ -54,7 +54,7 @@ export const MACHINE_FILE = z.strictObject({
 export const FIRST_START_FILE = z.strictObject({
   replicas: z.array(
     z.strictObject({
-      gid: z.int().min(0).max(MANAGED_GID_MAX),
+      gid: z.int().min(0).max(GROUP_PORTS),
       replica: z.int().min(0),
       founders: urlsById,
     }),

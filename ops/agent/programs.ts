@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
-import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { type Listener, portIndexOf, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import { processName } from '../views/names.ts'
 import { replicaName } from './directories.ts'
@@ -35,13 +35,9 @@ export function listenAddress(
 
 export function replicaProgram(
   { machine, id, shardmasters }: Surroundings,
-  {
-    gid,
-    replica,
-    peers,
-    isLearner,
-  }: Pick<PlannedReplica, 'gid' | 'replica' | 'peers' | 'isLearner'>,
+  planned: Pick<PlannedReplica, 'gid' | 'portIndex' | 'replica' | 'peers' | 'isLearner'>,
 ): Program {
+  const { gid, replica, peers, isLearner } = planned
   const name = replicaName(gid)
   const flags = {
     cluster: machine.cluster,
@@ -50,9 +46,9 @@ export function replicaProgram(
     ...(isLearner && ({ learner: true } as const)),
     replica,
     peers: withIds(peers),
-    advertise: urlAt(machine, gid),
+    advertise: urlAt(machine, portIndexOf(planned)),
     'services-file': FILES.services,
-    ...commonFlags(machine, gid, name),
+    ...commonFlags(machine, portIndexOf(planned), name),
   }
   if (gid > 0)
     return { command: 'shardkv', flags: { ...flags, gid, shardmasters: withIds(shardmasters) } }

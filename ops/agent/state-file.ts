@@ -31,6 +31,7 @@ const STATE_FILE = z.object({
       since: z.int(),
       order: z.literal('run'),
       founders: z.array(z.string()).nullable(),
+      portIndex: z.int().exactOptional(),
     }),
   ),
   refusal: z.string().nullable(),

@@ -15,7 +15,7 @@ import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/por
 import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
 import { readBundle } from './authority.ts'
 import type { DeploymentFolder } from './folder.ts'
-import type { Machine } from './plan.ts'
+import { type Machine, portIndexesOn } from './plan.ts'
 
 /** An admin token, and the trusted CAs in PEM format. */
 export type Access = { readonly token: string; readonly ca: string }
@@ -74,7 +74,7 @@ export async function untilToken(
   }
   const routesForPeers: readonly (readonly [Listener, string])[] = [
     ['agent', '/v1/agent'],
-    ...machine.gids.map(gid => [gid, '/v1/members'] as const),
+    ...portIndexesOn(machine).map(index => [index, '/v1/members'] as const),
     ...(machine.services.includes('archive') ? [['archive', WRITES_PATH] as const] : []),
   ]
   const deadline = performance.now() + RELOAD_WAIT_MS

@@ -6,14 +6,13 @@ import { join } from 'node:path'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type ClusterState, stateOf, withCluster } from './cluster.ts'
 import { CONVERT_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, processNames, shardctl } from './instructions.ts'
 import { quoted } from './machine-env.ts'
 import { firstStartIn } from './machine-files.ts'
-import { type Machine, type ManagedPlan, machinesOf, type Plan } from './plan.ts'
+import { type Machine, type ManagedPlan, machinesOf, type Plan, replicaOn } from './plan.ts'
 
 /** The first cluster version with a registry of machines. */
 const CLUSTER_VERSION_MIN = 4
@@ -89,13 +88,13 @@ function warnOfDifferences(
   { members }: ClusterState,
   machine: Machine,
 ): void {
-  for (const gid of machine.gids.filter(gid => !members[gid]?.includes(urlAt(machine, gid)))) {
+  for (const gid of machine.gids.filter(gid => replicaOn(machine, gid, members[gid]) < 0)) {
     folder.warnings.add(
       `${machine.name} is not a member of group ${gid}: its agent will not start that replica`,
     )
   }
   for (const [gid, urls] of Object.entries(members)) {
-    if (urls.includes(urlAt(machine, Number(gid))) && urls.filter(Boolean).length < 3) {
+    if (replicaOn(machine, Number(gid), urls) >= 0 && urls.filter(Boolean).length < 3) {
       folder.warnings.add(
         `group ${gid} has no majority while ${machine.name} restarts: drain refuses, and its requests wait`,
       )

@@ -13,7 +13,7 @@ import {
 } from '../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated, toggle } from '../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
-import { MANAGED_GID_MAX } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
 import { isFolderName, parseHost, REPLICAS_MAX } from './plan.ts'
 import { CA_DAYS } from './x509.ts'
 
@@ -36,7 +36,7 @@ const gids = listKind(
   item => (/^\d+$/.test(item) ? Number(item) : null),
   areDistinct,
 )
-const groupCount = integer(1, MANAGED_GID_MAX).optional()
+const groupCount = integer(1, GROUP_PORTS).optional()
 const days = integer(1, CA_DAYS)
 /** The default validity of certificates. */
 export const DAYS = 365

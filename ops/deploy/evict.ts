@@ -30,7 +30,7 @@ import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl, unstartedLines } from './instructions.ts'
 import { quoted } from './machine-env.ts'
 import { checkAgents, isPeerTokenPending, replacePeerToken } from './peer-token.ts'
-import type { Machine, ManagedPlan } from './plan.ts'
+import { type Machine, type ManagedPlan, urlOn } from './plan.ts'
 import { sendTlsFiles } from './tls-delivery.ts'
 
 type Scope = {
@@ -112,7 +112,7 @@ function checkMachines(
   const leaving = plan.machines.filter(({ name }) => evicted.includes(name))
   for (const [gid, all] of Object.entries(members)) {
     const urls = all.filter(Boolean)
-    const lost = urls.filter(url => leaving.some(one => urlAt(one, Number(gid)) === url))
+    const lost = urls.filter(url => leaving.some(one => urlOn(one, Number(gid)) === url))
     if (2 * lost.length < urls.length) continue
     if (gid === '0') {
       throw new Refusal(

@@ -1,14 +1,17 @@
 // Chooses the machines of new groups that are founded from folders, before the cluster knows them.
 
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { MANAGED_GID_MAX } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
 
 /** A group's machines, by replica id. */
 export type FoundedGroup<Machine> = { readonly gid: number; readonly members: readonly Machine[] }
 
 /** The next `count` group ids after `lastGid`. */
 export function nextGids(lastGid: number, count: number): readonly number[] {
-  if (lastGid + count > MANAGED_GID_MAX) throw new Refusal(`group ids end at ${MANAGED_GID_MAX}`)
+  if (lastGid + count > GROUP_PORTS)
+    throw new Refusal(
+      `in a new folder, group ids end at ${GROUP_PORTS}: use add --spare, then shardctl group add`,
+    )
   return Array.from({ length: count }, (_, index) => lastGid + 1 + index)
 }
 

@@ -2,12 +2,11 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { isManaged } from '../agent/folder.ts'
 import type { Members } from './cluster.ts'
 import { BACKUP_TOKEN_FILE, type DeploymentFolder } from './folder.ts'
 import { quoted } from './machine-env.ts'
-import { type Machine, machineOf, machinesOf, type Plan } from './plan.ts'
+import { type Machine, machineOf, machinesOf, type Plan, replicaOn, urlOn } from './plan.ts'
 
 export type Lines = readonly string[]
 
@@ -38,7 +37,8 @@ export function addReplicaLines(folder: DeploymentFolder, plan: Plan, names: Lin
   const commands = names.flatMap(name => {
     const machine = machineOf(plan, name)
     return machine.gids.map(
-      gid => `  ${shardctl(folder)} members add ${gid} ${quoted(urlAt(machine, gid))} --wait`,
+      gid =>
+        `  ${shardctl(folder)} members add ${gid} ${quoted(urlOn(machine, gid) ?? name)} --wait`,
     )
   })
   return ['Then add the replicas:', ...commands]
@@ -51,7 +51,7 @@ export function removeReplicaLines(
   machine: Machine,
 ): Lines {
   return Object.entries(members).flatMap(([gid, urls]) => {
-    const id = urls.indexOf(urlAt(machine, Number(gid)))
+    const id = replicaOn(machine, Number(gid), urls)
     return id < 0 ? [] : [`  ${shardctl(folder)} members remove ${gid}/${id} --wait`]
   })
 }

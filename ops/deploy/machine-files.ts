@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { EXIT } from '../../server/process/lifecycle.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { FirstStartFile, MachineFile } from '../agent/folder.ts'
 import type { FoundedGroup } from './founding.ts'
 import type { Machine, ManagedPlan } from './plan.ts'
@@ -94,7 +94,8 @@ export function firstStartIn(
 ): FirstStartFile {
   const replicas = Object.entries(groups).flatMap(([key, urls]) => {
     const gid = Number(key)
-    const replica = urls.indexOf(urlAt(machine, gid))
+    // Only the shardmasters assign a replica of a higher id, with its port.
+    const replica = gid > GROUP_PORTS ? -1 : urls.indexOf(urlAt(machine, gid))
     return replica < 0 ? [] : [{ gid, replica, founders: [...urls] }]
   })
   const shardmasters = [...(groups[0] ?? [])]

@@ -9,13 +9,13 @@ import * as z from 'zod'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { MANAGED_GID_MAX, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { SERVICES, type Service } from '../../server/shardmaster/fleet/registry.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
 
 export const REPLICAS_MAX = 9
 
-const gid = z.int().min(0).max(MANAGED_GID_MAX)
+const gid = z.int().min(0).max(GROUP_PORTS)
 const host = z.string().refine(text => parseHost(text) === text)
 
 const settings = {
@@ -38,7 +38,9 @@ const machine = z.strictObject({
   zone: z.string(),
   isFilled: z.boolean(),
   /** The groups of which it has a replica, or is about to get one. */
-  gids: z.array(gid),
+  gids: z.array(z.int().min(0)),
+  /** By gid, for those above 99 that it runs. Absent without any, for earlier releases. */
+  portIndexes: z.record(z.string(), gid).optional(),
   services: z.array(z.enum(SERVICES)),
   /** The registry's revision when it was listed. An earlier retirement was of a namesake. */
   since: z.int(),
@@ -118,14 +120,34 @@ export function gidsOf(plan: Plan): readonly number[] {
   return [...new Set(machinesOf(plan).flatMap(({ gids }) => gids))].sort((a, b) => a - b)
 }
 
+/** The port indexes of the machine's replicas, as far as the cluster has assigned them. */
+export function portIndexesOn(
+  machine: Machine,
+  gids: readonly number[] = machine.gids,
+): readonly number[] {
+  return gids.flatMap(gid => (gid <= GROUP_PORTS ? gid : (machine.portIndexes?.[gid] ?? [])))
+}
+
+/** The group's base URL on the machine; null for an id above 99 that the machine does not run. */
+export function urlOn(machine: Machine, gid: number): string | null {
+  const [index] = portIndexesOn(machine, [gid])
+  return index === undefined ? null : urlAt(machine, index)
+}
+
+/** The machine's replica id in a group that has these base URLs; -1 if it has none. */
+export function replicaOn(machine: Machine, gid: number, urls: readonly string[] = []): number {
+  const url = urlOn(machine, gid)
+  return url === null ? -1 : urls.indexOf(url)
+}
+
 export function groupUrls(plan: Plan, gid: number): string[] {
-  return machinesOf(plan).flatMap(one => (one.gids.includes(gid) ? [urlAt(one, gid)] : []))
+  return machinesOf(plan).flatMap(one => (one.gids.includes(gid) ? (urlOn(one, gid) ?? []) : []))
 }
 
 /** One shardkv node of each machine that has one. */
 export function endpointUrls(plan: Plan): readonly string[] {
   return machinesOf(plan).flatMap(one => {
-    const first = one.gids.find(gid => gid > 0)
+    const first = portIndexesOn(one).find(index => index > 0)
     return first === undefined ? [] : [urlAt(one, first)]
   })
 }
@@ -160,7 +182,10 @@ export function withFleet(plan: ManagedPlan, fleet: FleetView): ManagedPlan {
     const running = current.flatMap(({ replicas }) => replicas.filter(one => one.order === 'run'))
     const gids = [...new Set(running.map(({ gid }) => gid))].sort((a, b) => a - b)
     const services = current.flatMap(one => one.services)
-    return [{ name, host, basePort, zone, isFilled, gids, services, since: listed?.since ?? 0 }]
+    const recorded = running.flatMap(({ gid, portIndex }) => (portIndex ? [[gid, portIndex]] : []))
+    const ports = recorded.length > 0 && { portIndexes: Object.fromEntries(recorded) }
+    const since = listed?.since ?? 0
+    return [{ name, host, basePort, zone, isFilled, gids, ...ports, services, since }]
   })
   return { ...plan, revision: fleet.revision, machines }
 }

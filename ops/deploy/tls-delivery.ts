@@ -10,7 +10,7 @@ import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { type Access, callAgent, POLL_MS, RELOAD_WAIT_MS, servedAt } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
-import type { Machine } from './plan.ts'
+import { type Machine, portIndexesOn } from './plan.ts'
 
 /** Sends the trusted CAs, and with `isIssued` the certificate and its key. Never rejects. */
 export async function sendTlsFiles(
@@ -42,7 +42,7 @@ export async function sendTlsFiles(
 /** Waits until every running process of the machine presents the certificate. */
 async function untilServed(machine: Machine, fingerprint: string): Promise<void> {
   const deadline = performance.now() + RELOAD_WAIT_MS
-  for (const listener of ['agent' as const, ...machine.gids, ...machine.services]) {
+  for (const listener of ['agent' as const, ...portIndexesOn(machine), ...machine.services]) {
     while (![fingerprint, 'closed'].includes(await servedAt(machine, listener))) {
       const name = typeof listener === 'string' ? listener : `replica of group ${listener}`
       if (performance.now() >= deadline)

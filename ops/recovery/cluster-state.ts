@@ -5,7 +5,7 @@ import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import { leaderOf, type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
 
@@ -42,7 +42,7 @@ export async function readCluster(
   const running = machines.flatMap(machine =>
     machine.replicas
       .filter(({ gid, order }) => gid !== 0 && order === 'run')
-      .map(({ gid }) => urlAt(machine, gid)),
+      .map(entry => urlAt(machine, portIndexOf(entry))),
   )
   const all = new Set([...Object.values(groups).flat(), ...running])
   const others = [...all].filter(url => url !== '' && !listed.includes(url))

@@ -3,7 +3,7 @@
 
 import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { groupUrlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import { voterStateOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
@@ -121,7 +121,7 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
     ...{ type: 'preview', gid, places, chosen: best.survivor },
     left: [...new Set([...voters, best])].map(({ survivor }) => survivor),
     switchOff: [...ids].filter(id => !responds(id)).map(id => unresponsive(id, inputs)),
-    isManaged: machines.some(machine => urlAt(machine, gid) === best.survivor.url),
+    isManaged: machines.some(machine => groupUrlAt(machine, gid, machines) === best.survivor.url),
     ...shardOutcomes({ survivor: best.status, leaders, configs }),
     unfinished: [...new Set(held.flatMap(({ shard, unfinished }) => (unfinished ? [shard] : [])))],
     reconciles: gid !== 0 && statuses.some(({ rules }) => (rules?.current ?? 0) >= 3),
@@ -134,10 +134,10 @@ function unresponsive(
 ): Unresponsive {
   const url = places[replica] ?? ''
   const machine = machines.find(one =>
-    url === '' ? runs(one, gid, replica) : urlAt(one, gid) === url,
+    url === '' ? runs(one, gid, replica) : groupUrlAt(one, gid, machines) === url,
   )
   const isUp = views.some(
-    view => view.status && machine && view.url === urlAt(machine, view.status.gid),
+    view => view.status && machine && view.url === groupUrlAt(machine, view.status.gid, machines),
   )
   return machine === undefined || isUp ? { replica, url } : { replica, url, machine: machine.name }
 }
@@ -153,7 +153,9 @@ function isSuperseded(url: string, replica: number, inputs: RecoveryInputs): boo
 
 /** Whether an agent runs a replica there that the configuration does not list. */
 function isUnlisted(url: string, { gid, places, machines = [] }: RecoveryInputs): boolean {
-  return !places.includes(url) && machines.some(machine => urlAt(machine, gid) === url)
+  return (
+    !places.includes(url) && machines.some(machine => groupUrlAt(machine, gid, machines) === url)
+  )
 }
 
 /** Replicas with data, best first: by most recent recovery, then by longest log. */

@@ -4,7 +4,7 @@
 import { periodText } from '../../server/base/duration.ts'
 import { escaped } from '../../server/process/log.ts'
 import { DRAIN_MS_MAX } from '../../server/shardmaster/fleet/limits.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { groupUrlAt, portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { warn } from './confirmation.ts'
 import { drainReplicas, undrainReplicas } from './drain.ts'
@@ -55,7 +55,7 @@ export async function replicasFor(
 ): Promise<{ readonly all: readonly Replica[]; readonly own: readonly Replica[] }> {
   const listed = await allReplicas(session)
   const all = [...listed, ...(await withStatus(session, pendingRemovalOn(machine, listed)))]
-  const own = all.filter(({ gid, url }) => url === urlAt(machine, gid))
+  const own = all.filter(({ gid, url }) => url === groupUrlAt(machine, gid, [machine]))
   return { all, own }
 }
 
@@ -66,5 +66,8 @@ function pendingRemovalOn(machine: MachineView, listed: readonly Replica[]): rea
       const group = listed.filter(one => one.gid === gid)
       return order === 'run' && group.length > 0 && !group.some(one => one.replica === replica)
     })
-    .map(({ gid, replica }) => ({ gid, replica, url: urlAt(machine, gid), status: null }))
+    .map(entry => {
+      const { gid, replica } = entry
+      return { gid, replica, url: urlAt(machine, portIndexOf(entry)), status: null }
+    })
 }

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { findPortIndex, runningAt, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import {
   editMembers,
   idsOnlyIn,
@@ -191,15 +191,25 @@ async function editedServers(
 async function onMachine(session: Session, gid: number, edit: MemberEdit): Promise<MemberEdit> {
   if (edit.op === 'remove') return edit
   const fleet = await readFleet(session)
+  const portIndex = findPortIndex(gid, fleet.machines)
   if (!edit.url.includes('://')) {
     const machine = machineNamed(fleet, edit.url)
     if (machine.state === 'retired') throw new UsageError(`${machine.name} is retired`)
-    return { ...edit, url: urlAt(machine, gid) }
+    if (portIndex === null)
+      throw new UsageError(
+        `group ${gid} was started by hand, and has no port on machines: give a URL`,
+      )
+    const holder = runningAt(machine, portIndex)?.gid ?? gid
+    if (holder !== gid)
+      throw new UsageError(`on ${machine.name}, group ${holder} has the port of group ${gid}`)
+    return { ...edit, url: urlAt(machine, portIndex) }
   }
   const url = parseBaseUrl(edit.url)?.url
-  const isKnown = fleet.machines.some(
-    one => one.state !== 'retired' && parseBaseUrl(urlAt(one, gid))?.url === url,
-  )
+  const isKnown =
+    portIndex !== null &&
+    fleet.machines.some(
+      one => one.state !== 'retired' && parseBaseUrl(urlAt(one, portIndex))?.url === url,
+    )
   if (!isKnown) {
     const effect = `no agent starts it until a machine with that address is added, and repair leaves group ${gid} alone meanwhile`
     warn(session, `${edit.url} is not the address of group ${gid} on any machine: ${effect}`)

@@ -1,7 +1,7 @@
 // `shardctl recover --readmit`: lets a retired machine in again, so that a group can be recovered
 // from its directories.
 
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { poll } from '../recovery/group-recovery.ts'
 import { nodeViews } from '../views/cluster-view.ts'
 import { machineNamed, managedFleet, readFleet, showResult } from './fleet.ts'
@@ -42,8 +42,8 @@ export async function readmit(
 
 async function hasStarted(session: Session, name: string): Promise<boolean> {
   const machine = machineNamed(await readFleet(session), name)
-  const urls = machine.replicas.flatMap(({ gid, order }) =>
-    order === 'run' ? urlAt(machine, gid) : [],
+  const urls = machine.replicas.flatMap(entry =>
+    entry.order === 'run' ? urlAt(machine, portIndexOf(entry)) : [],
   )
   const views = await nodeViews(urls, session.token)
   return machine.last !== null && views.every(({ status }) => status !== null)

@@ -5,7 +5,7 @@
 // name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
 
 import { hostnameOf } from '../../server/network/links/report.ts'
-import { type Listener, processName, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { portIndexOf, processName, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineRecord, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 
 /** `name` is the name that the node reported, or that a flag gave it. */
@@ -49,11 +49,12 @@ export class Names {
   }
 
   private addMachine(machine: NamedMachine): void {
-    const listeners: Listener[] = ['agent', ...SERVICES, ...machine.replicas.map(({ gid }) => gid)]
-    for (const listener of listeners) {
-      const url = urlAt(machine, listener)
+    for (const listener of ['agent', ...SERVICES] as const)
+      this.machines.set(urlAt(machine, listener), machine.name)
+    for (const entry of machine.replicas) {
+      const url = urlAt(machine, portIndexOf(entry))
       this.machines.set(url, machine.name)
-      if (typeof listener === 'number') this.nodes.set(url, processName(listener, machine.name))
+      this.nodes.set(url, processName(entry.gid, machine.name))
     }
   }
 

@@ -122,6 +122,8 @@ export type Rules = {
   readonly barredMachinesKept: number
   /** A touch can ask never to shorten its key's TTL. Locks over HTTP are renewed that way. */
   readonly extendsLeases: boolean
+  /** Machines run groups with ids above 99, on recorded ports (shardmaster/fleet/ports.ts). */
+  readonly recordsPorts: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -173,6 +175,7 @@ const VERSION_0 = {
   fleetHistoryKept: 0,
   barredMachinesKept: 0,
   extendsLeases: false,
+  recordsPorts: false,
 } as const
 
 const VERSION_1 = {
@@ -230,6 +233,7 @@ const VERSION_5 = {
   number: 5,
   barredMachinesKept: 1_000,
   extendsLeases: true,
+  recordsPorts: true,
 } as const
 
 /**

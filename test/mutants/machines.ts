@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const SEATS = 'test/server/paxos/seats.test.ts'
 const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
+const PORTS = 'test/server/shardmaster/fleet/ports.test.ts'
 const MACHINES = 'test/simulation/machines/machines.test.ts'
 const AGENT_PLAN = 'test/server/shardmaster/fleet/agent-plan.test.ts'
 const COMPARED_SHARDS = 'test/server/shardkv/handoff/compared-shards.test.ts'
@@ -11,6 +12,21 @@ const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
 const CHANGE = 'test/server/shardmaster/change.test.ts'
 
 export const MACHINES_MUTANTS: readonly Mutant[] = [
+  // No two groups have one port on a machine.
+  {
+    name: 'port-given-to-two-groups',
+    file: 'server/shardmaster/fleet/ports.ts',
+    find: '!taken.has(index) && ',
+    replace: '',
+    by: { file: PORTS, test: 'a port of its own' },
+  },
+  {
+    name: 'port-recorded-at-version-4',
+    file: 'server/shardmaster/fleet/step-effects.ts',
+    find: 'gid > GROUP_PORTS && !rules.recordsPorts',
+    replace: 'false',
+    by: { file: PORTS, test: 'below cluster version 5' },
+  },
   // Only the assigned machine takes a seat.
   {
     name: 'seat-taken-by-any-replacement',

@@ -14,10 +14,10 @@ const text = typed('string')
 const integer = typed('integer')
 const gid = typed(['integer', 'null'])
 const listOf = (items: object, description?: string) => ({ ...typed('array', description), items })
-const objectOf = (properties: object) => ({
+const objectOf = (properties: object, optional: object = {}) => ({
   type: 'object',
   required: Object.keys(properties),
-  properties,
+  properties: { ...properties, ...optional },
 })
 
 const MACHINE = objectOf({
@@ -31,13 +31,16 @@ const MACHINE = objectOf({
   successor: typed(['string', 'null'], 'the id of the machine that replaces it'),
   drainedUntil: typed('integer', 'ms since 1970; 0: not drained'),
   replicas: listOf(
-    objectOf({
-      gid: integer,
-      replica: integer,
-      since: typed('integer', 'the revision of its assignment'),
-      order: { enum: ['run', 'stop', 'delete'] },
-      founders: typed(['array', 'null'], 'base URLs of a group that has not joined yet'),
-    }),
+    objectOf(
+      {
+        gid: integer,
+        replica: integer,
+        since: typed('integer', 'the revision of its assignment'),
+        order: { enum: ['run', 'stop', 'delete'] },
+        founders: typed(['array', 'null'], 'base URLs of a group that has not joined yet'),
+      },
+      { portIndex: typed('integer', 'for a gid above 99: its port is basePort + 100 + this') },
+    ),
   ),
   services: listOf({ enum: SERVICES }),
   epoch: integer,

@@ -4,6 +4,7 @@ import { unreachable } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import { withBars } from './bars.ts'
 import type { FleetCommandOf } from './command.ts'
+import { portIndexOf } from './ports.ts'
 import { refound } from './refound-group.ts'
 import type { AssignedReplica, Bar, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
@@ -67,15 +68,16 @@ function setAll(records: readonly MachineRecord[], fields: Partial<MachineRecord
 }
 
 /**
- * Runs the newest directory of each group again, even one that was to be deleted: a silent machine
+ * Runs the newest directory of each port again, even one that was to be deleted: a silent machine
  * has not received that order. The controller stops those that their groups do not need.
  */
 function asReadmitted(record: MachineRecord): MachineRecord {
   const newest = new Map<number, AssignedReplica>()
-  for (const entry of record.replicas) if (entry.founders === null) newest.set(entry.gid, entry)
+  for (const entry of record.replicas)
+    if (entry.founders === null) newest.set(portIndexOf(entry), entry)
   const replicas = record.replicas.map(
     (entry): AssignedReplica =>
-      newest.get(entry.gid) === entry ? { ...entry, order: 'run' } : entry,
+      newest.get(portIndexOf(entry)) === entry ? { ...entry, order: 'run' } : entry,
   )
   return { ...record, state: 'active', replicas }
 }

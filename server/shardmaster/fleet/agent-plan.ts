@@ -6,7 +6,7 @@
 // Step 1 comes first even after a boot, though only briefly: a machine that the cluster has retired,
 // or knows under another id, then starts nothing.
 
-import { type Listener, urlAt } from './ports.ts'
+import { type Listener, portIndexOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 import type { Assignment, FirstStart, MachineReport, Orders, ReportedReplica } from './report.ts'
 
@@ -38,7 +38,7 @@ export type Directory = Pick<AssignedReplica, 'gid' | 'replica' | 'since'> & {
   readonly isSetAside: boolean
 }
 
-export type PlannedReplica = Pick<AssignedReplica, 'gid' | 'replica' | 'since'> & {
+export type PlannedReplica = Pick<AssignedReplica, 'gid' | 'replica' | 'since' | 'portIndex'> & {
   /** Base URLs by replica id, with this machine's at `replica`. */
   readonly peers: readonly string[]
   /** Whether its directory must be created first. */
@@ -91,8 +91,10 @@ export function withOrders(state: AgentState, orders: Orders): AgentState {
   const unlisted = assignedEntries(state).filter(
     old =>
       old.order === 'run' &&
-      !record.replicas.some(
-        ({ gid, since, order }) => gid === old.gid && (since === old.since || order === 'run'),
+      !record.replicas.some(one =>
+        one.gid === old.gid
+          ? one.since === old.since || one.order === 'run'
+          : one.order === 'run' && portIndexOf(one) === portIndexOf(old),
       ),
   )
   // A group that has left is in no configuration, but runs until it has handed over its shards.
@@ -114,14 +116,15 @@ export function planMachine<D extends Directory>(
   const entries = entriesOf(state)
   const orderOf = (directory: D) => entries.find(one => belongsTo(directory, one, state))?.order
   const replicas = entries.flatMap((entry): PlannedReplica[] => {
-    const { gid, replica, since, order } = entry
+    const { gid, replica, since, order, portIndex } = entry
     const isNew = !directories.some(directory => belongsTo(directory, entry, state))
     // Shardmasters that are founded again can have no confirmation (agent-refound.ts).
     const isOrdered = isConfirmed || (gid === 0 && entry.founders !== null)
     const mayCreate = state.assignment === null ? state.founding === 'due' : isOrdered
     if (order !== 'run' || (isNew && !mayCreate)) return []
     const isLearner = since > 0 && entry.founders === null
-    return [{ gid, replica, since, isNew, isLearner, peers: peersOf(state, entry, address) }]
+    const peers = peersOf(state, entry, address)
+    return [{ gid, replica, since, isNew, isLearner, peers, ...(portIndex && { portIndex }) }]
   })
   // A directory without an order stays where it is, unless another replica needs its place.
   const mustLeave = (directory: D): boolean => {
@@ -241,10 +244,11 @@ function belongsTo(
 /** A replica that is being replaced finds its successor's URL at its own id. */
 function peersOf(
   { assignment }: AgentState,
-  { gid, replica, founders }: AssignedReplica,
+  entry: AssignedReplica,
   address: MachineAddress,
 ): readonly string[] {
-  const own = urlAt(address, gid)
+  const { gid, replica, founders } = entry
+  const own = urlAt(address, portIndexOf(entry))
   const known = founders ?? assignment?.groups[gid] ?? []
   return Array.from({ length: Math.max(known.length, replica + 1) }, (_, id) => {
     if (id === replica) return own
@@ -253,5 +257,5 @@ function peersOf(
 }
 
 function listenersOf(plan: Pick<MachinePlan, 'replicas' | 'services'>): readonly Listener[] {
-  return [...plan.replicas.map(({ gid }) => gid), ...plan.services]
+  return [...plan.replicas.map(portIndexOf), ...plan.services]
 }

@@ -72,7 +72,7 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
 export function applyRebuild(context: Context): void {
   const { applied, transaction } = context
   const scene = applied.rules.machinesMax === 0 ? null : sceneOf(context, transaction)
-  explain(scene && effectOfRebuild(scene, applied.wallMs), 'merge', 'shardmasters', context)
+  explain(scene && effectOfRebuild(scene, applied), 'merge', 'shardmasters', context)
 }
 
 /** Null before the first configuration. */
@@ -93,7 +93,11 @@ export function stepSceneOf(
   const { latest, formerServers } = scene
   const { wallMs: at, actor = CONTROLLER, ...rest } = inputs
   const all = { ...rest, at, formerServers, actor, lastLeaveKeys: null }
-  return { ...scene, change: (change: Change) => applyChange(latest, change, all) }
+  return {
+    ...scene,
+    rules: inputs.rules,
+    change: (change: Change) => applyChange(latest, change, all),
+  }
 }
 
 /** Skips a step that fails. The leader finds out why when the controller asks for it again. */

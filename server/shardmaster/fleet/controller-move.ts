@@ -24,13 +24,14 @@ export type Move = {
   readonly replica?: number
 }
 
-export function needOf({ gid, seats, leader }: Group, leaving: Seat): Need {
+export function needOf({ gid, portIndex, seats, leader }: Group, leaving: Seat): Need {
   const staying = seats.flatMap(seat => (seat === leaving ? [] : (seat.machine ?? [])))
-  return { gid, bytes: leader?.bytes ?? 0, staying }
+  return { gid, portIndex, bytes: leader?.bytes ?? 0, staying }
 }
 
 export function move(round: Round, { group, seat, target, purpose, cause, ...given }: Move): void {
-  const { gid } = group
+  const { gid, portIndex } = group
+  assert(portIndex !== null, 'a group whose leader an agent reports has a port', gid)
   // At the same address the id stays, and the learner replaces its earlier incarnation.
   const isInPlace = seat.machine?.address === target.address
   const replica = given.replica ?? (isInPlace ? seat.replica : freeId(round, group))
@@ -40,7 +41,7 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
   }
   const edited = (list: readonly string[], added: string): readonly string[] =>
     withReplica(list.with(seat.replica, ''), replica, added)
-  const servers = edited(group.servers, urlAt(target.record, gid))
+  const servers = edited(group.servers, urlAt(target.record, portIndex))
   const seats = edited(machineIdsOf(group), target.record.id)
   if (isStrict)
     assert(group.leader !== null, 'no replica of a group without a leader is moved', gid)

@@ -4,7 +4,7 @@
 import type { Now } from '../../base/contract.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import { type Config, placesOf } from '../config.ts'
-import { portOf, urlAt } from './ports.ts'
+import { findPortIndex, portOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineRecord, Registry } from './registry.ts'
 import type { Contact, MachineReport, ReplicaObservation } from './report.ts'
 import { MACHINE_SILENT_MS } from './view.ts'
@@ -63,6 +63,8 @@ export type Leader = ReplicaObservation & { readonly replica: number; readonly h
 
 export type Group = {
   readonly gid: number
+  /** Null for an id above 99 that no machine has. */
+  readonly portIndex: number | null
   /** Base URLs by replica id, with '' for an unused id. */
   readonly servers: readonly string[]
   readonly seats: readonly Seat[]
@@ -126,9 +128,11 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
   const servers = placesOf(inputs.config, gid) ?? inputs.shardmasters
   const entries = known.entries.get(gid) ?? []
   const leader = leaderAmong(entries)
+  const portIndex = findPortIndex(gid, inputs.registry.machines)
   const seats = servers.flatMap((url, replica): Seat[] => {
     if (url === '') return []
-    const machineId = inputs.config.seats?.[gid]?.[replica] || machineIdAt(url, gid, known)
+    const machineId =
+      inputs.config.seats?.[gid]?.[replica] || machineIdAt(url, { gid, portIndex }, known)
     const machine = known.machines.get(machineId) ?? null
     const entry = entries.find(one => one.machine === machine && isRunAs(one, replica))
     const observed = entry === undefined ? null : observationOf(entry)
@@ -144,16 +148,21 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
     ]
   })
   const isManaged = seats.length > 0 && seats.every(({ machineId }) => machineId !== '')
-  return { gid, servers, seats, leader, isManaged }
+  return { gid, portIndex, servers, seats, leader, isManaged }
 }
 
 /**
  * The registered machine on which a replica of the group has this URL; '' if there is none. Of two
  * records at one address, the one that has the replica goes first, then the one that responds.
  */
-function machineIdAt(url: string, gid: number, { machinesAt }: Omit<Survey, 'groups'>): string {
+function machineIdAt(
+  url: string,
+  { gid, portIndex }: Pick<Group, 'gid' | 'portIndex'>,
+  { machinesAt }: Omit<Survey, 'groups'>,
+): string {
+  if (portIndex === null) return ''
   const [, host = '', port = ''] = /^https:\/\/\[?(.+?)\]?:(\d+)\/?$/.exec(url) ?? []
-  const basePort = Number(port) - portOf({ basePort: 0 }, gid)
+  const basePort = Number(port) - portOf({ basePort: 0 }, portIndex)
   const records = machinesAt.get(identityOf(urlAt({ host, basePort }, 'agent'))) ?? []
   const found =
     records.find(({ record }) => runs(record, gid)) ??

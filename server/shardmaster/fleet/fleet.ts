@@ -18,7 +18,8 @@ import { assignmentOf } from './assignment.ts'
 import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { Driver } from './driver.ts'
-import { FLEET_HISTORY_MAX, NO_BARS_YET, NO_FLEET_YET } from './limits.ts'
+import { FLEET_HISTORY_MAX, NO_BARS_YET, NO_FLEET_YET, NO_HIGH_GIDS_YET } from './limits.ts'
+import { GROUP_PORTS } from './ports.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import { type Orders, REPORT_EVERY_MS } from './report.ts'
 import type { FleetView, MachineView } from './view.ts'
@@ -198,6 +199,11 @@ export class Fleet {
     })
     if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })
     const { action, machines, reason, result } = plan
+    const needsPort = machines.length > 0 && (result.gid ?? 0) > GROUP_PORTS
+    if (needsPort && !rules.current.recordsPorts) {
+      const detail = NO_HIGH_GIDS_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
     if (isPreview) return context.reply(id, { type: 'actionResult', result })
     propose(id, { op: 'act', action, actor, machines, reason, result }, context)
   }

@@ -3,6 +3,10 @@
 export const NO_FLEET_YET = 'machines need cluster version 4: see shardctl upgrade'
 export const NO_BARS_YET =
   'below cluster version 5, a retired machine joins again once its data folder is empty'
+export const NO_HIGH_GIDS_YET =
+  'on machines, a group id above 99 needs cluster version 5: see shardctl upgrade'
+export const NO_FREE_PORT =
+  'all 99 ports for groups are taken: let a group leave, and wait until its replicas are deleted'
 
 const DAY_MS = 86_400_000
 

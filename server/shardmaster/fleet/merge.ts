@@ -7,13 +7,13 @@
 // 3. The machine's next report confirms it. The newer of the two records wins, and gets the next
 //    revision, so the agent accepts it. A retirement wins over any record.
 
+import type { Applied } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
-import { parseBaseUrl } from '../base-url.ts'
-import { type Config, placesOf } from '../config.ts'
 import { type Explained, firstEntries } from './admit.ts'
 import type { FleetCommandOf } from './command.ts'
-import { MANAGED_GID_MAX, portOf } from './ports.ts'
-import type { AssignedReplica, MachineRecord } from './registry.ts'
+import { GROUP_PORTS } from './ports.ts'
+import type { MachineRecord } from './registry.ts'
+import { seatedStrangers } from './seated-strangers.ts'
 import type { FleetState, Settings } from './state.ts'
 import { asRetired, runningOf, type Scene } from './step-effects.ts'
 
@@ -56,7 +56,12 @@ export function effectOfMerge(known: Knowledge, scene: Scene, rules: Rules): Exp
     retired: [...new Set(unknown.filter(other => other !== id)), ...fleet.settings.retired],
     lastGid: Math.max(fleet.settings.lastGid, ...merged.replicas.map(({ gid }) => gid)),
   }
-  const edit = { records: [merged, ...records.values()], settings, confirms: id }
+  // The record may show the port of a group, and with it the base ports of its other machines.
+  const showsPort = fleet.settings.continuedAt > 0 && merged.replicas.some(one => one.portIndex)
+  const strangers = showsPort
+    ? seatedStrangers(scene, rules, merged).filter(one => !unknown.includes(one.id))
+    : []
+  const edit = { records: [merged, ...records.values(), ...strangers], settings, confirms: id }
   const learned = [
     ...(isLearned ? ['its record'] : []),
     ...retirements.map(({ name }) => `the retirement of ${name}`),
@@ -76,54 +81,24 @@ export function lossShownBy(known: Knowledge, fleet: FleetState, wallMs: number)
 }
 
 /** The effect of a rebuild of the shardmasters; null in a cluster without agents. */
-export function effectOfRebuild({ fleet, latest }: Scene, wallMs: number): Explained | null {
+export function effectOfRebuild(scene: Scene, { wallMs, rules }: Applied): Explained | null {
+  const { fleet, latest } = scene
   if (fleet.isEmpty && latest.seats === undefined) return null
   const gids = Object.keys({ ...latest.abandoned, ...latest.addresses, ...latest.groups })
-  const managed = gids.map(Number).filter(gid => gid <= MANAGED_GID_MAX)
+  const runsByHand = (gid: number): boolean => gid in latest.groups && !latest.seats?.[gid]
+  const managed = gids
+    .map(Number)
+    .filter(gid => gid <= GROUP_PORTS || (rules.recordsPorts && !runsByHand(gid)))
   const lastGid = Math.max(fleet.settings.lastGid, ...managed)
   const settings = { ...afterLoss(fleet, 0, wallMs), lastGid, pausedBy: PAUSED_BY_RECOVERY }
   const reason = 'the shardmasters were recovered, and learn the machines back from their agents'
-  return { edit: { records: seatedStrangers(latest, fleet), settings }, reason }
+  return { edit: { records: seatedStrangers(scene, rules), settings }, reason }
 }
 
 /** The revision follows the clock, so that it also exceeds the revisions that were lost. */
 function afterLoss(fleet: FleetState, seen: number, wallMs: number): Partial<Settings> {
   const revision = Math.max(wallMs, Math.max(fleet.settings.revision, seen) + LEAP)
   return { revision, continuedAt: revision + 1, readmitted: [] }
-}
-
-/**
- * Records for the machines that only the configuration's seats still name, so that the controller
- * can replace those that never report again. Any record from an agent is newer than these.
- */
-function seatedStrangers(latest: Config, fleet: FleetState): readonly MachineRecord[] {
-  const records = new Map<string, MachineRecord>()
-  for (const [key, seats] of Object.entries(latest.seats ?? {})) {
-    const gid = Number(key)
-    for (const [replica, id] of seats.entries()) {
-      const address = addressOf(placesOf(latest, gid)?.[replica] ?? '', gid)
-      if (id === '' || address === null || fleet.get(id) || fleet.isRetired(id)) continue
-      const record = records.get(id) ?? { ...address, id, ...UNKNOWN_MACHINE }
-      const entry: AssignedReplica = { gid, replica, since: 0, order: 'run', founders: null }
-      records.set(id, { ...record, replicas: [...record.replicas, entry] })
-    }
-  }
-  return [...records.values()]
-}
-
-const UNKNOWN_MACHINE = {
-  ...{ zone: '', isFilled: false, successor: null, drainedUntil: 0, epoch: 0, revision: 0 },
-  state: 'active',
-  replicas: [],
-  services: [],
-} as const
-
-/** The machine that has the group's replica at this URL, named by its host and base port. */
-function addressOf(url: string, gid: number) {
-  const [, host, port] = /^https:\/\/(.+):(\d+)$/.exec(parseBaseUrl(url)?.url ?? '') ?? []
-  const basePort = Number(port) - portOf({ basePort: 0 }, gid)
-  if (host === undefined || basePort < 1 || gid > MANAGED_GID_MAX) return null
-  return { name: `${host}:${basePort}`, host: host.replace(/^\[|\]$/g, ''), basePort }
 }
 
 /** The live records that an agent lists as retired, and that were not readmitted since. */

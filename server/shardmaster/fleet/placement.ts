@@ -2,6 +2,7 @@
 // data, in the zone that the group uses least, and then with the fewest replicas.
 
 import { groupBy, type Machine, runs, type Survey } from './controller-survey.ts'
+import { runningAt } from './ports.ts'
 
 /** Space that must stay free after a copy: twice a node's default disk reserve. */
 const RESERVE_BYTES = 512 * 1024 * 1024
@@ -10,6 +11,8 @@ const BYTES_PER_STORED_BYTE = 2
 
 export type Need = {
   readonly gid: number
+  /** Null if the group has none yet. */
+  readonly portIndex: number | null
   readonly bytes: number
   /** The machines of the group's other replicas. */
   readonly staying: readonly Machine[]
@@ -53,7 +56,10 @@ export function isAvailable({ record, report, isDrained }: Machine): boolean {
   return record.state === 'active' && report !== null && !isDrained
 }
 
-export function fits(machine: Machine, { gid, bytes, staying, accepts }: Need): boolean {
+export function fits(machine: Machine, need: Need): boolean {
+  const { gid, portIndex, bytes, staying, accepts } = need
+  // A readmitted machine, or a folder that starts late, may bring another group with this port.
+  if (runningAt(machine.record, portIndex) !== undefined) return false
   const isTaken =
     runs(machine.record, gid) || staying.some(({ address }) => address === machine.address)
   return isAvailable(machine) && !isTaken && hasRoom(machine, bytes) && accepts?.(machine) !== false

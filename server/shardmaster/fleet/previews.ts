@@ -1,6 +1,7 @@
 // What an operator's action would do, worked out with the controller's own placement. The machines
 // that a preview names may differ from those that are chosen when the replicas move.
 
+import { GID_MAX } from '../../base/limits.ts'
 import { needOf, nodeName } from './controller-move.ts'
 import { heirsOf } from './controller-repair.ts'
 import {
@@ -12,8 +13,9 @@ import {
   type Survey,
   survey,
 } from './controller-survey.ts'
+import { NO_FREE_PORT } from './limits.ts'
 import { fits, type Need, Placement, sharing, whyNoMachine } from './placement.ts'
-import { MANAGED_GID_MAX } from './ports.ts'
+import { freePortIndex, GROUP_PORTS, portOf } from './ports.ts'
 import type { ActionResult } from './step.ts'
 
 export type Preview =
@@ -96,22 +98,27 @@ export function planGroup(
   const { registry, config } = inputs
   const surveyed = survey(inputs)
   const used = [...Object.keys(config.groups), ...Object.keys(config.addresses ?? {})].map(Number)
-  const possible = [...used, ...surveyed.entries.keys()].filter(id => id <= MANAGED_GID_MAX)
+  // A high id of a group without agents does not use up the ids below it.
+  const possible = [...used.filter(id => id <= GROUP_PORTS), ...surveyed.entries.keys()]
   const lastGid = Math.max(registry.lastGid, ...possible)
-  const gid = wanted.gid ?? lastGid + 1
-  if (gid <= lastGid) return { type: 'refused', reason: `group id ${gid} has been used` }
-  if (gid > MANAGED_GID_MAX) {
+  let gid = wanted.gid ?? lastGid + 1
+  while (wanted.gid === null && used.includes(gid)) gid += 1
+  if (gid <= lastGid || used.includes(gid))
+    return { type: 'refused', reason: `group id ${gid} has been used` }
+  if (gid > GID_MAX) {
     return {
       type: 'refused',
-      reason: `group ids end at ${MANAGED_GID_MAX}, and none is used twice`,
+      reason: `group ids end at ${GID_MAX}, and none is used twice`,
     }
   }
+  const portIndex = freePortIndex(gid, registry.machines, config.groups)
+  if (portIndex === null) return { type: 'refused', reason: NO_FREE_PORT }
   const newest = [...surveyed.groups.values()].findLast(group => group.gid > 0)
   const size = wanted.size ?? newest?.seats.length ?? GROUP_SIZE
   const placement = new Placement(surveyed)
   const staying: Machine[] = []
   while (staying.length < size) {
-    const need = { gid, bytes: 0, staying }
+    const need = { gid, portIndex, bytes: 0, staying }
     const next = placement.choose(need)
     if (next === null) {
       const reason = `a group of ${size} replicas needs ${size} machines, but ${whyNoMachine(placement, need)}`
@@ -121,6 +128,10 @@ export function planGroup(
   }
   const names = staying.map(({ record }) => record.name).join(', ')
   const effects = [`group ${gid} starts on ${names}`, 'it then joins, and shards move to it']
+  if (gid > GROUP_PORTS)
+    effects.push(
+      `it listens on the base port + ${portOf({ basePort: 0 }, portIndex)}, which must be open on every machine`,
+    )
   const warnings =
     size < GROUP_SIZE ? ['a group of fewer than 3 replicas tolerates no failure'] : []
   return { type: 'allowed', effects, warnings, gid, seats: staying.map(({ record }) => record.id) }

@@ -12,8 +12,9 @@ import {
   observationOf,
   survey,
 } from './controller-survey.ts'
+import { NO_FREE_PORT, NO_HIGH_GIDS_YET } from './limits.ts'
 import { fits, isAvailable, Placement, whyNoMachine } from './placement.ts'
-import { urlAt } from './ports.ts'
+import { findPortIndex, freePortIndex, GROUP_PORTS, urlAt } from './ports.ts'
 import type { GroupPlan } from './previews.ts'
 import type { AssignedReplica, MachineRecord } from './registry.ts'
 import type { Edit } from './state.ts'
@@ -33,7 +34,12 @@ export function planRefounding(inputs: ControllerInputs, gid: number): GroupPlan
     machine && isAvailable(machine) ? machine : null,
   )
   for (const [index, seat] of group.seats.entries()) {
-    const need = { gid, bytes: 0, staying: chosen.filter(one => one !== null) }
+    const need = {
+      gid,
+      portIndex: group.portIndex,
+      bytes: 0,
+      staying: chosen.filter(one => one !== null),
+    }
     const heir = heirsOf({ survey: surveyed }, seat).find(one => fits(one, need))
     chosen[index] ??= heir ?? placement.choose(need)
     if (chosen[index] === null) {
@@ -79,16 +85,20 @@ export function refound(gid: number, machines: readonly string[], scene: StepSce
   const ids = [...places.keys()].filter(id => places[id] !== '')
   const records = machines.flatMap(id => fleet.live(id) ?? [])
   if (records.length !== ids.length) return `group ${gid} or its machines have changed: try again`
+  if (gid > GROUP_PORTS && !scene.rules.recordsPorts) return NO_HIGH_GIDS_YET
+  const all = fleet.registry.machines
+  const portIndex = findPortIndex(gid, all) ?? freePortIndex(gid, all, latest.groups)
+  if (portIndex === null) return NO_FREE_PORT
   const recordAt = places.map((_, id) => records[ids.indexOf(id)])
-  const servers = recordAt.map(record => (record === undefined ? '' : urlAt(record, gid)))
+  const servers = recordAt.map(record => (record === undefined ? '' : urlAt(record, portIndex)))
   const seats = recordAt.map(record => record?.id ?? '')
   const result = scene.change({ op: 'address', gid, servers, seats })
   if (result.type === 'refused') return result.detail
-  const former = fleet.registry.machines.filter(record => runningOf(record, gid))
+  const former = all.filter(record => runningOf(record, gid))
   const changed = new Map(former.map(record => [record.id, withStopped(record, gid)]))
   for (const [replica, record] of recordAt.entries()) {
     if (record === undefined) continue
-    const entry = { gid, replica, founders: servers }
+    const entry = { gid, replica, founders: servers, portIndex }
     const assigned = withNewEntry(changed.get(record.id) ?? record, entry, fleet)
     if (typeof assigned === 'string') return assigned
     changed.set(record.id, assigned)

@@ -39,6 +39,8 @@ export type AssignedReplica = {
   readonly order: 'run' | 'stop' | 'delete'
   /** Base URLs by replica id of a group that has not joined yet; null once it has. */
   readonly founders: readonly string[] | null
+  /** Its port is base + 100 + this. Present exactly if `gid` is above 99 (ports.ts). */
+  readonly portIndex?: number
 }
 
 export type MachineState = 'active' | 'decommissioning' | 'retired'

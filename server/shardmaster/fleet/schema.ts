@@ -1,7 +1,7 @@
 // The schemas of the fleet's types, for peer messages, the log, the store, HTTP and clients.
 
 import { DecodeError } from '../../base/bytes.ts'
-import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import { GID_MAX, GROUP_SERVERS_MAX } from '../../base/limits.ts'
 import {
   flag,
   integer,
@@ -26,7 +26,7 @@ import {
   RETIRED_IDS_MAX,
   ZONE_CHARS_MAX,
 } from './limits.ts'
-import { MANAGED_GID_MAX } from './ports.ts'
+import { GROUP_PORTS } from './ports.ts'
 import { type AssignedReplica, type Bar, type MachineRecord, SERVICES } from './registry.ts'
 import type {
   AgentIdentity,
@@ -68,7 +68,7 @@ const boot = text(64)
 const service = oneOf(...SERVICES)
 const services = list(service, SERVICES.length)
 const purpose = oneOf(...PURPOSES)
-const managedGid = integer(0, MANAGED_GID_MAX)
+const anyGid = integer(0, GID_MAX)
 const replicaId = integer(0, GROUP_SERVERS_MAX - 1)
 const seats = list(text(16), GROUP_SERVERS_MAX)
 export const retiredIds = list(machineId, RETIRED_IDS_MAX)
@@ -80,13 +80,23 @@ const addressFields = {
   zone: text(ZONE_CHARS_MAX, /^\P{Cc}*$/u),
 }
 
-const assignedReplica = object<AssignedReplica>({
-  gid: managedGid,
+const entryShape = object<AssignedReplica>({
+  gid: anyGid,
   replica: replicaId,
   since: uint,
   order: oneOf('run', 'stop', 'delete'),
   founders: nullable(servers),
+  portIndex: optional(integer(1, GROUP_PORTS)),
 })
+const assignedReplica: Schema<AssignedReplica> = {
+  ...entryShape,
+  decode(raw, from) {
+    const entry = entryShape.decode(raw, from)
+    const isHigh = entry.gid > GROUP_PORTS
+    if (isHigh === (entry.portIndex !== undefined)) return entry
+    throw new DecodeError(`exactly the groups above ${GROUP_PORTS} have a port index`)
+  },
+}
 
 const recordFields = {
   ...addressFields,
@@ -128,11 +138,11 @@ const observation = object<ReplicaObservation>({
 export const firstStart = object<FirstStart>({
   replicas: list(
     object<FirstStart['replicas'][number]>({
-      gid: managedGid,
+      gid: integer(0, GROUP_PORTS),
       replica: replicaId,
       founders: servers,
     }),
-    MANAGED_GID_MAX + 1,
+    GROUP_PORTS + 1,
   ),
   services,
   replaces: nullable(name),
@@ -143,7 +153,7 @@ const obstacle = optional(oneOf(...OBSTACLES))
 const conditionFields = {
   replicas: list(
     object<ReportedReplica>({
-      gid: managedGid,
+      gid: anyGid,
       replica: replicaId,
       since: uint,
       state: oneOf('running', 'stopped', 'set-aside'),

@@ -2,12 +2,13 @@
 // leader also calls them to find out whether a step would fail.
 
 import { unreachable } from '../../base/assert.ts'
+import type { Rules } from '../../base/rules.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import type { ChangeResult } from '../change.ts'
 import type { Config } from '../config.ts'
 import type { Change } from '../operation.ts'
-import { MACHINE_REPLICAS_MAX } from './limits.ts'
-import { MANAGED_GID_MAX, urlAt } from './ports.ts'
+import { MACHINE_REPLICAS_MAX, NO_FREE_PORT, NO_HIGH_GIDS_YET } from './limits.ts'
+import { findPortIndex, freePortIndex, GROUP_PORTS, runningAt, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
 import type { Step } from './step.ts'
@@ -20,7 +21,10 @@ export type Scene = {
   readonly formerServers: (gid: number) => readonly string[] | null
 }
 
-export type StepScene = Scene & { readonly change: (change: Change) => ChangeResult }
+export type StepScene = Scene & {
+  readonly rules: Rules
+  readonly change: (change: Change) => ChangeResult
+}
 
 type Seating = Extract<Step, { op: 'place' | 'join' }>
 type Advance = Extract<Step, { op: 'stop' | 'delete' | 'forget' }>
@@ -66,6 +70,7 @@ function seat(step: Seating, { fleet, latest, change }: StepScene): Edit | strin
   const result = change(seatingChange(step))
   if (result.type === 'refused') return result.detail
   const records: MachineRecord[] = []
+  const portIndex = findPortIndex(gid, fleet.registry.machines)
   for (const [replica, id] of seats.entries()) {
     const record = fleet.live(id)
     if (record === undefined) {
@@ -73,7 +78,8 @@ function seat(step: Seating, { fleet, latest, change }: StepScene): Edit | strin
       if (id === '' || latest.seats?.[gid]?.[replica] === id) continue
       return notLive(id)
     }
-    if (!isAt(servers[replica], record, gid)) {
+    if (portIndex === null) return `no machine has a port for group ${gid}`
+    if (!isAt(servers[replica], record, portIndex)) {
       return `replica ${gid}/${replica} does not have the address of machine ${record.name}`
     }
     const entry = runningOf(record, gid)
@@ -81,7 +87,7 @@ function seat(step: Seating, { fleet, latest, change }: StepScene): Edit | strin
       if (entry.founders !== null) records.push(withEntry(record, entry, { founders: null }))
       continue
     }
-    const assigned = withNewEntry(record, { gid, replica, founders: null }, fleet)
+    const assigned = withNewEntry(record, { gid, replica, founders: null, portIndex }, fleet)
     if (typeof assigned === 'string') return assigned
     records.push(assigned)
   }
@@ -92,29 +98,30 @@ function seat(step: Seating, { fleet, latest, change }: StepScene): Edit | strin
 }
 
 /** Gives the machines `seats` the replicas of a new group. */
-export function found(gid: number, seats: readonly string[], scene: Scene): Edit | string {
+export function found(gid: number, seats: readonly string[], scene: StepScene): Edit | string {
   const { fleet } = scene
   const problem = whyNoNewGroup(gid, scene)
   if (problem !== null) return problem
   const machines = seats.flatMap(id => fleet.live(id) ?? [])
   if (machines.length < seats.length) return 'one of its machines is unknown or retired'
-  const founders = machines.map(machine => urlAt(machine, gid))
+  const portIndex = freePortIndex(gid, fleet.registry.machines, scene.latest.groups)
+  if (portIndex === null) return NO_FREE_PORT
+  const founders = machines.map(machine => urlAt(machine, portIndex))
   if (seats.length === 0 || new Set(founders).size < seats.length) {
     return 'each of its replicas needs a machine of its own'
   }
   const records: MachineRecord[] = []
   for (const [replica, machine] of machines.entries()) {
-    const assigned = withNewEntry(machine, { gid, replica, founders }, fleet)
+    const assigned = withNewEntry(machine, { gid, replica, founders, portIndex }, fleet)
     if (typeof assigned === 'string') return assigned
     records.push(assigned)
   }
   return { records, settings: { lastGid: gid } }
 }
 
-export function whyNoNewGroup(gid: number, { fleet, formerServers }: Scene): string | null {
-  if (gid < 1 || gid > MANAGED_GID_MAX) {
-    return `a group on registered machines has an id from 1 to ${MANAGED_GID_MAX}`
-  }
+function whyNoNewGroup(gid: number, { fleet, formerServers, rules }: StepScene): string | null {
+  if (gid < 1 || gid > rules.gidMax) return `a group has an id from 1 to ${rules.gidMax}`
+  if (gid > GROUP_PORTS && !rules.recordsPorts) return NO_HIGH_GIDS_YET
   const { lastGid } = fleet.settings
   if (gid > lastGid && formerServers(gid) === null) return null
   return `group ids are not used twice: take one above ${Math.max(gid, lastGid)}`
@@ -160,10 +167,10 @@ export function runningOf(record: MachineRecord, gid: number): AssignedReplica |
   return record.replicas.find(entry => entry.gid === gid && entry.order === 'run')
 }
 
-/** Whether the URL is that of the group's replica on the machine, however either is spelled. */
-export function isAt(url: string | undefined, machine: MachineAddress, gid: number): boolean {
+/** Whether the URL is that of this port on the machine, however either is spelled. */
+export function isAt(url: string | undefined, machine: MachineAddress, portIndex: number): boolean {
   const given = parseBaseUrl(url ?? '')
-  return given !== null && given.identity === parseBaseUrl(urlAt(machine, gid))?.identity
+  return given !== null && given.identity === parseBaseUrl(urlAt(machine, portIndex))?.identity
 }
 
 function withEntry(
@@ -177,18 +184,21 @@ function withEntry(
 
 export function withNewEntry(
   record: MachineRecord,
-  { gid, replica, founders }: Pick<AssignedReplica, 'gid' | 'replica' | 'founders'>,
+  { gid, replica, founders, portIndex }: Required<Omit<AssignedReplica, 'since' | 'order'>>,
   fleet: FleetState,
 ): MachineRecord | string {
   const { name, replicas } = record
-  if (gid > MANAGED_GID_MAX) return `machines have ports only for groups up to ${MANAGED_GID_MAX}`
   const other = runningOf(record, gid)
   if (other !== undefined) return `machine ${name} still runs replica ${gid}/${other.replica}`
+  const holder = runningAt(record, portIndex)
+  if (holder !== undefined)
+    return `on machine ${name}, group ${holder.gid} has the port of group ${gid}`
   if (replicas.length >= MACHINE_REPLICAS_MAX) {
     return `machine ${name} has ${MACHINE_REPLICAS_MAX} replicas, running or set aside, which is the limit`
   }
   const since = fleet.settings.revision + 1
-  return { ...record, replicas: [...replicas, { gid, replica, since, order: 'run', founders }] }
+  const entry: AssignedReplica = { gid, replica, since, order: 'run', founders }
+  return { ...record, replicas: [...replicas, gid > GROUP_PORTS ? { ...entry, portIndex } : entry] }
 }
 
 function notLive(id: string): string {

@@ -1,7 +1,7 @@
 // Machines and the controller. Only the shardmasters' leader exports series of these families, and
 // only in a cluster with agents.
 
-import { MANAGED_GID_MAX } from '../../shardmaster/fleet/ports.ts'
+import { GROUP_PORTS } from '../../shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import { OBSTACLES } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
@@ -18,7 +18,7 @@ const machine: LabelValues = { bound: 'name of a machine', max: MACHINE_SERIES_M
 /** A group has at most nine replica ids. */
 const process: LabelValues = {
   bound: 'role, group and replica of a process',
-  max: 9 * (MANAGED_GID_MAX + 1) + SERVICES.length,
+  max: 9 * (GROUP_PORTS + 1) + SERVICES.length,
 }
 
 export const FLEET_FAMILIES = {

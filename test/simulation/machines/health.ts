@@ -2,7 +2,6 @@
 
 import { wasRecovered } from '../../../server/paxos/forced-recovery.ts'
 import { gidsOf } from '../../../server/shardmaster/change.ts'
-import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import type { Machine } from './machine.ts'
 import type { Site } from './site.ts'
@@ -85,7 +84,7 @@ function imbalanceOf(site: Site, machines: readonly Machine[]): string | null {
   const load = ({ volume }: Machine) => volume.directories.filter(({ isUp }) => isUp).length
   for (const gid of presentGids(site)) {
     const voters = site.groups.voters(gid)
-    const targets = filled.filter(({ address }) => !site.listening.has(urlAt(address, gid)))
+    const targets = filled.filter(({ address }) => !site.listening.has(site.urlOf(address, gid)))
     for (const { machine } of voters) {
       const others = voters.filter(voter => voter.machine !== machine)
       const shared = ({ address: { zone } }: Machine) =>

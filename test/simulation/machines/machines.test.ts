@@ -142,6 +142,37 @@ test('a new group that loses a machine before it has the cluster version gets no
   })
 })
 
+async function addGroup(run: MachinesRun, gid: number) {
+  await run.terminal.act({ op: 'addGroup', gid, size: null })
+  await until(run, `group ${gid} joins`, () => run.site.groups.isPresent(gid))
+  await run.settle(0)
+  return run.site.groups.voters(gid).map(({ machine }) => machine)
+}
+
+test('groups with ids above 99 share machines, and keep their ports through a repair', async () => {
+  await play({}, async run => {
+    const [machine] = await addGroup(run, 150)
+    await addGroup(run, 249)
+    machine.switchOff()
+    await run.settle()
+    const indexesOf = gid => run.site.groups.voters(gid).map(({ portIndex }) => portIndex)
+    assert.equal([...indexesOf(150), ...indexesOf(249)], [49, 49, 49, 48, 48, 48])
+    assert.not(run.site.groups.voters(150).some(voter => voter.machine === machine))
+  })
+})
+
+test('group 150 and the shardmasters are recovered after both lose their majority', async () => {
+  const counters = await play({ machines: 9 }, async run => {
+    const machines = await addGroup(run, 150)
+    for (const machine of [...machines.slice(1), ...run.site.machines.slice(1, 3)]) {
+      machine.switchOff()
+      machine.volume.isLost = true
+    }
+  })
+  assert.is(counters.get('remedy: recover the shardmasters'), 1)
+  assert.is(counters.get('remedy: recover a group'), 1)
+})
+
 for (const kind of REBOOTS) {
   test(`a short reboot of ${kind} moves nothing`, async () => {
     const counters = await play({ machines: 6, repairAfterMs: 12_000 }, run =>

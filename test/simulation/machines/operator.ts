@@ -2,7 +2,6 @@
 // end with an unknown outcome.
 
 import { gidsOf } from '../../../server/shardmaster/change.ts'
-import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { editMembers, type MemberEdit } from '../../../server/shardmaster/member-changes.ts'
 import { Random } from '../../support/random.ts'
 import type { Faults } from './faults.ts'
@@ -62,7 +61,7 @@ export class Operator {
   targetsFor(gid: number): readonly string[] {
     const places = this.site.groups.places(gid)
     return this.site.machines.flatMap(({ isOn, address, volume: { state } }) => {
-      const url = urlAt(address, gid)
+      const url = this.site.urlOf(address, gid)
       const isActive = state.assignment?.record.state === 'active' && state.refusal === null
       return isOn && isActive && !places.includes(url) && !this.site.listening.has(url) ? url : []
     })
@@ -102,7 +101,10 @@ export class Operator {
   private async addGroup(): Promise<void> {
     const { site, terminal } = this
     if (gidsOf(site.config!.groups).length >= GROUPS_MAX) return
-    const plan = await terminal.act({ op: 'addGroup', gid: null, size: null }, true)
+    // With an even seed, every added group would get the port of group 1 if that were free.
+    const last = Math.max(...site.replicas.map(one => one.gid))
+    const gid = site.options.seed % 2 === 0 ? Math.max(99, last) + 99 : null
+    const plan = await terminal.act({ op: 'addGroup', gid, size: null }, true)
     if (plan !== null && (await terminal.act({ op: 'addGroup', gid: plan.gid, size: null }))) {
       site.note('remedy', 'add a group', String(plan.gid))
     }

@@ -7,13 +7,14 @@ import { createReplica } from '../../../server/replica/replica.ts'
 import { idsIn } from '../../../server/runtime/discovery/addresses.ts'
 import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
 import type { Directory, PlannedReplica } from '../../../server/shardmaster/fleet/agent-plan.ts'
-import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { createShardmasterMachine } from '../../../server/shardmaster/machine.ts'
 import { Random } from '../../support/random.ts'
 import { newIncarnation } from '../cluster.ts'
 import { Disk } from '../disk.ts'
 import { type Boot, SimulatedNode } from '../node.ts'
 import { ObservedStore } from '../observed-store.ts'
+import { Violation } from '../world.ts'
 import type { Machine, Volume } from './machine.ts'
 import { Process } from './process.ts'
 
@@ -32,6 +33,7 @@ export class Replica implements Directory {
   readonly url: string
   readonly name: string
   readonly node: SimulatedNode<unknown, unknown>
+  readonly portIndex: number
   epoch: number
   isSetAside = false
   /** As of the latest start. */
@@ -41,11 +43,13 @@ export class Replica implements Directory {
   private flags: Flags | null = null
   private readonly random: Random
 
-  constructor(machine: Machine, { gid, replica, since }: PlannedReplica, epoch: number) {
+  constructor(machine: Machine, planned: PlannedReplica, epoch: number) {
+    const { gid, replica, since } = planned
     const { site, volume } = machine
     const { world, options, invariants } = site
     Object.assign(this, { gid, replica, since, epoch, machine, volume, owner: volume.id })
-    this.url = urlAt(machine.address, gid)
+    this.portIndex = portIndexOf(planned)
+    this.url = urlAt(machine.address, this.portIndex)
     this.name = `${gid}/${replica}@${machine.name}`
     const random = new Random(options.seed, `replica ${site.replicas.length}`)
     this.random = random
@@ -81,6 +85,9 @@ export class Replica implements Directory {
 
   start(flags: Flags): void {
     const { machine, node } = this
+    const holder = machine.site.listening.get(this.url)?.replica ?? this
+    if (holder.gid !== this.gid)
+      throw new Violation(`ports: ${this.name} needs the port of ${holder.name}`)
     this.flags = flags
     node.start()
     this.process = new Process(this, flags)

@@ -75,6 +75,11 @@ export class Site {
     return this.machines[Number(/\/m(\d+)\./.exec(url)?.[1])]
   }
 
+  /** The base URL that a replica of the group has, or would have, at this address. */
+  urlOf(address: Machine['address'], gid: number): string {
+    return urlAt(address, this.replicas.findLast(one => one.gid === gid)?.portIndex ?? gid)
+  }
+
   running(gid?: number): Replica[] {
     const all = [...this.listening.values()].map(({ replica }) => replica)
     return gid === undefined ? all : all.filter(replica => replica.gid === gid)

@@ -77,7 +77,7 @@ test('a step that does not fit changes nothing, and the rest of its batch is app
     { op: 'place', ...seatingOf(1, [null, two, three, one]) },
     { op: 'place', ...seatingOf(7, [four]) },
     { op: 'found', gid: 1, seats: [four.id] },
-    { op: 'found', gid: 100, seats: [four.id] },
+    { op: 'found', gid: 0, seats: [four.id] },
     { op: 'found', gid: 2, seats: [four.id, four.id] },
     { op: 'found', gid: 2, seats: [retired.id] },
     { op: 'stop', machine: one.id, gid: 1, since: 999 },
@@ -117,14 +117,17 @@ test("the leader runs the controller, whose assignments follow a person's change
 test('a step that would fail stays out of the log, and shows as blocked work', () => {
   const masters = new Shardmasters()
   const agents = masters.admit(1)
-  // Its URL is one that a port for group 100 would have, and machines have no such port.
-  masters.join(100, seatingOf(100, agents).servers)
+  masters.take({ op: 'found', gid: 100, seats: [agents[0].id] })
+  masters.join(99, seatingOf(99, agents).servers)
   const logged = masters.log.length
   masters.run(10, agents)
   assert.is(masters.log.length, logged)
-  const [{ state, gid, reason }] = masters.view().work
-  assert.equal([state, gid], ['blocked', 100])
-  assert.match(reason, 'the step place is refused: machines have ports only for groups up to 99')
+  const { state, reason } = masters.view().work.find(({ gid }) => gid === 99)
+  assert.is(state, 'blocked')
+  assert.match(
+    reason,
+    'the step place is refused: on machine m1, group 100 has the port of group 99',
+  )
 })
 
 test('no group is added during a restore, and the controller stands still', () => {
@@ -177,7 +180,7 @@ test('an action that cannot be carried out is refused with its cause', () => {
     [{ op: 'addGroup', gid: 0, size: null }, 'bad-request', 'begin at 1'],
     [{ op: 'addGroup', gid: 2, size: 0 }, 'bad-request', '1 to 9 replicas'],
     [{ op: 'addGroup', gid: 2, size: 4 }, 'conflict', 'needs 4 machines'],
-    [{ op: 'addGroup', gid: 100, size: 3 }, 'conflict', 'end at 99'],
+    [{ op: 'addGroup', gid: 2 ** 31, size: 3 }, 'conflict', 'end at 2147483647'],
   ]
   const logged = masters.log.length
   for (const [action, kind, text] of cases) {
