@@ -39,12 +39,35 @@ export function writeByteString(target: Buffer, at: number, value: ByteString): 
   return at + length
 }
 
+/**
+ * Writes an unsigned 32-bit number, little-endian, and returns the offset after it. Buffer's own
+ * method spends six calls on the same checks.
+ */
+export function writeU32(target: Uint8Array, at: number, value: number): number {
+  if (value >>> 0 !== value || target[at] === undefined || at + 4 > target.length)
+    throw new RangeError(`cannot write ${value} as 4 bytes at offset ${at} of ${target.length}`)
+  target[at] = value
+  target[at + 1] = value >>> 8
+  target[at + 2] = value >>> 16
+  target[at + 3] = value >>> 24
+  return at + 4
+}
+
 /** The bytes `[start, end)` of a buffer. */
 type Slice = { readonly source: Uint8Array; readonly start: number; readonly end: number }
 
+/**
+ * The bytes `[start, end)`, which must lie within `source`, without a copy. Cheaper than `subarray`
+ * where no Buffer is needed.
+ */
+export function viewOf(source: Uint8Array, start: number, end: number): Uint8Array {
+  if (start < 0 || end > source.length) throw new RangeError('a view exceeds its source')
+  return new Uint8Array(source.buffer, source.byteOffset + start, end - start)
+}
+
 /** Copies the slice to offset `at`. The target must be large enough. */
 export function writeSlice(target: Uint8Array, at: number, { source, start, end }: Slice): void {
-  if (end - start > LOOP_BYTES_MAX) target.set(source.subarray(start, end), at)
+  if (end - start > LOOP_BYTES_MAX) target.set(viewOf(source, start, end), at)
   else for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
 }
 
@@ -65,7 +88,7 @@ export class ByteWriter {
 
   u32(value: number): this {
     this.reserve(4)
-    this.length = this.buffer.writeUInt32LE(value, this.length)
+    this.length = writeU32(this.buffer, this.length, value)
     return this
   }
 
@@ -138,7 +161,7 @@ export class ByteWriter {
     if (buffer.length !== SPARE_BYTES) return buffer.subarray(0, length)
     spare = buffer
     const bytes = allocate(length)
-    buffer.copy(bytes, 0, 0, length)
+    writeSlice(bytes, 0, { source: buffer, start: 0, end: length })
     return bytes
   }
 
@@ -176,9 +199,8 @@ export class ByteReader {
   }
 
   u8(): number {
-    this.need(1)
-    const value = this.source[this.at++]
-    return value === undefined ? 0 : value
+    if (this.at >= this.stop) throw tooFewBytes()
+    return this.source[this.at++] ?? 0
   }
 
   u32(): number {
@@ -192,7 +214,8 @@ export class ByteReader {
     let value = 0
     let scale = 1
     for (let index = 0; index < 8; index++) {
-      const byte = this.u8()
+      if (this.at >= this.stop) throw tooFewBytes()
+      const byte = this.source[this.at++] ?? 0
       value += (byte % 128) * scale
       if (byte < 128) {
         if (value >= UINT_END) throw new DecodeError('number out of range')
@@ -284,8 +307,12 @@ export class ByteReader {
   }
 
   private need(length: number): void {
-    if (this.remaining < length) throw new DecodeError('too few bytes')
+    if (this.stop - this.at < length) throw tooFewBytes()
   }
+}
+
+function tooFewBytes(): DecodeError {
+  return new DecodeError('too few bytes')
 }
 
 /** Decodes a byte string as UTF-8. */

@@ -5,7 +5,7 @@
 // Changes are stored as bytes in a few large chunks. As long-lived objects, their garbage
 // collection would take a fifth of a put's CPU time.
 
-import { type ByteString, writeByteString, writeSlice } from '../../base/bytes.ts'
+import { type ByteString, writeByteString, writeSlice, writeU32 } from '../../base/bytes.ts'
 import { RECENT_BYTES } from '../../base/limits.ts'
 import type { Journal } from '../backup/journal.ts'
 import type { Versioned } from '../keyspace.ts'
@@ -75,9 +75,10 @@ export class RecentChanges {
     const position = this.allocate(HEAD_BYTES + key.length + size)
     const chunk = this.chunks.at(-1) ?? Buffer.alloc(0)
     let at = position % CHUNK_BYTES
-    at = chunk.writeUInt32LE(next === null ? DELETED : size, at)
-    at = chunk.writeUInt16LE(key.length, at)
-    at = chunk.writeUInt8(isExpired ? 1 : 0, at)
+    at = writeU32(chunk, at, next === null ? DELETED : size)
+    chunk[at++] = key.length
+    chunk[at++] = key.length >>> 8
+    chunk[at++] = isExpired ? 1 : 0
     at = writeByteString(chunk, at, key)
     if (next !== null) writeSlice(chunk, at, next)
     const runs = this.runs.get(shard) ?? []

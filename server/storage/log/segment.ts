@@ -10,6 +10,7 @@
 // reordered, duplicated or dropped unnoticed. `batch` counts the preceding records of the same disk
 // write; all records before that write were already durable (recovery.ts).
 
+import { writeU32 } from '../../base/bytes.ts'
 import { type Checksum, checksum, oldChecksum } from './checksum.ts'
 
 export const SEGMENT_HEADER_BYTES = 32
@@ -119,17 +120,17 @@ export function encodeRecords(
   records.forEach((record, index) => {
     const { payload, tail } = record
     const end = at + recordBytes(record)
-    target.writeUInt32LE(end - at - RECORD_HEADER_BYTES, at + 4)
-    target.writeUInt32LE(previous, at + 8)
-    target.writeUInt32LE(index, at + 12)
+    writeU32(target, at + 4, end - at - RECORD_HEADER_BYTES)
+    writeU32(target, at + 8, previous)
+    writeU32(target, at + 12, index)
     writeLong(target, sequence, at + SEQUENCE_AT)
     writeLong(target, record.slot, at + 24)
     target.set(payload, at + RECORD_HEADER_BYTES)
     if (tail !== null) target.set(tail, at + RECORD_HEADER_BYTES + payload.length)
     const check = checksum(target, options.seed, at + 4, at + CHECK_AT)
-    target.writeUInt32LE(check, at + CHECK_AT)
+    writeU32(target, at + CHECK_AT, check)
     previous = checksum(target, check, at + RECORD_HEADER_BYTES, end)
-    target.writeUInt32LE(previous, at)
+    writeU32(target, at, previous)
     sequence += 1
     at = end
   })
@@ -162,8 +163,8 @@ export function readRecordAt(
 }
 
 function writeLong(target: Buffer, value: number, at: number): void {
-  target.writeUInt32LE(value % HIGH, at)
-  target.writeUInt32LE(Math.floor(value / HIGH), at + 4)
+  writeU32(target, at, value % HIGH)
+  writeU32(target, at + 4, Math.floor(value / HIGH))
 }
 
 function readLong(bytes: Buffer, at: number): number {

@@ -2,7 +2,13 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter, DecodeError } from '../../../server/base/bytes.ts'
+import {
+  ByteReader,
+  ByteWriter,
+  DecodeError,
+  viewOf,
+  writeU32,
+} from '../../../server/base/bytes.ts'
 
 const test = suite('bytes')
 
@@ -38,6 +44,31 @@ test('a byte string cannot extend past the end of the buffer', () => {
     () => reader.byteStringLike('client'),
     (error: unknown) => error instanceof DecodeError,
   )
+})
+
+test('a 32-bit number is written as Buffer writes it, and only where it fits', () => {
+  for (const value of [0, 1, 255, 256, 0x1234_5678, 2 ** 31, 2 ** 32 - 1]) {
+    const [ours, theirs] = [Buffer.alloc(6), Buffer.alloc(6)]
+    assert.is(writeU32(ours, 2, value), theirs.writeUInt32LE(value, 2))
+    assert.equal(ours, theirs)
+  }
+  for (const value of [-1, 2 ** 32, 0.5, Number.NaN])
+    assert.throws(() => writeU32(Buffer.alloc(6), 0, value), /cannot write/)
+  for (const at of [-1, 3, 6]) assert.throws(() => writeU32(Buffer.alloc(6), at, 1), /cannot write/)
+})
+
+test('a view shows no byte outside its source', () => {
+  const source = Buffer.from([1, 2, 3, 4, 5]).subarray(1, 4)
+  assert.equal([...viewOf(source, 1, 3)], [3, 4])
+  assert.throws(() => viewOf(source, -1, 2), /exceeds/)
+  assert.throws(() => viewOf(source, 1, 4), /exceeds/)
+})
+
+test('a number does not run past the end of its field', () => {
+  const reader = new ByteReader(Buffer.from([1, 128, 1]))
+  reader.enter()
+  assert.throws(() => reader.uint(), /too few bytes/)
+  assert.throws(() => reader.u8(), /too few bytes/)
 })
 
 test.run()
