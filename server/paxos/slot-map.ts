@@ -45,6 +45,15 @@ export class SlotMap<Value> {
     if (index === this.first) this.advance()
   }
 
+  /** The matching value with the lowest slot. Much cheaper than the iterator. */
+  find(matches: (value: Value) => boolean): Value | undefined {
+    for (let index = this.first; index < this.values.length; index++) {
+      const value = this.values[index]
+      if (value !== undefined && matches(value)) return value
+    }
+    return undefined
+  }
+
   /** Iterates in slot order. Entries may be deleted during the iteration. */
   *[Symbol.iterator](): Generator<readonly [Slot, Value]> {
     for (let slot = this.base + this.first; slot < this.base + this.values.length; slot++) {

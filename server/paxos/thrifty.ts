@@ -144,12 +144,9 @@ function replyDeadline(
   { thrifty, inFlight, roundTrip }: Leadership,
 ): number {
   if (thrifty.sendToAllUntil === Number.POSITIVE_INFINITY) return thrifty.sendToAllUntil
-  let since = thrifty.confirmSince
-  for (const [, { decidedAt, proposedAt }] of inFlight) {
-    if (decidedAt !== 0) continue
-    since = Math.min(since, proposedAt)
-    break
-  }
+  const oldest = inFlight.find(({ decidedAt }) => decidedAt === 0)
+  const since = Math.min(thrifty.confirmSince, oldest?.proposedAt ?? Number.POSITIVE_INFINITY)
+  if (since === Number.POSITIVE_INFINITY) return since
   const timeout = replyTimeout(roundTrip, settings.thriftyTimeoutMin, settings.thriftyTimeout)
   return Math.max(since + timeout, thrifty.sendToAllUntil)
 }

@@ -2,7 +2,11 @@
 //
 // Each event of the machine is two passes over the list: one hook on every component, then a
 // second. Within a pass the order of the list is the order of replies, proposals and messages.
+//
+// Most steps of a replica never reach the machine, so the earliest timer is cached. A component
+// does nothing to keep that cache right: each pass, and each other entry into the machine, drops it.
 
+import { assert, isStrict } from '../base/assert.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { StoreReader } from '../base/store.ts'
 import type { ShardkvReply } from './wire/reply.ts'
@@ -46,6 +50,10 @@ export function onEveryEvent(hook: Hook): Component {
 export class Components {
   /** The hooks by name, collected once so that a step skips the components that lack a hook. */
   private readonly hooks
+  /** The earliest timer, in µs; null if a component may have changed its own since. */
+  private earliest: number | null = null
+  /** The timers behind `earliest`. Kept only with strict assertions. */
+  private timers: readonly number[] = []
 
   constructor(components: readonly Component[]) {
     this.hooks = {
@@ -61,27 +69,50 @@ export class Components {
   }
 
   load(store: StoreReader): void {
+    this.earliest = null
     for (const load of this.hooks.load) load(store)
   }
 
   onLeadership(context: Context): void {
+    this.earliest = null
     for (const hook of this.hooks.reset) hook(context)
     for (const hook of this.hooks.afterReset) hook(context)
   }
 
   onApplied(context: Context): void {
+    this.earliest = null
     for (const hook of this.hooks.onApplied) hook(context)
     if (context.isLeader) for (const hook of this.hooks.onAppliedAsLeader) hook(context)
   }
 
   tick(context: Context): void {
+    this.earliest = null
     for (const hook of this.hooks.tick) hook(context)
     if (context.isLeader) for (const hook of this.hooks.tickAsLeader) hook(context)
   }
 
+  /** Call this when a component runs outside its hooks, where it may set or clear a timer. */
+  invalidateTimers(): void {
+    this.earliest = null
+  }
+
   wakeAt(): number {
+    if (isStrict) this.assertTimersKnown()
+    this.earliest ??= this.pollTimers()
+    return this.earliest
+  }
+
+  private pollTimers(): number {
     let earliest = Number.POSITIVE_INFINITY
     for (const wakeAt of this.hooks.wakeAt) earliest = Math.min(earliest, wakeAt())
     return earliest
+  }
+
+  /** Compares each timer, since the earliest one would mostly hide a change of another. */
+  private assertTimersKnown(): void {
+    const timers = this.hooks.wakeAt.map(wakeAt => wakeAt())
+    const isKnown = this.earliest === null || timers.every((at, index) => at === this.timers[index])
+    assert(isKnown, 'no timer of a component changes unnoticed')
+    this.timers = timers
   }
 }

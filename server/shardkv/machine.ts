@@ -31,7 +31,7 @@ import { HandoffSource } from './handoff/source.ts'
 import { assertContents } from './invariants.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
-import type { ShardkvRequest } from './kv/operation.ts'
+import { isRead, type ShardkvRequest } from './kv/operation.ts'
 import type { WriteObserver } from './kv/write-feed.ts'
 import { Writes } from './kv/writes.ts'
 import { Loads } from './load/loads.ts'
@@ -75,6 +75,13 @@ const REPLACES_DATA: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCommand[
   'rebase',
   'restore',
   'discardRestore',
+])
+
+const KEY_REQUESTS: ReadonlySet<ShardkvRequest['type']> = new Set<ShardkvRequest['type']>([
+  'get',
+  'gets',
+  'write',
+  'writes',
 ])
 
 export type ShardkvMachineOptions = {
@@ -125,6 +132,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly components: Components
   /** The newest configuration whose moves this group has finished. */
   private settled = -1
+  /** The result of `replicas`, which is asked for after every apply. */
+  private voters: { readonly config: Config; readonly ids: readonly number[] | null } | null = null
 
   constructor({ gid, shardmasters, settings, mayBeginEmpty }: ShardkvMachineOptions) {
     this.state = new GroupState(gid, settings)
@@ -281,7 +290,14 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
     }
+    if (this.mayWait(request)) this.components.invalidateTimers()
     this.requests.handle(id, request, context)
+  }
+
+  /** Whether the request may start a timer. Gets and writes do so only for a handoff or a lock. */
+  private mayWait({ type }: ShardkvRequest): boolean {
+    const { moving, inTransactions } = this.state
+    return !KEY_REQUESTS.has(type) || moving.size + inTransactions.size > 0
   }
 
   redirect(request: ShardkvRequest, context: Context): ShardkvReply | null {
@@ -289,11 +305,14 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   read(request: unknown, context: Context): ShardkvReply {
+    if (!isRead(request)) this.components.invalidateTimers()
     return this.requests.read(request, context)
   }
 
   defersRead(id: number, request: unknown, reply: ShardkvReply, context: Context): boolean {
-    return this.requests.defersRead(id, request, reply, context)
+    const isDeferred = this.requests.defersRead(id, request, reply, context)
+    if (isDeferred) this.components.invalidateTimers()
+    return isDeferred
   }
 
   apply(
@@ -305,6 +324,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   ): ShardkvReply | null {
     if (isStrict)
       assert(applied.slot >= this.state.slot, 'commands are applied in log order', applied.slot)
+    this.components.invalidateTimers()
     this.state.slot = applied.slot
     this.state.writeFeed.beginCommand(applied, waiter)
     const command = readCommand(bytes)
@@ -443,6 +463,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onMessage(from: Sender, message: Message, context: Context): void {
+    this.components.invalidateTimers()
     if (!admitsMessage(message, this.state, context)) return
     if (this.state.recovery.isFenced && from.gid !== 0) return
     const { isLeader } = context
@@ -509,7 +530,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   replicas(): readonly number[] | null {
     const { config, gid } = this.state
-    return config === null ? null : idsOf(config, gid)
+    if (config === null) return null
+    if (this.voters?.config !== config) this.voters = { config, ids: idsOf(config, gid) }
+    return this.voters.ids
   }
 
   seats(): readonly string[] | null {

@@ -310,6 +310,7 @@ export class Requests {
 
   respondToHeld(context: Context): void {
     if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
+    if (this.held.wakeAt === Number.POSITIVE_INFINITY) return
     const isGone = (shard: number) => !context.isLeader || !this.isInTransit(shard)
     for (const { id, shard } of this.held.take(context.now.micros, isGone)) {
       const refusal = this.refusalIn(shard, context)

@@ -237,6 +237,7 @@ export class GroupState {
 
   /** Whether the store may hold only part of a backup, in which case all clients are refused. */
   get isRestoring(): boolean {
+    if (this.config?.restore === undefined) return false
     return isRestoring(this.config) || this.isDiscardingRestore
   }
 

@@ -14,6 +14,21 @@ const WHOLE_CLUSTER = 'test/ops/restore/whole-cluster.test.ts'
 const MOVES = 'test/server/shardmaster/moves.test.ts'
 
 export const SHARDS_MUTANTS: readonly Mutant[] = [
+  // No timer of a component is missed.
+  {
+    name: 'held-request-without-timer',
+    file: 'server/shardkv/machine.ts',
+    find: 'moving.size + inTransactions.size > 0',
+    replace: 'inTransactions.size > 0',
+    by: { file: COPYING, test: 'does not wait forever' },
+  },
+  {
+    name: 'waiting-write-without-timer',
+    file: 'server/shardkv/machine.ts',
+    find: 'moving.size + inTransactions.size > 0',
+    replace: 'moving.size > 0',
+    by: { file: 'test/server/shardkv/atomic/atomic.test.ts', test: 'writes to locked keys wait' },
+  },
   // One group serves a shard.
   {
     name: 'ownership-checked-when-asked',

@@ -118,7 +118,7 @@ export class ConfigTracker {
   tick(context: MachineContext<ShardkvReply>): void {
     this.wake = Number.POSITIVE_INFINITY
     const isCancelling = this.cancellations.tick(this.received, context)
-    if (!isCancelling) this.proposeNext(context)
+    if (!isCancelling && this.received.size > 0) this.proposeNext(context)
     this.poll(context)
     this.wake = Math.min(this.wake, this.versionReporter.tick(context))
   }
@@ -129,6 +129,7 @@ export class ConfigTracker {
 
   /** The number of the newest configuration, adopted or not. */
   get known(): number {
+    if (this.received.size === 0) return this.adopted
     return Math.max(this.adopted, ...this.received.keys())
   }
 

@@ -312,6 +312,7 @@ export class HandoffDestination {
 
   /** Reports the new progress to the sources whose commands were just applied. */
   onApplied(context: Context): void {
+    if (this.applied.size === 0) return
     for (const shard of this.applied) {
       const requester = this.requesters.get(shard)
       if (requester === undefined) continue

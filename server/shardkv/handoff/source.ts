@@ -91,6 +91,7 @@ export class HandoffSource {
   /** Starts, repeats and finishes the handoff steps that are due. Called only on the leader. */
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
+    if (this.state.moving.size + this.transfers.size === 0) return
     this.dropFinished(context)
     const running = new Map<string, number>()
     for (const shard of this.state.moving) {
