@@ -26,6 +26,11 @@ export interface Backend<Request, Reply> {
    */
   redirect?(request: Request): Reply | null
   /**
+   * Returns the request as it is forwarded within the group: a get with this replica's voucher
+   * (paxos/voucher.ts), or else unchanged. The result must serve no request that arrives later.
+   */
+  vouchFor?(request: Request): Request
+  /**
    * Whether admission has refused the request, and `done` is about to say so. A caller whose
    * deadline has come should then wait for that, since the outcome is definite.
    */

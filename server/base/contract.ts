@@ -42,6 +42,12 @@ export type Sender = Address & { readonly incarnation: string }
  */
 export type Now = { readonly micros: number; readonly wallMs: number }
 
+/** The ballot that a voter had promised when it forwarded a read (paxos/voucher.ts). */
+export type Voucher = {
+  readonly voter: Omit<Sender, 'gid'>
+  readonly promised: Omit<Sender, 'gid'> & { readonly round: number }
+}
+
 export type Input<Request> =
   | { readonly type: 'message'; readonly from: Sender; readonly message: Message }
   | { readonly type: 'request'; readonly id: number; readonly request: Request }
@@ -96,8 +102,8 @@ export type Output<Reply> = {
    */
   readonly hasMore: boolean
   /**
-   * A batch is waiting for more commands. A step must follow in the next event-loop turn, even
-   * without inputs.
+   * A batch is waiting for more commands, or decided slots for their turn to be applied. A step must
+   * follow in the next event-loop turn, even without inputs.
    */
   readonly isGathering: boolean
 }
@@ -116,6 +122,13 @@ export interface Replica<Request, Reply> {
    * `Backend.redirect`.
    */
   redirect?(request: Request): Reply | null
+  /** Called between steps: see `Backend.vouchFor`. */
+  vouchFor?(request: Request): Request
+  /**
+   * Applies a slice of the log that was found at startup. The host calls this before the first
+   * step, until it returns `done`. `paused` means that the store is backlogged.
+   */
+  replay?(): 'done' | 'more' | 'paused'
   backlog(): Backlog
   status(now: Now): ReplicaStatus
   /**

@@ -167,6 +167,16 @@ export const GATHER_READS = 64
 export const PIPELINE_SLOTS_MAX = 8
 /** Decided slots that a step may leave unapplied, so that messages to peers leave first. */
 export const APPLY_BEHIND_SLOTS = 4
+/**
+ * A step stops applying after the slot that reaches either limit, so that the other replicas of its
+ * process get their turn well within an election timeout.
+ */
+export const APPLY_SLICE_COMMANDS = 2048
+export const APPLY_SLICE_BYTES = 1024 * 1024
+/** How often a replica checks whether its backlogged store takes changes again. */
+export const STORE_POLL_MS = 5
+/** A leader whose store stays backlogged for this long steps down. A flush takes far less. */
+export const STORE_STALL_MS = 3_000
 export const PIPELINE_BYTES_MAX = 8 * 1024 * 1024
 /** Commands that wait for a slot. Beyond this, clients get `overloaded`. */
 export const QUEUE_OPS_MAX = 20_000

@@ -3,7 +3,7 @@
 // other methods read, propose and send messages. replica/replica.ts connects a machine to Paxos.
 
 import type { ByteReader } from './bytes.ts'
-import type { Address, Event, Message, Messages, Now, Sender, Slot } from './contract.ts'
+import type { Address, Event, Message, Messages, Now, Sender, Slot, Voucher } from './contract.ts'
 import type { Ownership } from './ownership.ts'
 import type { Part, PartAsked } from './part.ts'
 import type { Rules } from './rules.ts'
@@ -101,9 +101,10 @@ export interface MachineContext<Reply> {
   pauseProposals(isPaused: boolean): void
   /**
    * Queues a read. Once a quorum has confirmed this leader, request `id` gets the result of the
-   * machine's `read(request)`. `count` is the number of keys read; default 1.
+   * machine's `read(request)`. `count` is the number of keys read; default 1. `voucher` must have
+   * come with this request.
    */
-  read(id: number, request: unknown, count?: number): Taken
+  read(id: number, request: unknown, count?: number, voucher?: Voucher): Taken
   /** Replies to a local request, once per id. */
   reply(id: number, reply: Reply | GroupReply): void
   send(to: readonly Address[], message: Message): void
@@ -134,6 +135,8 @@ export interface Machine<Request, Reply> {
    * Changes nothing.
    */
   redirect?(request: Request, context: MachineContext<Reply>): Reply | null
+  /** Adds the result of `issue` to a request that can carry a voucher. Returns others unchanged. */
+  withVoucher?(request: Request, issue: () => Voucher | null, rules: Rules): Request
   /** Runs a confirmed read. The state includes everything decided before the read arrived. */
   read(request: unknown, context: MachineContext<Reply>): Reply
   /**

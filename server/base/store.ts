@@ -51,6 +51,11 @@ export interface StoreSnapshot extends StoreReader {
 }
 
 export interface Store extends StoreReader {
+  /**
+   * Whether so many changes wait for the disk that the caller should add no more. This ends without
+   * further calls. It decides only when a slot is applied, never with what result.
+   */
+  readonly isBacklogged: boolean
   /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
   /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */

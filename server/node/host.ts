@@ -12,6 +12,7 @@ import {
   STOP_FINISH_MS,
   STORE_FLUSH_LOG_BYTES,
   STORE_FLUSH_MS,
+  STORE_POLL_MS,
   WAITERS_MAX,
 } from '../base/limits.ts'
 import { machineProblem } from '../base/machine-problem.ts'
@@ -58,6 +59,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     storeFlushes: 0,
     stepMicros: 0,
   }
+  /** Resolves once the log that was found at startup is applied, or the host has ended. */
+  readonly replayed: Promise<void>
+  /** Resolves `replayed`; null afterwards. */
+  private onReplayed: (() => void) | null = null
   private readonly options: HostOptions<Request, Reply>
   private readonly startedAt: number
   private readonly waiters = new Waiters<Reply>()
@@ -105,6 +110,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
           nowMicros: () => options.clock.now().micros,
         })
       : null
+    this.replayed = new Promise(resolve => {
+      this.onReplayed = resolve
+    })
     this.schedule()
   }
 
@@ -160,6 +168,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     // A follower that forwards thousands of requests must go on voting meanwhile.
     if (redirect !== null) this.countRequest()
     return redirect
+  }
+
+  vouchFor(request: Request): Request {
+    // After this run, the next one on the same directory may have promised a higher ballot.
+    if (this.lifecycle !== 'running') return request
+    return this.options.replica.vouchFor?.(request) ?? request
   }
 
   /** Passes a peer's message to the core. The transport calls this. */
@@ -305,6 +319,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    * the same turn.
    */
   private step(): void {
+    if (this.onReplayed !== null && !this.replaySlice()) return
     const { clock, replica } = this.options
     const now = clock.now()
     this.isStepping = true
@@ -326,6 +341,21 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.considerFlush(now.micros)
     this.arm(now.micros)
     this.considerQuiet()
+  }
+
+  /** Replays one slice of the log per event-loop turn. Returns true after the last. */
+  private replaySlice(): boolean {
+    const { replica, clock } = this.options
+    const progress = replica.replay?.() ?? 'done'
+    if (progress === 'more') this.schedule()
+    if (progress === 'paused') {
+      const now = clock.now().micros
+      this.alarm.set(now + STORE_POLL_MS * 1000, now)
+    }
+    if (progress !== 'done') return false
+    this.onReplayed?.()
+    this.onReplayed = null
+    return true
   }
 
   private get admissionWakeAt(): number {
@@ -480,6 +510,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private halt(): void {
     if (this.turn !== null) clearImmediate(this.turn)
     this.turn = null
+    this.onReplayed?.()
     this.alarm.clear()
     this.waiters.clear()
     this.inputs = []

@@ -99,9 +99,11 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
 
 /**
  * Whether the slot is too far beyond the decided ones to be accepted. Entries after a gap stay in
- * memory until the gap closes, which can take hours if a snapshot is needed.
+ * memory until the gap closes, which can take hours if a snapshot is needed. So do entries that
+ * wait to be applied.
  */
-function isTooFarAhead({ log, catchUp, settings }: PeerState, slot: Slot): boolean {
+function isTooFarAhead({ log, catchUp, settings, applyLag }: PeerState, slot: Slot): boolean {
+  if (applyLag?.isFull && slot > log.highest) return true
   if (slot > log.decided + settings.retainedSlots) return true
   return catchUp.snapshot !== null && log.bytes >= settings.snapshotLogBytes
 }

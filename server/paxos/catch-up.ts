@@ -49,6 +49,7 @@ export function tickCatchUp(state: PeerState): void {
     endFetching(state)
     return probeIfLeaderless(state)
   }
+  if (state.applyLag !== null) return
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)
   if (catchUp.fetch !== null) {
     if (state.now - catchUp.fetch.at < catchUp.timeout) return
@@ -150,7 +151,7 @@ export function onEntries(
   }
   if (catchUp.fetch?.source !== from.replica || catchUp.fetch.from !== message.from) return
   catchUp.fetch = null
-  if (log.decided >= catchUp.knownDecided) return
+  if (log.decided >= catchUp.knownDecided || state.applyLag !== null) return
   if (message.first > log.decided + 1) return beginSnapshot(state, from.replica)
   // After progress, fetch the next chunk at once. Without progress, the peer has restarted and lost
   // decisions that it reported earlier. Try another peer after a delay, to avoid a busy loop.

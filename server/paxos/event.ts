@@ -227,7 +227,8 @@ export type PaxosEvent =
       readonly type: 'readsConfirmed'
       readonly count: number
       readonly waitMicros: number
-      readonly path: 'quorum' | 'lease'
+      /** `voucher`: by a quorum, but without a round (voucher.ts). */
+      readonly path: 'quorum' | 'lease' | 'voucher'
     }
   | { readonly type: 'trimmed'; readonly below: Slot }
 

@@ -4,6 +4,7 @@
 
 import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
+import { isStoreStalled } from './apply-lag.ts'
 import { compareBallots } from './ballot.ts'
 import { pingLeaderEarly } from './bootstrap.ts'
 import { type Leadership, noteReply, stepDown } from './leadership.ts'
@@ -78,6 +79,8 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
     return stepDown(state, 'unreachable')
   }
   if (isDiskTooSlow(state, leadership)) return stepDown(state, 'slowDisk')
+  if (state.applyLag !== null && isStoreStalled(state, leadership, state.applyLag))
+    return stepDown(state, 'slowDisk')
   proposeInherited(state, leadership)
   if (tickThrifty(state, leadership)) sendHeartbeat(state, leadership)
   resend(state, leadership)

@@ -111,6 +111,7 @@ export type FormerLeadership = Pick<Leadership, 'ballot' | 'ownVotes'>
 export function canPropose(state: PeerState, leadership: Leadership): boolean {
   const { settings } = state
   const { inFlight, inFlightBytes, nextSlot, barrier } = leadership
+  if (state.applyLag !== null) return false
   if (nextSlot <= barrier || !isInMembershipWindow(state, nextSlot)) return false
   const isFull = inFlight.size >= settings.pipelineSlots || inFlightBytes >= settings.pipelineBytes
   return !isFull && !isDiskBehind(settings, leadership)

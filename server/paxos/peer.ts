@@ -152,6 +152,7 @@ function initialFields() {
     formerLeadership: null,
     catchUp: newCatchUp(),
     snapshotSource: null,
+    applyLag: null,
     withheldReplies: [],
     trimmedBelow: 0,
     decidedWaiters: new SlotMap<readonly (number | null)[]>(),
@@ -358,7 +359,7 @@ export function tickPeer(state: PeerState): void {
 /** When `tickPeer` has something to do next, µs. */
 export function peerWakeAt(state: PeerState): number {
   if (state.role === 'forming') return state.nextHelloAt
-  let at = catchUpWakeAt(state)
+  let at = state.applyLag === null ? catchUpWakeAt(state) : state.now + state.settings.storePoll
   if (state.leadership !== null) at = Math.min(at, leaderWakeAt(state, state.leadership))
   else if (state.role !== 'stranger') at = Math.min(at, state.electionAt)
   if (shouldPingLeader(state)) at = Math.min(at, state.nextHelloAt)

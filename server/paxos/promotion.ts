@@ -120,7 +120,8 @@ export function tickMembers(state: PeerState, { changesMembers }: Rules): void {
   proposeAt(state, leadership.nextSlot, { ...NOOP, value, origin: 'own', queuedAt: state.now })
 }
 
-function isChanging({ inFlight, inherited }: Leadership): boolean {
+/** Whether an undecided slot may hold a membership change. */
+export function isChanging({ inFlight, inherited }: Leadership): boolean {
   if (inherited.size > 0) return true
   for (const [, { value }] of inFlight) if (newMembersIn(value) !== null) return true
   return false

@@ -75,9 +75,16 @@ export type Settings = {
   readonly batchWaitReads: number
   readonly pipelineSlots: number
   readonly pipelineBytes: number
+  /** The limits of the slice of decided slots that one step applies (apply-lag.ts). */
+  readonly applyCommands: number
+  readonly applyBytes: number
+  /** The interval at which a backlogged store is checked. */
+  readonly storePoll: number
+  /** The leader steps down if its store stays backlogged for this long. */
+  readonly storeStall: number
   readonly queueOps: number
   readonly queueBytes: number
-  /** The most reads that may wait for the next confirmation round. */
+  /** The most reads that may wait for the next confirmation round, or for slots to be applied. */
   readonly reads: number
   readonly retainedSlots: number
   readonly retainedBytes: number
@@ -148,6 +155,10 @@ export const DEFAULT_SETTINGS: Settings = {
   batchWaitReads: limits.GATHER_READS,
   pipelineSlots: limits.PIPELINE_SLOTS_MAX,
   pipelineBytes: limits.PIPELINE_BYTES_MAX,
+  applyCommands: limits.APPLY_SLICE_COMMANDS,
+  applyBytes: limits.APPLY_SLICE_BYTES,
+  storePoll: limits.STORE_POLL_MS * MS,
+  storeStall: limits.STORE_STALL_MS * MS,
   queueOps: limits.QUEUE_OPS_MAX,
   queueBytes: limits.QUEUE_BYTES_MAX,
   reads: limits.READS_MAX,

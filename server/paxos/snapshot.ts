@@ -265,7 +265,9 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
   target.tries = 0
   target.canSourcePack ||= versionInChunk(entries) > 0
   if (chunk.isLast) return install(state, target)
-  sendSnapshotFetch(state, target)
+  // `requestSnapshot` continues as soon as the backlog has ended.
+  if (state.applyLag !== null) target.requestedAt = Number.NEGATIVE_INFINITY
+  else sendSnapshotFetch(state, target)
   return false
 }
 

@@ -5,6 +5,7 @@
 import { assert, isStrict } from '../base/assert.ts'
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
 import type { Store } from '../base/store.ts'
+import type { ApplyLag } from './apply-lag.ts'
 import type { Ballot } from './ballot.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { Candidate } from './election.ts'
@@ -134,6 +135,8 @@ export type PeerState = {
   catchUp: CatchUp
   snapshotSource: SnapshotSource | null
   applied: Slot
+  /** Set while the store is backlogged, or the last slice has left decided slots unapplied. */
+  applyLag: ApplyLag | null
   /** The last slot that is durable in the store. */
   flushed: Slot
   /** The slot of the last snapshot that this process installed; 0 if none. */

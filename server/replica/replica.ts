@@ -1,6 +1,6 @@
 // One replica of a group: a Paxos peer, and a state machine that applies its log. A step handles
-// the inputs one at a time, runs timers, proposes queued commands, applies decided slots in one
-// store transaction, answers reads, and proposes the commands that applying produced.
+// the inputs one at a time, runs timers, proposes queued commands, applies a slice of the decided
+// slots in one store transaction, answers reads, and proposes the commands that applying produced.
 
 import { assert, isStrict } from '../base/assert.ts'
 import type {
@@ -14,15 +14,18 @@ import type {
   ReplicaStatus,
   Send,
   Sender,
+  Voucher,
 } from '../base/contract.ts'
 import type { GroupReply, Machine, MachineContext, Taken } from '../base/machine.ts'
 import type { Attestation } from '../base/ownership.ts'
 import { RULES, type Rules } from '../base/rules.ts'
 import type { StoreTransaction } from '../base/store.ts'
+import { noteApplyLag } from '../paxos/apply-lag.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
 import { handOver } from '../paxos/hand-over.ts'
 import { assertPeer } from '../paxos/invariants.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
+import type { LogEntry } from '../paxos/log.ts'
 import { setDesiredVoters } from '../paxos/members.ts'
 import { isPaxosMessage, type Slot } from '../paxos/message.ts'
 import {
@@ -39,10 +42,11 @@ import {
 } from '../paxos/peer.ts'
 import { leaderOf, noteReady, peerStatus } from '../paxos/peer-status.ts'
 import { proposeAt } from '../paxos/proposer.ts'
-import { newReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
+import { addRead, newReads, type Reads, readAhead, readsReady } from '../paxos/reads.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { onStoreCopyServed } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
+import { issueVoucher } from '../paxos/voucher.ts'
 import { attest } from './attestation.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
@@ -57,6 +61,15 @@ export type ReplicaOptions<Request, Reply> = Omit<PeerOptions, 'applied'> & {
   readonly machine: Machine<Request, Reply>
   /** The rules of every cluster version that this build supports, indexed by version. */
   readonly rules?: readonly Rules[]
+  /** Leave the decided slots of the log to `replay`, instead of applying them on construction. */
+  readonly defersReplay?: boolean
+}
+
+type SliceLimits = Pick<PeerState['settings'], 'applyCommands' | 'applyBytes'>
+
+const WHOLE_LOG: SliceLimits = {
+  applyCommands: Number.POSITIVE_INFINITY,
+  applyBytes: Number.POSITIVE_INFINITY,
 }
 
 export function createReplica<Request, Reply>(
@@ -99,7 +112,16 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     options.store.completeBy(transaction => this.writeDeferredState(transaction))
     this.load()
     this.logTime = restoreLogTime(this.peer)
+    // The slots of a forced recovery are not durable yet, so no flush may hold only some of them.
+    const isDeferred = options.defersReplay && !options.isForcedRecovery
+    if (!isDeferred && this.peer.applied < this.peer.log.decided) this.applySlice(WHOLE_LOG)
+  }
+
+  replay(): 'done' | 'more' | 'paused' {
     this.applyDecided()
+    const { applied, log, store } = this.peer
+    if (applied === log.decided) return 'done'
+    return store.isBacklogged ? 'paused' : 'more'
   }
 
   private load(): void {
@@ -152,14 +174,23 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.machine.redirect?.(request, this.context) ?? null
   }
 
+  vouchFor(request: Request): Request {
+    return this.machine.withVoucher?.(request, this.issueVoucher, this.rules.current) ?? request
+  }
+
+  private readonly issueVoucher = (): Voucher | null => issueVoucher(this.peer)
+
   backlog(): Backlog {
     const { leadership, log } = this.peer
-    const { confirming, waiting } = this.reads
+    const { confirmed, confirming, waiting } = this.reads
     const proposedSince =
       leadership?.inFlight.get(log.decided + 1)?.queuedAt ?? Number.POSITIVE_INFINITY
     return {
       writesSince: Math.min(proposedSince, this.queue.oldestAt),
-      readsSince: (confirming[0] ?? waiting[0])?.at ?? Number.POSITIVE_INFINITY,
+      readsSince: Math.min(
+        confirmed[0]?.at ?? Number.POSITIVE_INFINITY,
+        (confirming[0] ?? waiting[0])?.at ?? Number.POSITIVE_INFINITY,
+      ),
     }
   }
 
@@ -207,7 +238,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.comparison.tick()
     this.rules.tick()
     this.noteLeadership()
-    this.answerReads()
+    if (this.reads.size > 0) this.answerReads()
     this.proposeQueued()
   }
 
@@ -223,15 +254,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       }
       peer.lostWaiters = []
     }
-    const { waiting, confirming } = this.reads
-    const isIdle = this.queue.length + waiting.length + confirming.length === 0
-    if (peer.leadership !== null || isIdle) return
+    if (peer.leadership !== null || this.queue.length + this.reads.size === 0) return
     const reply: GroupReply = { type: 'notLeader', leader: leaderOf(peer) }
     for (const { waiter } of this.queue.takeAll()) {
       if (waiter !== null) this.replies.push({ id: waiter, reply })
     }
-    for (const { id } of waiting) this.replies.push({ id, reply })
-    for (const { id } of this.reads.confirming) this.replies.push({ id, reply })
+    const { waiting, confirming, confirmed } = this.reads
+    for (const { id } of [...waiting, ...confirming, ...confirmed]) this.replies.push({ id, reply })
     this.reads = newReads()
   }
 
@@ -240,7 +269,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { peer } = this
     const { leadership, settings } = peer
     this.isGathering = false
-    if (leadership === null || this.queue.length === 0 || this.awaitsMore(leadership)) return
+    if (leadership === null || this.queue.length === 0) return
+    if (peer.applyLag !== null || this.awaitsMore(leadership)) return
     while (this.queue.length > 0 && canPropose(peer, leadership)) {
       const batch = this.queue.takeBatch(settings)
       const value = encodeBatch({
@@ -271,21 +301,34 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return this.isGathering
   }
 
-  /** Applies all decided slots, in order, in one transaction. */
+  /** Applies as many decided slots as one step may (paxos/apply-lag.ts). */
   private applyDecided(): void {
     const { peer } = this
+    if (peer.applied < peer.log.decided && !peer.store.isBacklogged) this.applySlice(peer.settings)
+    noteApplyLag(peer)
+  }
+
+  /** Applies decided slots in order, in one transaction, until one of them reaches a limit. */
+  private applySlice({ applyCommands, applyBytes }: SliceLimits): void {
+    const { peer } = this
     const from = peer.applied + 1
-    if (peer.log.decided < from) return
     this.isApplying = true
     peer.store.transact(transaction => {
-      while (peer.applied < peer.log.decided) {
-        this.applySlot(peer.applied + 1, transaction)
+      let commands = 0
+      let bytes = 0
+      while (peer.applied < peer.log.decided && commands < applyCommands && bytes < applyBytes) {
+        const slot = peer.applied + 1
+        const entry = peer.log.get(slot)
+        assert(entry !== undefined, 'a decided slot is held until it is applied', slot)
+        commands += Math.max(1, this.applySlot(slot, entry, transaction))
+        bytes += entry.value.length
         peer.applied += 1
         if (this.comparison.isDue) this.comparison.reportChecksum(transaction)
       }
       this.isApplying = false
     })
-    assert(peer.decidedWaiters.size === 0, 'every request of an applied slot has its reply')
+    const unapplied = peer.log.decided - peer.applied
+    assert(peer.decidedWaiters.size <= unapplied, 'every request of an applied slot has its reply')
     peer.effects.event({ type: 'applied', from, to: peer.applied })
     this.machine.onApplied(this.context, peer.applied)
     this.followConfiguration()
@@ -301,14 +344,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     writeApplied(transaction, this.peer.applied)
   }
 
-  private applySlot(slot: Slot, transaction: StoreTransaction): void {
+  /** Returns the number of the state machine's commands in the slot. */
+  private applySlot(slot: Slot, entry: LogEntry, transaction: StoreTransaction): number {
     const { peer } = this
-    const entry = peer.log.get(slot)
-    assert(entry !== undefined, 'a decided slot is held until it is applied', slot)
     const { wallMs, count, reader } = openBatch(entry.value)
     const position = { slot, wallMs, rules: this.rules.current }
     this.logTime.observe(wallMs, this.now.micros)
-    if (this.rules.apply(slot, entry.value, transaction)) return
+    if (this.rules.apply(slot, entry.value, transaction)) return 0
     const waiters = peer.decidedWaiters.get(slot)
     assert(waiters === undefined || waiters.length === count, 'waiters match their commands', slot)
     let index = 0
@@ -324,6 +366,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
     reader.end()
     if (waiters !== undefined) peer.decidedWaiters.delete(slot)
+    return count
   }
 
   /**
@@ -342,7 +385,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private answerReads(): void {
     const { leadership } = this.peer
     if (leadership === null) return
-    readAhead(this.reads, request => this.machine.read(request, this.context))
+    if (this.reads.needsReadAhead)
+      readAhead(this.peer, this.reads, request => this.machine.read(request, this.context))
     for (const { id, request, reply } of readsReady(this.peer, leadership, this.reads)) {
       const result = reply ?? this.machine.read(request, this.context)
       if (this.machine.defersRead?.(id, request, result, this.context)) continue
@@ -358,7 +402,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {
     if (isStrict) this.assertStep()
-    const { effects } = this.peer
+    const { effects, applyLag, store } = this.peer
+    const isSliceDue = applyLag !== null && !store.isBacklogged
     const output = {
       records: effects.records,
       sends: this.sends.length === 0 ? effects.sends : [...effects.sends, ...this.sends],
@@ -369,7 +414,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       isAwaited: effects.records.length > 0 && this.peer.withheldReplies.length > 0,
       isDurableAwaited: isDurableAwaited(this.peer),
       hasMore,
-      isGathering: this.isGathering || this.reads.isGathering,
+      isGathering: this.isGathering || this.reads.isGathering || isSliceDue,
     }
     effects.records = []
     effects.sends = []
@@ -381,6 +426,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private assertStep(): void {
     assertPeer(this.peer)
+    const { waiting, confirming, confirmed, size } = this.reads
+    assert(size === waiting.length + confirming.length + confirmed.length, 'reads are counted')
     for (const { id } of this.replies) {
       const wasUnanswered = this.unanswered.delete(id)
       assert(wasUnanswered, 'a request gets one reply', id)
@@ -394,7 +441,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       now: () => this.now,
       space: () => this.disks.space,
       propose: (command, waiter) => this.enqueue(command, waiter),
-      read: (id, request, count) => this.enqueueRead(id, request, count),
+      read: (id, request, count, voucher) => this.enqueueRead(id, request, count, voucher),
       reply: (id, reply) => this.replies.push({ id, reply }),
       send: (to, message) => this.sends.push({ to, message }),
     })
@@ -409,11 +456,12 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     return 'taken'
   }
 
-  private enqueueRead(id: number, request: unknown, count = 1): Taken {
-    const { leadership, settings } = this.peer
+  private enqueueRead(id: number, request: unknown, count = 1, voucher?: Voucher): Taken {
+    const { leadership, settings, log, now } = this.peer
     if (leadership === null) return 'notLeader'
-    if (this.reads.waiting.length >= settings.reads) return 'overloaded'
-    this.reads.waiting.push({ id, request, at: this.now.micros, count, reply: null })
+    if (this.reads.size - this.reads.confirming.length >= settings.reads) return 'overloaded'
+    const read = { id, request, at: now, slot: log.decided, count, reply: null }
+    addRead(this.peer, this.reads, read, voucher)
     return 'taken'
   }
 
@@ -434,11 +482,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   status(now: Now): ReplicaStatus {
-    const { waiting, confirming } = this.reads
     return {
       ...peerStatus(this.peer, now),
       ...this.disks.status(),
-      waiting: { commands: this.queue.length, reads: waiting.length + confirming.length },
+      waiting: { commands: this.queue.length, reads: this.reads.size },
       rules: { current: this.rules.current.number, newest: this.rules.newest },
       machine: this.machine.status(),
     }

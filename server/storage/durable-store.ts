@@ -62,6 +62,10 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
   protected onReplaced(): void {}
   protected onAborted(_state: State): void {}
 
+  get isBacklogged(): boolean {
+    return false
+  }
+
   get(key: ByteString): Uint8Array | undefined {
     return this.current.get(key)
   }

@@ -3,6 +3,8 @@
 import type { Mutant } from './mutant.ts'
 
 const STALE_READS = 'test/server/paxos/stale-reads.test.ts'
+const VOUCHER = 'test/server/paxos/voucher.test.ts'
+const APPLY_LAG = 'test/server/paxos/apply-lag.test.ts'
 const READER = 'test/server/shardkv/snapshot/reader.test.ts'
 const CAPTURE = 'test/ops/backup/capture.test.ts'
 const RECENT_CHANGES = 'test/server/shardkv/recent-changes.test.ts'
@@ -13,7 +15,7 @@ export const READS_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-without-confirmation',
     file: 'server/paxos/reads.ts',
-    find: "if (!isQuorumAt(state, leadership, 'confirmed', reads.round)) return []",
+    find: "if (!isQuorumAt(state, leadership, 'confirmed', reads.round)) return 0",
     replace: '',
     by: { file: STALE_READS, test: 'no read' },
   },
@@ -44,6 +46,55 @@ export const READS_MUTANTS: readonly Mutant[] = [
     find: 'if (state.applied < leadership.barrier) return []',
     replace: '',
     by: { file: STALE_READS, test: 'no read' },
+  },
+  {
+    name: 'read-before-its-slots-are-applied',
+    file: 'server/paxos/reads.ts',
+    find: 'read.slot <= state.applied',
+    replace: 'true',
+    by: { file: APPLY_LAG, test: 'a read waits' },
+  },
+  {
+    name: 'read-ahead-of-its-slots',
+    file: 'server/paxos/reads.ts',
+    find: 'each.slot <= applied',
+    replace: 'true',
+    by: { file: APPLY_LAG, test: 'a read waits' },
+  },
+  {
+    name: 'voucher-for-another-ballot',
+    file: 'server/paxos/voucher.ts',
+    find: 'if (compareBallots(promised, leadership.ballot) !== 0) return false',
+    replace: '',
+    by: { file: 'test/simulation/forwarded-reads.test.ts', test: 'linearizable' },
+  },
+  {
+    name: 'voucher-confirms-waiting-reads',
+    file: 'server/paxos/reads.ts',
+    find: 'reads.vouched += read.count',
+    replace: 'reads.confirmed.push(...reads.waiting.splice(0))',
+    by: { file: VOUCHER, test: 'a late voucher' },
+  },
+  {
+    name: 'voucher-of-a-learner',
+    file: 'server/paxos/voucher.ts',
+    find: ' || !isMember(state, voter)',
+    replace: '',
+    by: { file: VOUCHER, test: 'only another voter' },
+  },
+  {
+    name: 'voucher-without-a-quorum',
+    file: 'server/paxos/voucher.ts',
+    find: 'quorumOf(state) <= VOTES && ',
+    replace: '',
+    by: { file: VOUCHER, test: 'two of five' },
+  },
+  {
+    name: 'voucher-while-members-change',
+    file: 'server/paxos/voucher.ts',
+    find: ' && isMembershipSettled(state, leadership)',
+    replace: '',
+    by: { file: VOUCHER, test: 'while the members change' },
   },
   {
     name: 'lease-checked-at-no-time',

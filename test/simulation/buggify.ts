@@ -49,6 +49,7 @@ export function drawSettings(seed: number): Settings {
     queueOps: draw('queueOps', [3, times.queueOps, times.queueOps]),
     reads: draw('reads', [2, times.reads, times.reads]),
     ...drawRetention(draw),
+    ...drawApplying(draw),
     candidateLag: draw('candidateLag', [8, times.candidateLag]),
     compare: draw('compare', [times.compare, 10_000]),
     compareQuiet: draw('compareQuiet', [times.compareQuiet, 10_000]),
@@ -58,6 +59,14 @@ export function drawSettings(seed: number): Settings {
     promoteAfter,
     replaceAfter: promoteAfter,
     readPath: draw<Settings['readPath']>('readPath', ['quorum', 'quorum', 'lease']),
+  }
+}
+
+function drawApplying(draw: Draw): Partial<Settings> {
+  const usual = DEFAULT_SETTINGS
+  return {
+    applyCommands: draw('applyCommands', [1, 4, usual.applyCommands]),
+    storeStall: draw('storeStall', [500_000, usual.storeStall]),
   }
 }
 

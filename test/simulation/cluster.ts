@@ -120,6 +120,7 @@ export class Cluster {
   private readonly hooks: ClusterHooks | undefined
   private readonly machines = new WeakMap<ObservedStore, unknown>()
   private readonly relays = new Relays(this)
+  private readonly forwarders: Random
   private places = 0
 
   constructor(options: ClusterOptions, hooks?: ClusterHooks) {
@@ -131,6 +132,7 @@ export class Cluster {
     const gids = Array.from({ length: groups + 1 }, (_, gid) => gid)
     this.oracle = new Oracle(this.world, gids, options.settings.membersWindow)
     this.shards = new ShardOracle(this.world)
+    this.forwarders = new Random(seed, 'forwarders')
     this.rare = new RareEvents(this.world)
     this.rollout = new Rollout(this, new Random(seed, 'rollout'))
     this.membership = new Membership(this, new Random(seed, 'membership'))
@@ -208,6 +210,16 @@ export class Cluster {
     return (this.options.spares ?? 0) > 0
       ? this.membership.canDestroy(node)
       : this.atlas.canDestroy(node)
+  }
+
+  /**
+   * The request as a random replica of the group would forward it now. It then takes the client's
+   * link, so that it also reaches a deposed leader from which that replica is cut off.
+   */
+  forwarded<Request extends ShardkvRequest>(gid: number, request: Request): Request {
+    const { replicas, spares = 0 } = this.options
+    const replica = this.forwarders.between(0, replicas + spares - 1)
+    return (this.kv.get(nameOf({ gid, replica }))?.vouchFor(request) ?? request) as Request
   }
 
   callKv(

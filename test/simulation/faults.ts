@@ -19,6 +19,7 @@ type OfNode<Type extends string> = Type extends string
 type FaultKind =
   | OfNode<'crash' | 'crashInWrite' | 'crashInRound' | 'failedSync' | 'wipe'>
   | OfNode<'slowDisk' | 'fullDisk' | 'isolate' | 'deaf' | 'clog' | 'flush' | 'handOver'>
+  | OfNode<'backlog'>
   | { readonly type: 'crashAll' | 'crashLeaders' }
   | (OfNode<'damage'> & { readonly kind: DamageKind })
   | (OfNode<'pause'> & { readonly isInside: boolean })
@@ -78,6 +79,7 @@ const WEIGHTS: Readonly<Record<FaultType, number>> = {
   clockRate: 1,
   clockLeap: 0.5,
   storm: 0.3,
+  backlog: 2,
 }
 
 export const FAULT_TYPES: readonly FaultType[] = Object.keys(WEIGHTS).filter(isFaultType)

@@ -116,6 +116,11 @@ function beginAtNode(cluster: Cluster, fault: AtNode, chaos: Chaos, later: Later
     case 'fullDisk':
       node.disk.setFull(true)
       return later(() => node.disk.setFull(false))
+    case 'backlog':
+      node.store.isBacklogged = true
+      return later(() => {
+        node.store.isBacklogged = false
+      })
     case 'wallJump':
       return node.clock.jumpWall(fault.ms)
     case 'clockRate':

@@ -44,6 +44,7 @@ export function lighten(options: RunOptions): RunOptions {
     settings: {
       ...DEFAULT_SETTINGS,
       ...{ retainedSlots, batchOps, pipelineSlots, promoteAfter, replaceAfter, readPath },
+      applyCommands: settings.applyCommands,
       compareQuiet: DEFAULT_SETTINGS.compare,
       membersWindow: Math.min(settings.membersWindow, 8),
       versionPoll: 200_000,

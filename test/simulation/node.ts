@@ -296,6 +296,7 @@ export class SimulatedNode<Request, Reply> {
   /** Whatever was to happen to it later does not. */
   spare(): void {
     this.stall = 0
+    this.store.isBacklogged = false
     this.disk.onNextWrite = null
     this.disk.onFailure = null
   }
@@ -311,6 +312,10 @@ export class SimulatedNode<Request, Reply> {
 
   attest(): Attestation | null {
     return this.core instanceof GroupReplica ? this.core.attest() : null
+  }
+
+  vouchFor(request: Request): Request {
+    return this.core?.vouchFor?.(request) ?? request
   }
 
   /** `done` is called once, or never when the process dies first. */

@@ -19,6 +19,7 @@ const ALL = { from: '', to: '\xff' }
 
 export class ObservedStore implements Store {
   hasGivenSnapshot = false
+  isBacklogged = false
   private inner = new MemoryStore()
   /** While a round is being written: what a crash may still leave in its place. */
   private beforeRound: MemoryStore | null = null

@@ -29,7 +29,12 @@ export function describe(message: Message): string {
 
 /** What a batch makes of one operation. */
 export function inBatch(request: KeyRequest): ShardkvRequest {
-  if (request.type === 'get') return { type: 'gets', keys: [request.key] }
+  if (request.type === 'get')
+    return {
+      type: 'gets',
+      keys: [request.key],
+      ...(request.voucher && { voucher: request.voucher }),
+    }
   const { key, write, condition, session } = request
   const { client, number, acked } = session
   return { type: 'writes', client, acked, writes: [{ number, key, write, condition }] }

@@ -3,6 +3,7 @@
 
 import { assert } from '../../server/base/assert.ts'
 import { type ByteReader, ByteWriter } from '../../server/base/bytes.ts'
+import type { Voucher } from '../../server/base/contract.ts'
 import type { Applied, GroupReply, Machine, MachineContext } from '../../server/base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../../server/base/part.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../server/base/store.ts'
@@ -41,10 +42,15 @@ export class RegisterMachine implements Machine<ShardkvRequest, ShardkvReply> {
     assert(request.type === 'get' || request.type === 'write', 'a register is asked for one thing')
     const taken =
       request.type === 'get'
-        ? context.read(id, request)
+        ? context.read(id, request, 1, request.voucher)
         : context.propose(writeWriteRequest(new ByteWriter(), request).done(), id)
     if (taken === 'notLeader') context.reply(id, { type: 'notLeader', leader: context.leader })
     if (taken === 'overloaded') context.reply(id, { type: 'overloaded' })
+  }
+
+  withVoucher(request: ShardkvRequest, issue: () => Voucher | null): ShardkvRequest {
+    const voucher = issue()
+    return request.type === 'get' && voucher !== null ? { ...request, voucher } : request
   }
 
   read(request: unknown, context: Context): ShardkvReply {

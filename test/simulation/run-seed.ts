@@ -207,7 +207,8 @@ export class Run {
       random: new Random(options.seed, `clerk ${name}`),
       name,
       place: cluster.newPlace(),
-      call: (from, target, request, done) => cluster.callKv(from, target, request, done),
+      call: (from, target, request, done) =>
+        cluster.callKv(from, target, cluster.forwarded(target.gid, request), done),
       gids: Array.from({ length: options.groups }, (_, index) => index + 1),
       replicas: options.replicas + options.spares,
       shardCount: options.shardCount,

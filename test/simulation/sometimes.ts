@@ -36,6 +36,7 @@ const EVERYWHERE = [
   'inherited: one of several open values',
   'reads: by lease',
   'reads: by quorum',
+  'reads: by voucher',
   'rebuilt from disk',
   'refused: ballot',
   'refused: behind',

@@ -164,16 +164,17 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     replica: number,
     onEnd?: (hasReplied: boolean) => void,
   ): void {
-    const { peers, nowMs, localChecks } = this.context
+    const { backend, peers, nowMs, localChecks } = this.context
     const { gid, servers } = visit
     const url = servers?.[replica]
     const target = url === undefined ? { gid, replica } : { url }
     const now = nowMs()
     pending.beginAttempt(now)
     const timeoutMs = Math.max(1, Math.min(pending.deadlineAt - now, ATTEMPT_TIMEOUT_MS))
+    const vouched = servers === null ? backend.vouchFor?.(pending.request) : undefined
     const call = peers.call(
       target,
-      pending.request,
+      vouched ?? pending.request,
       timeoutMs,
       pending.requester(PEER_SHARE * timeoutMs),
     )

@@ -8,6 +8,7 @@ import {
   fnv1a,
   fnv1aBytes,
 } from '../../base/bytes.ts'
+import type { Voucher } from '../../base/contract.ts'
 import {
   type NameWith,
   namesByCode,
@@ -95,6 +96,8 @@ export type KeyRequest =
       readonly type: 'get'
       readonly key: ByteString
       readonly consistency: 'linearizable' | 'stale'
+      /** Added by the replica that forwards the get, never by a client. */
+      readonly voucher?: Voucher
     }
   | {
       readonly type: 'write'
@@ -109,7 +112,7 @@ export type WriteRequest = Extract<KeyRequest, { type: 'write' }>
 /** Requests on several distinct keys. Each has the outcome that it would have on its own. */
 export type MultiKeyRequest =
   /** Linearizable gets. */
-  | { readonly type: 'gets'; readonly keys: readonly ByteString[] }
+  | { readonly type: 'gets'; readonly keys: readonly ByteString[]; readonly voucher?: Voucher }
   /** Writes of one client, which has received the responses up to number `acked`. */
   | {
       readonly type: 'writes'

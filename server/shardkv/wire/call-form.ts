@@ -14,9 +14,10 @@ import {
   type WriteRequest,
 } from '../kv/operation.ts'
 import type { ShardkvReply } from './reply.ts'
+import { readVoucher, writeVoucher } from './voucher.ts'
 
 /** The first byte of a request. */
-const [GET, PUT, EXPIRING_PUT, DELETE] = [0, 1, 2, 3]
+const [GET, PUT, EXPIRING_PUT, DELETE, VOUCHED_GET] = [0, 1, 2, 3, 4]
 /** The first byte of a reply. */
 const [OK, EXPIRING_OK, NO_SUCH_KEY] = [0, 1, 2]
 
@@ -36,7 +37,10 @@ function hasRequest(request: ShardkvRequest): boolean {
 }
 
 function writeRequest(writer: ByteWriter, request: ShardkvRequest): void {
-  if (request.type === 'get') writer.u8(GET).byteString(request.key)
+  if (request.type === 'get') {
+    writer.u8(request.voucher ? VOUCHED_GET : GET).byteString(request.key)
+    if (request.voucher) writeVoucher(writer, request.voucher)
+  }
   if (request.type !== 'write') return
   const { key, write, condition, session } = request
   if (write.op !== 'put') writer.u8(DELETE).byteString(key)
@@ -53,6 +57,8 @@ function readRequest(reader: ByteReader): ShardkvRequest {
   const key = reader.byteString()
   if (key.length > KEY_BYTES_MAX) throw new DecodeError('key: too long')
   if (kind === GET) return { type: 'get', key, consistency: 'linearizable' }
+  if (kind === VOUCHED_GET)
+    return { type: 'get', key, consistency: 'linearizable', voucher: readVoucher(reader) }
   const write = readWrite(reader, kind)
   const type = CONDITIONS[reader.u8()]
   if (type === undefined) throw new DecodeError('condition')

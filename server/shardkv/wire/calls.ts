@@ -52,6 +52,7 @@ import { snapshotRequest, snapshotResult } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
 import { shardkvCallForm } from './call-form.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
+import { voucher } from './voucher.ts'
 
 const key = byteString(KEY_BYTES_MAX)
 /** A client's name as it is logged, with its label if it has one. */
@@ -178,9 +179,9 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   refusalAt,
   form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {
-    get: variant({ key, consistency: oneOf('linearizable', 'stale') }),
+    get: variant({ key, consistency: oneOf('linearizable', 'stale'), voucher }),
     write: variant({ key, write: singleWrite, condition, session }),
-    gets: variant({ keys: many(key) }),
+    gets: variant({ keys: many(key), voucher }),
     writes: variant({
       client,
       label,

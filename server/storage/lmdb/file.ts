@@ -41,10 +41,6 @@ export type RunOptions = {
 export type WriterOptions = {
   readonly dir: string
   readonly mapBytes: number
-  /**
-   * Two counters in shared memory: the number of finished flushes, and 1 if the last one failed.
-   */
-  readonly progress: Int32Array
   readonly runs: RunOptions
 }
 

@@ -53,7 +53,6 @@ export class FlushWriter {
   isFull = false
   private readonly options: FlushWriterOptions
   private readonly worker: Worker
-  private readonly progress = new Int32Array(new SharedArrayBuffer(8))
   private sending: Sending | null = null
   /** The flush attempts so far, including retries. */
   private rounds = 0
@@ -65,7 +64,7 @@ export class FlushWriter {
   private constructor(options: FlushWriterOptions) {
     this.options = options
     const { dir, mapBytes, runs } = options
-    const workerData: WriterOptions = { dir, mapBytes, runs, progress: this.progress }
+    const workerData: WriterOptions = { dir, mapBytes, runs }
     this.worker = startThread(workerData)
   }
 
@@ -116,21 +115,6 @@ export class FlushWriter {
   head(): Promise<FileHead> {
     this.post({ type: 'head' })
     return new Promise(resolve => this.headRequests.push(resolve))
-  }
-
-  /**
-   * Blocks until the flush in flight is committed. Returns false on a timeout or a failure, or if
-   * no flush is in flight.
-   */
-  wait(ms: number): boolean {
-    const { sending } = this
-    if (sending === null || this.isFull || this.isOver) return false
-    while (this.sendPiece(sending));
-    Atomics.wait(this.progress, 0, (sending.number - 1) | 0, ms)
-    if (Atomics.load(this.progress, 0) !== (sending.number | 0)) return false
-    if (Atomics.load(this.progress, 1) !== 0) return false
-    this.onCommitted(sending.number, 0)
-    return true
   }
 
   /** Ends the thread. A flush in flight is dropped unless it was sent completely. */
@@ -198,9 +182,6 @@ export class FlushWriter {
     this.options.onFull()
   }
 
-  /**
-   * Completes the flush in flight. If `wait` has done so already, the thread's report is ignored.
-   */
   private onCommitted(number: number, ms: number): void {
     const { sending } = this
     if (sending === null || sending.number !== number) return

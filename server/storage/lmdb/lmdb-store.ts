@@ -43,7 +43,7 @@ export type LmdbStoreOptions = {
   readonly flushBytes?: number
   /** Unflushed keys that trigger a flush; default 16,384. */
   readonly flushKeys?: number
-  /** Unflushed bytes at which a transaction blocks until a flush ends; default 32 MiB. */
+  /** Unflushed bytes at which the store is backlogged until a flush ends; default 32 MiB. */
   readonly layerBytesMax?: number
   /** The delay before retrying on a full disk; default 1,000 ms. */
   readonly retryMs?: number
@@ -81,11 +81,6 @@ const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, countMax: 128 }
-/**
- * The longest time that a transaction blocks on a flush. Detecting a slower disk is left to the
- * caller.
- */
-const WAIT_MS = 10_000
 /** The subfolder that holds the new file during a defragmentation. */
 const REWRITE_DIR = 'defrag'
 const LOCK_FILE = 'lock.mdb'
@@ -169,6 +164,14 @@ export class LmdbStore extends DurableStore<Layers> {
   override transact(work: (transaction: StoreTransaction) => void): void {
     super.transact(work)
     this.writeIfLarge(this.current)
+  }
+
+  /** A full disk is no backlog, since the deletes that free space must still be applied. */
+  override get isBacklogged(): boolean {
+    const { writer, options } = this.parts
+    if (this.writing.length === 0 || writer.isFull) return false
+    const bytes = this.current.active.bytes + (this.replacement?.active.bytes ?? 0)
+    return bytes >= (options.layerBytesMax ?? LAYER_BYTES_MAX)
   }
 
   flush(): Promise<void> {
@@ -424,13 +427,8 @@ export class LmdbStore extends DurableStore<Layers> {
     })
   }
 
-  /** Starts a flush if one is due, and blocks the caller while too many changes are unflushed. */
   private writeIfLarge(state: Layers): void {
-    if (!this.isFlushDue(state)) return
-    this.write()
-    const { writer, options } = this.parts
-    const bytesMax = options.layerBytesMax ?? LAYER_BYTES_MAX
-    while (state.active.bytes >= bytesMax && writer.wait(WAIT_MS));
+    if (this.isFlushDue(state)) this.write()
   }
 
   private isFlushDue(state: Layers): boolean {

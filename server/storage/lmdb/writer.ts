@@ -57,7 +57,6 @@ const NICE_INCREMENT = 5
 
 class Writer {
   private readonly file: LmdbFile
-  private readonly progress: Int32Array
   private readonly space: FileReserve
   private readonly mergers: readonly [Merger, Merger]
   /** The pieces of the next flush, for each of the two states. */
@@ -68,9 +67,8 @@ class Writer {
   private hasFreedPages = false
   private work: NodeJS.Timeout | null = null
 
-  constructor({ dir, mapBytes, progress, runs }: WriterOptions) {
+  constructor({ dir, mapBytes, runs }: WriterOptions) {
     this.file = openLmdbFile({ dir, mapBytes })
-    this.progress = progress
     this.space = new FileReserve(this.file, join(dir, DATA_FILE))
     const merger = (state: StateNumber): Merger => {
       const onMerged = (): void => report({ type: 'merged', state })
@@ -164,13 +162,11 @@ class Writer {
       this.onFailed(message, describeFailure(error))
       return
     }
-    this.settle(0)
     report({ type: 'committed', flush: message.flush, ms: performance.now() - start })
     this.workLater(0)
   }
 
   private onFailed({ flush }: Commit, failure: Pick<Failed, 'message' | 'isFull'>): void {
-    this.settle(1)
     report({ type: 'failed', flush, ...failure })
   }
 
@@ -248,13 +244,6 @@ class Writer {
     const entry: Change = [FORMAT_KEY, Buffer.from(String(FORMAT), 'latin1')]
     this.write([{ tree: this.file.meta, changes: listed([entry]) }])
     this.hasFreedPages = false
-  }
-
-  /** Publishes a flush's outcome in shared memory, and wakes the main thread if it is waiting. */
-  private settle(failed: 0 | 1): void {
-    Atomics.store(this.progress, 1, failed)
-    Atomics.add(this.progress, 0, 1)
-    Atomics.notify(this.progress, 0)
   }
 
   /** Schedules one step of background work. Flushes can run between steps. */

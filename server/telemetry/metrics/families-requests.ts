@@ -88,6 +88,10 @@ export const REQUEST_FAMILIES = {
   reads_total: counter(NODES, 'Reads by consistency mechanism; stale reads use none', {
     path: ['quorum', 'lease', 'stale'],
   }),
+  vouched_reads_total: counter(
+    NODES,
+    'Quorum reads that needed no round, because the forwarding voter confirmed the leader',
+  ),
   read_wait_seconds: histogram(
     NODES,
     LATENCY,

@@ -77,6 +77,7 @@ export class PaxosMetrics {
     installed: new Histogram(LONG),
   } as const
   readonly reads = { quorum: 0, lease: 0 }
+  vouchedReads = 0
   readonly readWaits = {
     quorum: new Histogram(LATENCY_SECONDS),
     lease: new Histogram(LATENCY_SECONDS),
@@ -212,6 +213,11 @@ export class PaxosMetrics {
   }
 
   private onReadsConfirmed({ count, waitMicros, path }: Of<'readsConfirmed'>): void {
+    if (path === 'voucher') {
+      this.reads.quorum += count
+      this.vouchedReads += count
+      return
+    }
     this.reads[path] += count
     this.readWaits[path].add(waitMicros / SECOND)
   }

@@ -16,6 +16,7 @@ type PaxosName =
   | Exclude<Extract<CommonName, `paxos_${string}` | `snapshot${string}`>, InstanceName | HealthName>
   | RulesName
   | 'reads_total'
+  | 'vouched_reads_total'
   | 'data_missing'
   | 'state_comparisons_total'
   | 'read_wait_seconds'
@@ -78,6 +79,7 @@ export function paxosSources(numbers: NodeNumbers): SourcesOf<PaxosName> {
     snapshot_duration_seconds: () => histogramsBy('op', used(paxos.snapshotDurations)),
     reads_total: () =>
       by('path', [...Object.entries(paxos.reads), ['stale', numbers.traffic.staleReads]]),
+    vouched_reads_total: () => paxos.vouchedReads,
     read_wait_seconds: () => histogramsBy('path', used(paxos.readWaits)),
   }
 }

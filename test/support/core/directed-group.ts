@@ -11,6 +11,7 @@ import type {
   Replica,
   ReplicaStatus,
   Sender,
+  Voucher,
 } from '../../../server/base/contract.ts'
 import type { Applied, Machine, MachineContext } from '../../../server/base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../../../server/base/part.ts'
@@ -26,6 +27,8 @@ export type AppendReply = { readonly type: string; readonly log?: string }
 
 /** Where the text stands in the store. */
 const TEXT = 'text'
+/** Begins a forwarded read. Its voucher follows as JSON. */
+export const VOUCHED = 'read with '
 
 /** Appends each command to a text; a read answers the text, `rules A B` has new ones taken up without A and B. */
 export class AppendMachine implements Machine<string, AppendReply> {
@@ -56,8 +59,13 @@ export class AppendMachine implements Machine<string, AppendReply> {
 
   onRequest(id: number, request: string, context: MachineContext<AppendReply>): void {
     if (request.startsWith('rules')) return this.change(id, request.split(' ').slice(1), context)
+    const voucher = request.startsWith(VOUCHED)
+      ? JSON.parse(request.slice(VOUCHED.length))
+      : undefined
     const taken =
-      request === 'read' ? context.read(id, request) : context.propose(Buffer.from(request), id)
+      request === 'read' || voucher
+        ? context.read(id, request, 1, voucher)
+        : context.propose(Buffer.from(request), id)
     if (taken !== 'taken') context.reply(id, { type: taken })
   }
 
@@ -71,6 +79,11 @@ export class AppendMachine implements Machine<string, AppendReply> {
       without: lost.map(replica => ({ gid, replica: Number(replica) })),
     })
     reply(id, { type: 'ok' })
+  }
+
+  withVoucher(request: string, issue: () => Voucher | null): string {
+    const voucher = issue()
+    return request === 'read' && voucher !== null ? VOUCHED + JSON.stringify(voucher) : request
   }
 
   read(): AppendReply {

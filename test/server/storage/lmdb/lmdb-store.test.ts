@@ -105,7 +105,8 @@ on(
   async store => {
     let most = 0
     for (let index = 0; index < 200; index++) {
-      // Nothing here gives the event loop a turn.
+      // Only a backlog gives the event loop a turn.
+      while (store.isBacklogged) await new Promise(resolve => setTimeout(resolve, 1))
       store.transact(each => each.put(`key ${index}`, Buffer.alloc(20_000, index)))
       most = Math.max(most, store.layerBytes)
       for (const each of [0, index >> 1, index]) assert.is(store.get(`key ${each}`)?.[0], each)
