@@ -55,6 +55,7 @@ import { Feeds } from './watch/feeds.ts'
 import { RecentChanges } from './watch/recent.ts'
 import { type LoggedCommand, readCommand } from './wire/command.ts'
 import type { ShardkvReply } from './wire/reply.ts'
+import { withVoucher } from './wire/voucher.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -303,6 +304,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   redirect(request: ShardkvRequest, context: Context): ShardkvReply | null {
     return this.configs.missing.isMissing ? null : this.requests.redirect(request, context)
   }
+
+  readonly withVoucher = withVoucher
 
   read(request: unknown, context: Context): ShardkvReply {
     if (!isRead(request)) this.components.invalidateTimers()

@@ -117,7 +117,9 @@ export class Requests {
       return context.reply(id, this.reads.readStale(request.key, context))
     }
     const taken =
-      request.type === 'get' ? context.read(id, request) : this.submitWrite(id, request, context)
+      request.type === 'get'
+        ? context.read(id, request, 1, request.voucher)
+        : this.submitWrite(id, request, context)
     if (taken === 'taken') return
     if (taken === 'overloaded') context.reply(id, { type: taken })
     else context.reply(id, this.storedReply(request, context) ?? notLeader(context))
@@ -269,7 +271,7 @@ export class Requests {
   }
 
   private submitMany(id: number, many: MultiKeyRequest, context: Context): Taken {
-    if (many.type === 'gets') return context.read(id, many, many.keys.length)
+    if (many.type === 'gets') return context.read(id, many, many.keys.length, many.voucher)
     return this.submitWrite(id, many, context)
   }
 
