@@ -27,7 +27,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/machine.ts',
     find: 'moving.size + inTransactions.size > 0',
     replace: 'moving.size > 0',
-    by: { file: 'test/server/shardkv/atomic/atomic.test.ts', test: 'writes to locked keys wait' },
+    by: { file: 'test/server/shardkv/atomic/atomic.test.ts', test: 'only checked stays as it is' },
   },
   // One group serves a shard.
   {
