@@ -19,7 +19,7 @@ export async function followCluster(
   tokens.keepIn(folder)
   const book = new AddressBook(options)
   const shardmasters = (): readonly string[] => book.shardmasters()
-  const who = { process, cluster: null, usesArchive: false }
+  const who = { names: () => [process], cluster: null, usesArchive: false }
   const follower = new TokenFollower({ ...who, tokens, shardmasters, credential, log })
   await follower.start()
   const stop = (): void => {

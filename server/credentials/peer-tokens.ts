@@ -3,6 +3,7 @@
 // therefore be updated one by one without being cut off.
 
 import type { PeerTokens } from '../network/transport.ts'
+import { every } from '../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { reloadedFile, stampOf } from './reloaded-file.ts'
 import { isCode, readSecret } from './secrets.ts'
@@ -73,11 +74,8 @@ export function followPeerTokens(
     }
   }
   onReload(() => reload(true))
-  const timer = setInterval(
-    () => stampOf(path) !== stamp && reload(false),
-    PEER_TOKEN_POLL_MS,
-  ).unref()
-  stopSignal?.addEventListener('abort', () => clearInterval(timer))
+  const stopPolls = every(PEER_TOKEN_POLL_MS, () => stampOf(path) !== stamp && reload(false))
+  stopSignal?.addEventListener('abort', stopPolls)
   const onRemoval = (listener: () => void): void => void listeners.push(listener)
   return Object.assign(() => tokens, { onRemoval })
 }

@@ -11,6 +11,9 @@ export const SYNC_HOLD_MS = 15_000
 /** At most this many tokens of a tokens file can be listed and revoked through the cluster. */
 export const REPORTED_TOKENS_MAX = 2_000
 
+/** More replicas than a machine has ports for. */
+export const NAMES_MAX = 1_000
+
 export const TOKEN_RECORD = z.strictObject({
   name: z.string().regex(TOKEN_NAME),
   role: z.enum(ROLES),
@@ -38,6 +41,8 @@ const position = z.object({ run: z.string().max(64), revision: z.int().min(0) })
 export const SYNC_REQUEST = z.object({
   /** The sender's name: `GROUP/REPLICA`, `archive`, or `dashboard URL`. */
   process: z.string().max(300),
+  /** The other replicas in the sender's process, for which the request also speaks. */
+  neighbours: z.array(z.string().max(300)).max(NAMES_MAX).optional(),
   /** The sender's cluster id. Null for an archive or dashboard that has no copy yet. */
   cluster: z.string().nullable(),
   /** Whether the sender exports traces to an archive, which must then confirm changes too. */
@@ -63,6 +68,8 @@ export const SYNC_RESPONSE = z.object({
   position,
   /** The cluster's tokens, or null if they have not changed since the request's position. */
   tokens: TOKEN_LIST.nullable(),
+  /** Absent before release 0.5.0, whose shardmasters need a request for each replica. */
+  takesNeighbours: z.boolean().optional(),
 })
 
 export type SyncRequest = z.infer<typeof SYNC_REQUEST>

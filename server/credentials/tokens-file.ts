@@ -14,6 +14,7 @@ import {
 import { basename, dirname } from 'node:path'
 import * as z from 'zod'
 import { hasJobRole, type TokenRecord } from '../base/tokens.ts'
+import { every } from '../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
@@ -54,15 +55,14 @@ export function followTokens(
   }
   const watcher = watchFolder(path, poll)
   poll() // a change before the watch began causes no notification
-  const timer = setInterval(poll, POLL_MS)
-  timer.unref()
+  const stopPolls = every(POLL_MS, poll)
   onReload(() => {
     known = stampOf(path)
     read(true)
   })
   return {
     stop: () => {
-      clearInterval(timer)
+      stopPolls()
       watcher?.close()
     },
   }

@@ -140,12 +140,15 @@ export class Traffic {
   readonly durations: ReadonlyMap<RequestOp, ExemplarHistogram>
   /** shard → reads and writes. */
   readonly shardOps = new Map<number, number>()
+  /** Those of all replicas of the process, which share its memory and file descriptors. */
+  readonly inProcess: ReadonlySet<Traffic>
   private readonly gid: number
   private readonly codes = codesOf(REQUEST_OPS)
   private readonly batchCodes = codesOf(BATCH_OPS)
 
   /** `gid` is the local group, whose slots serve as exemplars. */
-  constructor(gid = -1, responses = new ResponseBudget()) {
+  constructor(gid = -1, responses = new ResponseBudget(), inProcess = new Set<Traffic>()) {
+    this.inProcess = inProcess.add(this)
     this.responses = responses
     this.gid = gid
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))

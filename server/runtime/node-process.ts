@@ -1,13 +1,11 @@
-// What belongs to a node's process rather than to its replica (hosted-replica.ts): credentials,
-// telemetry and the listening ports.
+// What surrounds a node's replica (hosted-replica.ts): its listening ports, its telemetry, and its
+// share in the credentials and connections of its host.
 
-import { followPeerTokens, followRetiredTokens } from '../credentials/peer-tokens.ts'
-import { followArchive } from '../credentials/services-file.ts'
+import { followRetiredTokens } from '../credentials/peer-tokens.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
-import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
-import { TokenFollower } from '../http/tokens/token-follower.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
+import { monotonicMicros } from '../process/clock.ts'
 import { version } from '../process/version.ts'
 import { refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
@@ -15,7 +13,8 @@ import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
 import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
-import { processMetricsOf } from './host-parts.ts'
+import { credentialsOf, type HostCredentials } from './host-credentials.ts'
+import { archiveOf, createTraffic, processMetricsOf } from './host-parts.ts'
 import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeRun } from './node-run.ts'
@@ -42,23 +41,25 @@ export class NodeProcess {
   /** Null until `prepare` is done, and with `--traces off`. */
   tracing: Tracing | null = null
   private readonly parts: ProcessParts
-  private readonly tokens: AcceptedTokens
-  private tokenFollower: TokenFollower | null = null
+  private readonly credentials: HostCredentials
+  private readonly startedAt = monotonicMicros()
   private server: HttpServer | null = null
   private tracingStopped: Promise<void> | undefined
 
   /** Throws a Refusal if the credentials cannot be read. */
   constructor(parts: ProcessParts, run: NodeRun) {
-    const { tokensFile, peerTokenFile } = parts.options
     this.parts = parts
     this.run = run
-    this.peerTokens = followPeerTokens(peerTokenFile, run, run.signal)
-    this.tokens = new AcceptedTokens(tokensFile, this.peerTokens, run)
-    run.onAbort(() => this.tokens.stop())
-    this.auth = this.tokens.auth
+    this.credentials = credentialsOf(run, parts.options)
+    this.peerTokens = this.credentials.peerTokens
+    this.auth = this.credentials.tokens.auth
     this.peerLines = peerLines(run.log)
-    this.telemetry = new NodeTelemetry(parts.gid, processMetricsOf(run))
-    this.telemetry.traffic.clients.tokens = this.tokens
+    this.telemetry = new NodeTelemetry(
+      parts.gid,
+      processMetricsOf(run),
+      createTraffic(run, parts.gid),
+    )
+    this.telemetry.traffic.clients.tokens = this.credentials.tokens
     this.telemetry.traffic.clients.onRefusal = refusalLines(run.log)
   }
 
@@ -67,19 +68,8 @@ export class NodeProcess {
    * Resolves after a first attempt to fetch the tokens.
    */
   followClusterTokens(): Promise<void> {
-    const { gid, options, addresses } = this.parts
-    if (options.storage === 'disk' && options.data !== undefined) this.tokens.keepIn(options.data)
-    this.tokenFollower = new TokenFollower({
-      process: `${gid}/${options.replica}`,
-      cluster: options.cluster,
-      usesArchive: options.archive !== undefined || options.servicesFile !== undefined,
-      tokens: this.tokens,
-      shardmasters: () => addresses.of(0) ?? [],
-      credential: () => this.peerTokens()[0],
-      log: this.run.log,
-    })
-    this.run.onAbort(() => this.tokenFollower?.stop())
-    return this.tokenFollower.start()
+    this.run.onAbort(() => this.credentials.remove(this.parts))
+    return this.credentials.add(this.parts)
   }
 
   /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
@@ -106,7 +96,7 @@ export class NodeProcess {
 
   /** Lets the requests in flight finish, and exports the last spans. */
   async stop(): Promise<void> {
-    this.tokenFollower?.stop()
+    this.credentials.remove(this.parts)
     await this.server?.close({ graceMs: REQUESTS_MS })
     await this.stopTracing()
   }
@@ -122,13 +112,12 @@ export class NodeProcess {
     const { log, onReload, signal } = this.run
     const { name, cluster, replica, traces, reads } = options
     if (traces === 'off') return
-    const archive =
-      options.servicesFile === undefined ? (options.archive ?? null) : followArchive(options, log)
     const starting = startTracing({
       resource: { cluster, kind, name, gid, replica, version },
       peerTokens: this.peerTokens,
       retiredTokens: followRetiredTokens(options.peerTokenFile, log),
-      archive,
+      ...archiveOf(this.run, options, this.peerTokens),
+      ...(this.run.host !== this.run && { startedAt: this.startedAt }),
       ratio: options.traceSample,
       slowMs: options.traceSlowMs,
       reads,

@@ -6,7 +6,6 @@ import { createShardkvApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import type { Running } from '../process/lifecycle.ts'
-import type { Log } from '../process/log.ts'
 import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
 import { shardkvCalls } from '../shardkv/wire/calls.ts'
@@ -120,7 +119,7 @@ export async function startShardkv(
   )
   run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const known = { node, options, addresses, found, hasJoined, log: run.log }
+  const known = { node, options, addresses, found, hasJoined, run }
   const isSettledAt = (num: number): boolean =>
     node.status().isReady && config()?.num === num && !machine.hasMoves()
   return run.withTasks(
@@ -137,10 +136,11 @@ function startTasks(of: {
   readonly found: JoinResult | null
   readonly hasJoined: boolean
   readonly hasMoves: () => boolean
-  readonly log: Log
+  readonly run: NodeRun
 }): readonly BackgroundTask[] {
-  const { node, options, addresses, found, hasJoined, hasMoves, log } = of
-  const poller = startAddressPolling({
+  const { node, options, addresses, found, hasJoined, hasMoves, run } = of
+  const { log } = run
+  const poller = startAddressPolling(run, {
     caller: options,
     addresses,
     status: node.status,

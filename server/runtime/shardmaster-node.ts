@@ -122,7 +122,7 @@ export async function startShardmaster(
   )
   run.log('info', 'serving', { url: options.advertise, replica: options.replica })
   const tasks = [
-    startAddressPolling({ caller: options, addresses, status: node.status }),
+    startAddressPolling(run, { caller: options, addresses, status: node.status }),
     startIntroductions(options, () => silentAgents(machine.fleetView(systemClock.now()))),
   ]
   if (found === null) return run.withTasks(node, tasks)

@@ -29,9 +29,9 @@ export class NodeTelemetry implements Counted {
   readonly nowMicros = () => systemClock.now().micros
   private readonly process: NodeNumbers['process']
 
-  constructor(gid: number, process: NodeNumbers['process']) {
+  constructor(gid: number, process: NodeNumbers['process'], traffic = new Traffic(gid)) {
     this.process = process
-    this.traffic = new Traffic(gid)
+    this.traffic = traffic
     this.events = new EventMetrics(gid, this.nowMicros)
   }
 

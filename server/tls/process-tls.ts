@@ -2,6 +2,7 @@
 // connection uses it, so that no caller can forget to.
 
 import { ANY_PLAIN, plainRuleFor, setPlainRule, setTlsConnector } from '../client/connect.ts'
+import { every } from '../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { TlsContext, type TlsRole } from './tls-context.ts'
 import { checkTlsFlags, type TlsOptions } from './tls-flags.ts'
@@ -72,5 +73,5 @@ export async function startTls(
     }
   }
   onReload(() => reload(true))
-  setInterval(() => reload(false), RELOAD_MS).unref()
+  every(RELOAD_MS, () => void reload(false))
 }

@@ -3,6 +3,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import * as z from 'zod'
 import {
   mergeTokens,
@@ -33,10 +34,10 @@ export class AcceptedTokens {
   byHash: ReadonlyMap<string, TokenEntry> = new Map()
   /** The cluster that the copy came from; null without a copy. */
   cluster: string | null = null
-  /** False while the latest copy could not be written to disk. */
-  isSaved = true
   onFileChange: (() => void) | null = null
-  private folder: string | null = null
+  /** Folder → the tokens in its copy. */
+  private readonly copies = new Map<string, TokenList>()
+  private isFailureLogged = false
   private expiryTimer: NodeJS.Timeout | undefined
   private readonly log: Lifecycle['log']
   private readonly fileWatch: { stop(): void }
@@ -61,26 +62,29 @@ export class AcceptedTokens {
     this.fileWatch = followTokens(tokensFile, { replaceTokens }, lifecycle)
   }
 
-  /** Loads the copy in this folder, and saves there from now on. Call it before listening. */
+  /** False while the latest tokens are not on disk in every folder. */
+  get isSaved(): boolean {
+    return [...this.copies.values()].every(copy => copy === this.fromCluster)
+  }
+
+  /** Adds the copy in this folder, and saves there too from now on. Call it before listening. */
   keepIn(folder: string): void {
-    this.folder = folder
     const path = join(folder, COPY_FILE)
-    if (!existsSync(path)) return
-    const { cluster, tokens } = readCopy(path)
-    this.cluster = cluster
-    this.fromCluster = tokens
-    this.apply()
+    const copy = existsSync(path) ? readCopy(path) : null
+    if (copy !== null) this.adopt(copy.cluster, copy.tokens)
+    const stored = copy?.tokens ?? NO_TOKENS
+    this.copies.set(folder, isSame(stored, this.fromCluster) ? this.fromCluster : stored)
+    void this.save()
+  }
+
+  leave(folder: string): void {
+    this.copies.delete(folder)
   }
 
   /** Merges a shardmaster's tokens into the copy and saves it. Also retries a failed save. */
-  merge(cluster: string, tokens: TokenList | null): void {
-    const merged = tokens === null ? null : mergeTokens(this.fromCluster, tokens)
-    if (merged !== null && JSON.stringify(merged) !== JSON.stringify(this.fromCluster)) {
-      this.cluster = cluster
-      this.fromCluster = merged
-      this.apply()
-    } else if (this.isSaved) return
-    this.save()
+  merge(cluster: string, tokens: TokenList | null): Promise<void> {
+    if (tokens !== null) this.adopt(cluster, tokens)
+    return this.save()
   }
 
   /** The token whose secret the caller presents, whether it is still valid or not. */
@@ -92,6 +96,14 @@ export class AcceptedTokens {
   stop(): void {
     this.fileWatch.stop()
     clearInterval(this.expiryTimer)
+  }
+
+  private adopt(cluster: string, tokens: TokenList): void {
+    const merged = mergeTokens(this.fromCluster, tokens)
+    if (isSame(merged, this.fromCluster)) return
+    this.cluster = cluster
+    this.fromCluster = merged
+    this.apply()
   }
 
   private apply(): void {
@@ -112,18 +124,32 @@ export class AcceptedTokens {
     this.expiryTimer = setInterval(check, EXPIRY_CHECK_MS).unref()
   }
 
-  private save(): void {
-    if (this.folder === null) return
+  /** Writes one copy per turn of the event loop, since each waits for the disk. */
+  private async save(): Promise<void> {
+    for (const [folder, copy] of this.copies) {
+      if (copy === this.fromCluster) continue
+      this.saveIn(folder)
+      await nextTurn()
+    }
+    if (this.isSaved) this.isFailureLogged = false
+  }
+
+  private saveIn(folder: string): void {
     const copy = { format: 1, cluster: this.cluster, tokens: this.fromCluster }
     try {
-      writeFileAtomically(this.folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
-      this.isSaved = true
+      writeFileAtomically(folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
+      this.copies.set(folder, this.fromCluster)
     } catch (error) {
+      if (this.isFailureLogged) return
+      this.isFailureLogged = true
       const text = "failed to save the cluster's tokens: changes apply only until a restart"
-      if (this.isSaved) this.log('error', text, { event: 'tokensUnsaved', error: describe(error) })
-      this.isSaved = false
+      this.log('error', text, { event: 'tokensUnsaved', error: describe(error) })
     }
   }
+}
+
+function isSame(one: TokenList, other: TokenList): boolean {
+  return JSON.stringify(one) === JSON.stringify(other)
 }
 
 /**

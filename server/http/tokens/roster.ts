@@ -47,7 +47,8 @@ export class Roster {
   }
 
   report(request: SyncRequest): void {
-    this.reports.set(request.process, { ...request, receivedAt: performance.now() })
+    for (const process of [request.process, ...(request.neighbours ?? [])])
+      this.reports.set(process, { ...request, process, receivedAt: performance.now() })
     this.wake()
   }
 

@@ -7,6 +7,7 @@ import { jsonOf } from '../../client/call-node.ts'
 import { type Answer, Connections } from '../../client/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import {
+  NAMES_MAX,
   REPORTED_TOKENS_MAX,
   SYNC_HOLD_MS,
   SYNC_PATH,
@@ -16,7 +17,9 @@ import {
 import type { Log } from '../../process/log.ts'
 import type { AcceptedTokens } from './accepted-tokens.ts'
 
-export type FollowerOptions = Pick<SyncRequest, 'process' | 'cluster' | 'usesArchive'> & {
+export type FollowerOptions = Pick<SyncRequest, 'cluster' | 'usesArchive'> & {
+  /** The name of this process, or those of its replicas. */
+  readonly names: () => readonly string[]
   readonly tokens: AcceptedTokens
   /** Base URLs; '' for a removed replica. */
   readonly shardmasters: () => readonly string[]
@@ -35,7 +38,9 @@ const FIRST_SYNC_MS = 1_000
 
 export class TokenFollower {
   private readonly options: FollowerOptions
-  private readonly connections = new Connections({ perNode: 1 })
+  private readonly connections = new Connections({ perNode: NAMES_MAX })
+  /** The base URLs of shardmasters of earlier releases. */
+  private readonly earlier = new Set<string>()
   /** Base URL → cancels the request that is waiting there. */
   private readonly loops = new Map<string, () => void>()
   private timer: NodeJS.Timeout | undefined
@@ -70,7 +75,7 @@ export class TokenFollower {
     this.loops.set(url, () => undefined)
     while (!this.connections.isClosed && this.options.shardmasters().includes(url)) {
       const answer = await this.poll(url, progress)
-      const next = answer === null ? null : this.accept(answer)
+      const next = answer === null ? null : await this.accept(url, answer)
       onTried()
       progress = next ?? progress
       if (next === null) await sleep(this.pauseAfter(answer), null, { ref: false })
@@ -79,9 +84,10 @@ export class TokenFollower {
   }
 
   private async poll(url: string, progress: Progress): Promise<Answer | null> {
-    const { tokens, process, cluster, usesArchive } = this.options
+    const { tokens, names, cluster, usesArchive } = this.options
+    const [process, ...neighbours] = names()
     const credential = this.options.credential()
-    if (credential === null) return null
+    if (credential === null || process === undefined) return null
     const reported = tokens.fromFile.slice(0, REPORTED_TOKENS_MAX)
     const request: SyncRequest = {
       ...{ process, usesArchive, ...progress },
@@ -91,19 +97,30 @@ export class TokenFollower {
       jobTokens: reported.filter(hasJobRole),
     }
     const headers = { authorization: `Bearer ${credential}`, 'content-type': 'application/json' }
-    return this.connections.exchange(
-      url,
-      { method: 'POST', path: SYNC_PATH, headers, body: JSON.stringify(request) },
-      { timeoutMs: SYNC_HOLD_MS + RESPONSE_MS, onStart: cancel => this.loops.set(url, cancel) },
-    )
+    const cancels: (() => void)[] = []
+    this.loops.set(url, () => {
+      for (const cancel of cancels) cancel()
+    })
+    const send = (body: SyncRequest): Promise<Answer> =>
+      this.connections.exchange(
+        url,
+        { method: 'POST', path: SYNC_PATH, headers, body: JSON.stringify(body) },
+        { timeoutMs: SYNC_HOLD_MS + RESPONSE_MS, onStart: cancel => cancels.push(cancel) },
+      )
+    // These only confirm. They end with the main request, and get the same response.
+    if (this.earlier.has(url))
+      for (const name of neighbours) void send({ ...request, process: name })
+    return send({ ...request, neighbours })
   }
 
-  private accept(answer: Answer): Progress | null {
+  private async accept(url: string, answer: Answer): Promise<Progress | null> {
+    this.earlier.delete(url)
     if (answer.type === 'failed' || answer.status !== 200) return null
     const response = SYNC_RESPONSE.safeParse(jsonOf(answer.body)).data
     if (response === undefined) return null
     const { tokens } = this.options
-    tokens.merge(response.cluster, response.tokens)
+    if (!response.takesNeighbours) this.earlier.add(url)
+    await tokens.merge(response.cluster, response.tokens)
     const missing = response.tokens ? newsFor(response.tokens, tokens.fromCluster.entries) : []
     return { position: response.position, missing: missing.slice(0, TOKEN_BATCH_MAX) }
   }

@@ -175,7 +175,7 @@ async function* nextChange(
   const isEarlierRelease = jobTokens === undefined
   const tokens =
     list && isEarlierRelease ? { ...list, entries: withoutJobRoles(list.entries) } : list
-  yield JSON.stringify({ cluster, position: roster.position, tokens })
+  yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
 }
 
 async function change(

@@ -7,18 +7,27 @@ import type { Traffic } from '../traffic.ts'
 
 /** File descriptors that are kept for storage, peers, monitoring and short requests. */
 const RESERVED_FILES = 256
+/** The same for each further replica of the process. */
+const FILES_PER_NEIGHBOUR = 16
 
 /** `limits`: the text of /proc/self/limits. Node has raised the soft limit to the hard one. */
-export function watchCapacityOf(limits: string): number {
+export function watchCapacityOf(limits: string, countMax: number = WATCHERS_MAX): number {
   const files = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY)
-  return Math.min(WATCHERS_MAX, Math.max(files - RESERVED_FILES, Math.ceil(files / 2)))
+  return Math.min(countMax, Math.max(files - RESERVED_FILES, Math.ceil(files / 2)))
 }
 
-export const WATCH_CAPACITY = watchCapacityOf(ownLimits())
+/** The capacity of all replicas of this process together. */
+const PROCESS_CAPACITY = watchCapacityOf(ownLimits(), Number.POSITIVE_INFINITY)
+export const WATCH_CAPACITY = Math.min(WATCHERS_MAX, PROCESS_CAPACITY)
 
 /** The share of the capacity that is in use. At 1, further watches and waits are refused. */
-export function watchUsage({ watches, waits }: Pick<Traffic, 'watches' | 'waits'>): number {
-  return (watches.size + waits.size) / WATCH_CAPACITY
+export function watchUsage(
+  { watches, waits, inProcess }: Pick<Traffic, 'watches' | 'waits' | 'inProcess'>,
+  processCapacity: number = PROCESS_CAPACITY,
+): number {
+  let files = FILES_PER_NEIGHBOUR * (inProcess.size - 1)
+  for (const one of inProcess) files += one.watches.size + one.waits.size
+  return Math.max((watches.size + waits.size) / WATCH_CAPACITY, files / processCapacity)
 }
 
 function ownLimits(): string {

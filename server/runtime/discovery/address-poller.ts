@@ -7,16 +7,18 @@
 // configuration without the cluster's identity causes one such poll too.
 //
 // A poll names the configuration that the node knows, and gets addresses only from a later one.
-// Otherwise an idle cluster's traffic would grow with the square of its size.
+// Otherwise an idle cluster's traffic would grow with the square of its size. The replicas of a host
+// share their polls.
 
 import type { ReplicaStatus } from '../../base/contract.ts'
-import type { BackgroundTask } from '../node-run.ts'
+import type { BackgroundTask, NodeRun } from '../node-run.ts'
+import { SharedPart } from '../shared-part.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
 import { type Caller, fetchMembers } from './fetch-members.ts'
 
-export type PollerOptions = {
-  readonly caller: Caller
+/** A replica on whose behalf addresses are polled. */
+export type PolledReplica = {
   readonly addresses: Addresses
   readonly status: () => Pick<ReplicaStatus, 'isReady'>
   /** Whether this node's group has unfinished shard handoffs. */
@@ -30,26 +32,30 @@ const SEARCH_MS_MAX = 8_000
 /** Intervals vary by this share in both directions, so that nodes do not poll in step. */
 const JITTER = 0.2
 
-export function startAddressPolling(options: PollerOptions): BackgroundTask {
-  const poller = new AddressPoller(options, performance.now())
-  let isStopped = false
+const POLLER = new SharedPart<AddressPoller>()
+
+export function startAddressPolling(
+  run: NodeRun,
+  { caller, ...replica }: PolledReplica & { readonly caller: Caller },
+): BackgroundTask {
+  return POLLER.of(run, host => startPoller(caller, host)).add(replica)
+}
+
+function startPoller(caller: Caller, host: NodeRun): AddressPoller {
+  const poller = new AddressPoller(caller, performance.now())
   const poll = async (): Promise<void> => {
     await poller.poll(performance.now())
-    if (!isStopped) timer = setTimeout(() => void poll(), jittered(POLL_MS))
+    if (!host.signal.aborted) timer = setTimeout(() => void poll(), jittered(POLL_MS))
   }
   let timer = setTimeout(() => void poll(), jittered(POLL_MS))
-  return {
-    stop: () => {
-      isStopped = true
-      clearTimeout(timer)
-    },
-  }
+  host.onAbort(() => clearTimeout(timer))
+  return poller
 }
 
 /** Decides which nodes to poll, and when. */
 export class AddressPoller {
-  private readonly options: PollerOptions
-  private readonly fallbacks: FallbackAddresses
+  private readonly caller: Caller
+  private readonly replicas = new Map<PolledReplica, FallbackAddresses>()
   private fetchManyAt: number
   /** When a node that may be lost next polls several others, and its pause after that. */
   private searchAt = 0
@@ -58,24 +64,33 @@ export class AddressPoller {
   /** Where in the list of all nodes the next poll of several begins. */
   private start = randomStart()
 
-  constructor(options: PollerOptions, nowMs: number) {
-    this.options = options
-    this.fallbacks = new FallbackAddresses(options.addresses, options.caller)
+  constructor(caller: Caller, nowMs: number) {
+    this.caller = caller
     this.fetchManyAt = nowMs + jittered(REFRESH_MS)
+  }
+
+  add(replica: PolledReplica): BackgroundTask {
+    this.replicas.set(replica, new FallbackAddresses(replica.addresses, this.caller))
+    return { stop: () => void this.replicas.delete(replica) }
   }
 
   /** Sends the requests that are due. Never rejects. */
   async poll(nowMs: number): Promise<void> {
-    const isDue = !this.options.status().isReady || nowMs >= this.fetchManyAt
-    const checking = this.fallbacks.check(isDue).catch(() => null)
-    const members = await this.fetchIfDue(nowMs).catch(() => null)
-    if (members !== null) this.options.addresses.onReport(members)
+    const replicas = [...this.replicas.keys()]
+    const areReady = replicas.every(({ status }) => status().isReady)
+    const isDue = !areReady || nowMs >= this.fetchManyAt
+    const checking = Promise.allSettled([...this.replicas.values()].map(one => one.check(isDue)))
+    const members = await this.fetchIfDue(nowMs, areReady).catch(() => null)
+    if (members !== null) for (const { addresses } of replicas) addresses.onReport(members)
     await checking
   }
 
-  private async fetchIfDue(nowMs: number): Promise<MemberAddresses | null> {
-    const { status, hasMoves, addresses } = this.options
-    const mayBeLost = !status().isReady || !addresses.hasConfig
+  private get books(): readonly Addresses[] {
+    return [...this.replicas.keys()].map(({ addresses }) => addresses)
+  }
+
+  private async fetchIfDue(nowMs: number, areReady: boolean): Promise<MemberAddresses | null> {
+    const mayBeLost = !areReady || this.books.some(({ hasConfig }) => !hasConfig)
     if (nowMs >= this.searchAt + REFRESH_MS) this.searchPauseMs = 0
     if (mayBeLost && nowMs >= this.searchAt) {
       this.searchAt = nowMs + this.searchPauseMs
@@ -85,7 +100,8 @@ export class AddressPoller {
     }
     if (nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
     if (mayBeLost) return await this.fetchFromOne()
-    if (hasMoves?.() !== true && !addresses.mayLackIdentity) return null
+    const needsNews = (one: PolledReplica) => one.hasMoves?.() || one.addresses.mayLackIdentity
+    if (![...this.replicas.keys()].some(needsNews)) return null
     return (await this.fetchFromOne()) ?? (await this.fetchFromMany(nowMs))
   }
 
@@ -94,21 +110,20 @@ export class AddressPoller {
    * still responds, but with old addresses.
    */
   private fetchFromOne(): Promise<MemberAddresses | null> {
-    const { addresses, caller } = this.options
-    const masters = (addresses.of(0) ?? []).filter(url => url !== '')
+    const masters = distinctUrls(this.books.flatMap(addresses => addresses.of(0) ?? []))
     const next = this.turn++ % masters.length
-    return fetchMembers(masters.slice(next, next + 1), {
-      ...caller,
-      knownConfig: addresses.knownConfig,
-    })
+    return this.fetch(masters.slice(next, next + 1))
   }
 
   private fetchFromMany(nowMs: number): Promise<MemberAddresses | null> {
-    const { addresses, caller } = this.options
     this.fetchManyAt = nowMs + jittered(REFRESH_MS)
     // Moving on by one node keeps the connections to the others, and so saves their TLS handshakes.
-    const urls = urlsToPoll(addresses, this.start++)
-    return fetchMembers(urls, { ...caller, knownConfig: addresses.knownConfig })
+    return this.fetch(urlsToPoll(this.books, this.start++))
+  }
+
+  private fetch(urls: readonly string[]): Promise<MemberAddresses | null> {
+    const knownConfig = Math.min(...this.books.map(addresses => addresses.knownConfig))
+    return fetchMembers(urls, { ...this.caller, knownConfig })
   }
 }
 
@@ -121,9 +136,15 @@ function randomStart(): number {
 }
 
 /** The shardmasters first, then all nodes in a ring. */
-function urlsToPoll(addresses: Addresses, position: number): readonly string[] {
-  const others = Object.values(addresses.all().groups).flat()
+function urlsToPoll(books: readonly Addresses[], position: number): readonly string[] {
+  const others = distinctUrls(
+    books.flatMap(addresses => Object.values(addresses.all().groups).flat()),
+  )
   const start = position % others.length
   const inTurn = [...others.slice(start), ...others.slice(0, start)]
-  return [...(addresses.of(0) ?? []), ...inTurn].filter(url => url !== '')
+  return distinctUrls([...books.flatMap(addresses => addresses.of(0) ?? []), ...inTurn])
+}
+
+function distinctUrls(urls: readonly string[]): readonly string[] {
+  return [...new Set(urls)].filter(url => url !== '')
 }

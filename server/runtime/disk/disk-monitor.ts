@@ -6,6 +6,7 @@ import { statfsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
 import type { Message } from '../../base/contract.ts'
 import { isCode } from '../../credentials/secrets.ts'
+import { alignedDelay } from '../../process/aligned-timer.ts'
 import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import { isOutOfRoom } from '../../storage/log/files.ts'
@@ -134,7 +135,7 @@ export class DiskMonitor {
     const hasReleased = this.adjustReserve(freeBytes, isBlocked)
     if (hasChanged || hasReleased) store.setLowOnSpace(this.gauge.isLow)
     const isAmple = freeBytes >= AMPLE_BYTES && !this.gauge.isLow
-    return isAmple ? INTERVAL_MS.ample : INTERVAL_MS.scarce
+    return isAmple ? alignedDelay(INTERVAL_MS.ample) : INTERVAL_MS.scarce
   }
 
   /**

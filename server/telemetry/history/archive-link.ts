@@ -18,6 +18,8 @@ export type ArchiveLinkOptions = {
   readonly peerTokens: PeerTokens
   /** Former peer tokens, under which older writes were hashed. */
   readonly retiredTokens?: (() => readonly string[]) | undefined
+  /** Shared with other replicas, and closed by their host. By default the link has its own. */
+  readonly connections?: Connections | undefined
   readonly log: Log
 }
 
@@ -26,11 +28,15 @@ const QUEUE_BYTES_MAX = 16 * 1024 * 1024
 const CALL_MS = 3_000
 const RETRY_MS = 1_000
 
+export function historyConnections(): Connections {
+  return new Connections({ perNode: 4 })
+}
+
 export class ArchiveLink {
   /** Writes that a full queue has dropped. */
   droppedWrites = 0
   private readonly options: ArchiveLinkOptions
-  private readonly connections = new Connections({ perNode: 4 })
+  private readonly connections: Connections
   private readonly queue: Buffer[] = []
   private queuedBytes = 0
   private sending: Promise<void> | null = null
@@ -39,6 +45,7 @@ export class ArchiveLink {
 
   constructor(options: ArchiveLinkOptions) {
     this.options = options
+    this.connections = options.connections ?? historyConnections()
   }
 
   send(batch: Buffer): void {
@@ -84,7 +91,7 @@ export class ArchiveLink {
   async stop(graceMs: number): Promise<void> {
     if (this.sending !== null) await Promise.race([this.sending, pause(graceMs)])
     this.isStopped = true
-    void this.connections.close()
+    if (this.options.connections === undefined) void this.connections.close()
   }
 
   private async sendQueued(): Promise<void> {

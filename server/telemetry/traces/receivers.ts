@@ -4,12 +4,8 @@
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
-import {
-  type ArchiveReceiver,
-  type ArchiveUrl,
-  archiveSender,
-  type OnStamp,
-} from './archive-sender.ts'
+import type { ArchiveConnection, ArchiveUrl, OnStamp } from './archive-connection.ts'
+import { type ArchiveReceiver, archiveSender } from './archive-sender.ts'
 import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
 import type { Resource } from './resource.ts'
 import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
@@ -27,6 +23,7 @@ export type ReceiverOptions = {
   readonly onReload?: Lifecycle['onReload']
   readonly signal?: AbortSignal
   readonly env?: NodeJS.ProcessEnv
+  readonly spanConnection?: ArchiveConnection
   readonly onStamp?: OnStamp
   /** Shorter delays for the export, used by tests. */
   readonly waits?: Pick<ExportOptions, 'delayMs' | 'retryMsMin' | 'quietMs'>
@@ -73,9 +70,9 @@ function nameOf(receiver: Receiver): string {
 async function senderTo(
   receiver: Receiver,
   resource: Resource,
-  { log, onStamp, signal, onReload = () => undefined }: ReceiverOptions,
+  { log, onStamp, spanConnection, signal, onReload = () => undefined }: ReceiverOptions,
 ): Promise<Sender> {
-  if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp)
+  if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp, spanConnection)
   const { collectorSender } = await import('./open-telemetry.ts')
   return collectorSender({ resource, encoding: receiver.encoding, log, onReload, signal })
 }

@@ -3,6 +3,7 @@
 // are built just before sending, which keeps the queue small.
 
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
+import { alignedDelay } from '../../process/aligned-timer.ts'
 import type { SpanSource } from './span.ts'
 import { QUEUE_BOUNDS, type QueueBounds, type Queued, SpanQueue } from './span-queue.ts'
 
@@ -90,7 +91,7 @@ export class SpanExport {
     this.queue.add(source)
     if (this.sending !== null) return
     if (this.queue.size >= this.batchSpans && this.unavailableSince === null) this.begin()
-    else this.arm(this.options.delayMs ?? DELAY_MS)
+    else this.arm()
   }
 
   /**
@@ -111,8 +112,9 @@ export class SpanExport {
     this.queue.count(this.queue.take(Number.POSITIVE_INFINITY), 'dropped')
   }
 
-  private arm(delayMs: number): void {
+  private arm(): void {
     if (this.timer !== null || this.isStopping) return
+    const { delayMs = alignedDelay(DELAY_MS) } = this.options
     this.timer = setTimeout(() => {
       this.timer = null
       this.begin()
@@ -127,7 +129,7 @@ export class SpanExport {
     this.sending = this.sendBatch(this.queue.take(this.batchSpans)).finally(() => {
       this.sending = null
       if (this.queue.size >= this.batchSpans) this.begin()
-      else if (this.queue.size > 0) this.arm(this.options.delayMs ?? DELAY_MS)
+      else if (this.queue.size > 0) this.arm()
     })
   }
 

@@ -3,10 +3,12 @@
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
+import type { Connections } from '../../client/connections.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
 import type { ClockOffset } from '../../network/links/report.ts'
 import type { PeerTokens } from '../../network/transport.ts'
+import { every } from '../../process/aligned-timer.ts'
 import { monotonicMicros } from '../../process/clock.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
@@ -14,7 +16,7 @@ import { ArchiveLink } from '../history/archive-link.ts'
 import { WriteRecorder } from '../history/write-recorder.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
-import type { ArchiveUrl } from './archive-sender.ts'
+import type { ArchiveConnection, ArchiveUrl } from './archive-connection.ts'
 import { markCorrected } from './clock-mark.ts'
 import { EventSpans } from './event-spans.ts'
 import { isDisabled } from './otel-environment.ts'
@@ -34,6 +36,9 @@ export type TracingOptions = {
   readonly retiredTokens?: () => readonly string[]
   /** Null without an archive. */
   readonly archive: ArchiveUrl | null
+  /** The host's connections to the archive. By default the node opens its own. */
+  readonly spanConnection?: ArchiveConnection
+  readonly historyConnections?: Connections
   /** The share of requests to sample, from 0 to 1. */
   readonly ratio: number
   /** Requests that take longer are traced even if they are not sampled. */
@@ -41,6 +46,8 @@ export type TracingOptions = {
   readonly reads: 'quorum' | 'lease'
   /** Whether every response of this replica's acceptor gets a span (deep tracing). */
   readonly isDeep: boolean
+  /** When the node's start began, in monotonic µs; by default, when its process did. */
+  readonly startedAt?: number
   readonly log: Log
   readonly onReload?: Lifecycle['onReload']
   /** Ends the polling of a collector's certificates. */
@@ -88,7 +95,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
       for (const one of exports) one.add(isAsIs ? source : markCorrected(source, correctionMs))
     },
   })
-  const startedAt = monotonicMicros() - Math.round(process.uptime() * 1e6)
+  const { startedAt = monotonicMicros() - Math.round(process.uptime() * 1e6) } = options
   const events = new EventSpans(context, startedAt)
   const { instances, acceptances, ownership } = events
   if (options.isDeep) acceptances.deepUntil = Number.POSITIVE_INFINITY
@@ -104,7 +111,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     else options.log('info', 'resumed tracing of instances and requests')
   }
   const history = startHistory(options, context)
-  let reporting: NodeJS.Timeout | undefined
+  let stopReports: (() => void) | undefined
   return {
     onEvents: (stepEvents, now) => {
       events.onEvents(stepEvents, now)
@@ -123,10 +130,10 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     counters: () => countersOf(exports, events.missed, history?.archive.droppedWrites ?? 0),
     reportOwnership: attest => {
       if (options.archive === null) return
-      reporting = setInterval(() => ownership.tick(attest), OWNERSHIP_TICK_MS).unref()
+      stopReports = every(OWNERSHIP_TICK_MS, () => ownership.tick(attest))
     },
     stop: async graceMs => {
-      clearInterval(reporting)
+      stopReports?.()
       events.stop()
       history?.recorder.flush()
       await Promise.all([...exports, history?.archive].map(one => one?.stop(graceMs)))
@@ -141,6 +148,7 @@ function startHistory(options: TracingOptions, { time, clock }: SpanContext): Tr
     url: typeof url === 'string' ? () => url : url,
     peerTokens,
     retiredTokens: options.retiredTokens,
+    connections: options.historyConnections,
     log,
   })
   const recorder = new WriteRecorder({

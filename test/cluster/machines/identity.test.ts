@@ -45,7 +45,7 @@ steps.add('a child is restarted and counted, and gets SIGHUP', async cluster => 
   await cluster.fullStrength()
   cluster.agent(3).signal('SIGHUP')
   await Promise.all(
-    ['agent', 'shardmaster\\S*', '(shard)?kv\\S*'].map(name =>
+    ['agent', 'shardmaster\\S*', 'host0'].map(name =>
       untilSays(cluster.agent(3), new RegExp(`Z ${name} info reloaded the peer token`)),
     ),
   )

@@ -35,7 +35,7 @@ function nodeThat({ isReady = true, hasMoves = false, isNew = false }) {
   const addresses = new Addresses({ ...given, cluster: 'test', config: () => null })
   if (!isNew) addresses.onReport({ config: 1, groups: {}, moved: {} })
   const state = { status: () => ({ isReady }), hasMoves: () => hasMoves }
-  return { addresses, poller: new AddressPoller({ caller, addresses, ...state }, 0) }
+  return { addresses, poller: pollerFor(caller, { addresses, ...state }) }
 }
 
 const questions = () => nodes.map(({ got }) => got.length)
@@ -46,6 +46,20 @@ test('while shards move, each poll asks one shardmaster, and all have their turn
   for (const ms of [2_000, 4_000, 6_000, 8_000]) await poller.poll(ms)
   assert.equal(questions(), [2, 1, 1, 0])
   assert.equal(addresses.of(2), MOVED)
+})
+
+test('the replicas of a host share a poll, which starts from the one that knows least', async () => {
+  const books = [nodeThat({}).addresses, nodeThat({}).addresses]
+  books[0].onReport({ config: 2, groups: {}, moved: {} })
+  nodes[0].answer = knowing(3, { 2: MOVED })
+  const replicas = books.map(addresses => ({ addresses, status: () => ({ isReady: true }) }))
+  await pollerFor(caller, ...replicas).poll(40_000)
+  assert.equal(questions(), [1, 1, 1, 1])
+  assert.is(nodes[0].got[0].headers['shardglass-known-config'], '1')
+  assert.equal(
+    books.map(book => book.of(2)),
+    [MOVED, MOVED],
+  )
 })
 
 test('if the polled shardmaster is gone, the others are asked in the same poll', async () => {
@@ -127,7 +141,7 @@ test('a node whose configuration has no identity asks a shardmaster for it, once
   for (const told of [identity, undefined]) {
     const given = { gid: 1, shardmasters: [nodes[0].url], peers: [], cluster: 'test' }
     const addresses = new Addresses({ ...given, config: () => ({ num: 1, groups: {} }) })
-    const poller = new AddressPoller({ caller, addresses, status: () => ({ isReady: true }) }, 0)
+    const poller = pollerFor(caller, { addresses, status: () => ({ isReady: true }) })
     const body = JSON.stringify({ config: 1, groups: {}, identity: told })
     nodes[0].answer = () => ({ status: 200, body })
     for (const ms of [2_000, 4_000]) await poller.poll(ms)
@@ -156,7 +170,7 @@ async function pollBytes(addresses: Addresses, remote: Addresses): Promise<numbe
       return { status, body }
     }
   }
-  await new AddressPoller({ caller, addresses, status: () => ({ isReady: true }) }, 0).poll(60_000)
+  await pollerFor(caller, { addresses, status: () => ({ isReady: true }) }).poll(60_000)
   return bytes
 }
 
@@ -234,5 +248,11 @@ test('a node under an agent may have gaps in --peers, and may not use --join', (
   assert.throws(() => shardkvOptions([...managed, '--join', NEXT]), /excludes --join/)
   assert.throws(() => shardkvOptions([...argv, '--machine-id', 'box-1']), /16 hex digits/)
 })
+
+function pollerFor(caller, ...replicas) {
+  const poller = new AddressPoller(caller, 0)
+  for (const replica of replicas) poller.add(replica)
+  return poller
+}
 
 test.run()

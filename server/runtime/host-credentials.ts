@@ -1,0 +1,73 @@
+// The tokens that all replicas of a process accept. One poll of each shardmaster keeps them current.
+// Every replica's directory holds a copy, so that it can also start alone or in another host.
+
+import { type FollowedPeerTokens, followPeerTokens } from '../credentials/peer-tokens.ts'
+import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
+import { TokenFollower } from '../http/tokens/token-follower.ts'
+import type { PeerTokens } from '../network/transport.ts'
+import type { Log } from '../process/log.ts'
+import type { NodeParts } from './node-parts.ts'
+import type { NodeRun } from './node-run.ts'
+import { SharedPart } from './shared-part.ts'
+
+type Files = { readonly tokensFile: string; readonly peerTokenFile: string }
+type Replica = Pick<NodeParts<unknown, unknown>, 'gid' | 'options' | 'addresses'>
+type Following = { readonly follower: TokenFollower; readonly started: Promise<void> }
+
+const PEER_TOKENS = new SharedPart<FollowedPeerTokens>()
+const CREDENTIALS = new SharedPart<HostCredentials>()
+
+/** Throws if the files cannot be used. */
+export function credentialsOf(run: NodeRun, files: Files): HostCredentials {
+  return CREDENTIALS.of(run, host => new HostCredentials(files, host))
+}
+
+export class HostCredentials {
+  readonly peerTokens: PeerTokens
+  readonly tokens: AcceptedTokens
+  private readonly log: Log
+  private readonly replicas = new Set<Replica>()
+  /** Null without replicas. */
+  private following: Following | null = null
+
+  constructor({ tokensFile, peerTokenFile }: Files, host: NodeRun) {
+    // A part of its own, since a broken tokens file has this constructor run again and again.
+    const peerTokens = PEER_TOKENS.of(host, () =>
+      followPeerTokens(peerTokenFile, host, host.signal),
+    )
+    this.log = host.log
+    this.peerTokens = peerTokens
+    this.tokens = new AcceptedTokens(tokensFile, peerTokens, host)
+    host.onAbort(() => this.tokens.stop())
+  }
+
+  /** Call it once the data directory is locked. Resolves after a first attempt to fetch tokens. */
+  add(replica: Replica): Promise<void> {
+    const { storage, data } = replica.options
+    if (storage === 'disk' && data !== undefined) this.tokens.keepIn(data)
+    this.replicas.add(replica)
+    this.following ??= this.follow(replica)
+    return this.following.started
+  }
+
+  remove(replica: Replica): void {
+    if (!this.replicas.delete(replica)) return
+    if (replica.options.data !== undefined) this.tokens.leave(replica.options.data)
+    if (this.replicas.size > 0) return
+    this.following?.follower.stop()
+    this.following = null
+  }
+
+  private follow({ options }: Replica): Following {
+    const follower = new TokenFollower({
+      names: () => [...this.replicas].map(one => `${one.gid}/${one.options.replica}`),
+      cluster: options.cluster,
+      usesArchive: options.archive !== undefined || options.servicesFile !== undefined,
+      tokens: this.tokens,
+      shardmasters: () => [...this.replicas].flatMap(({ addresses }) => addresses.of(0) ?? []),
+      credential: () => this.peerTokens()[0],
+      log: this.log,
+    })
+    return { follower, started: follower.start() }
+  }
+}

@@ -1,0 +1,84 @@
+// What the replicas of one process share.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { NO_TOKENS } from '../../../server/base/tokens.ts'
+import { TokenFollower } from '../../../server/http/tokens/token-follower.ts'
+import { watchUsage } from '../../../server/http/watch/capacity.ts'
+import { alignedDelay } from '../../../server/process/aligned-timer.ts'
+import { createTraffic } from '../../../server/runtime/host-parts.ts'
+import { NodeRun } from '../../../server/runtime/node-run.ts'
+import { ArchiveConnection } from '../../../server/telemetry/traces/archive-connection.ts'
+import { until } from '../../support/until.ts'
+import { scriptedNode } from '../client/scripted-node.ts'
+
+const test = suite('parts of a host')
+
+test('timers meet at multiples of their period, and one that fires early skips the next', () => {
+  const dueAt = [3_000, 3_417, 3_997, 3_999].map(now => now + alignedDelay(1_000, now))
+  assert.equal(dueAt, [4_000, 4_000, 4_000, 5_000])
+})
+
+test('replicas share the response budget and the file descriptors, while they run', async () => {
+  const host = new NodeRun({})
+  const runs = [new NodeRun({ host }), new NodeRun({ host }), new NodeRun({})]
+  const [one, neighbour, stranger] = runs.map(run => createTraffic(run, 1))
+  assert.is(one.responses, neighbour.responses)
+  assert.is.not(one.responses, stranger.responses)
+  for (let wait = 0; wait < 84; wait++) neighbour.waits.add({})
+  assert.equal([watchUsage(one, 100), watchUsage(stranger, 100)], [1, 0])
+  await runs[1].abort()
+  assert.is(watchUsage(one, 100), 0)
+})
+
+test('batches of spans leave together up to 1 MiB, and each rejected span counts once', async () => {
+  const archive = await scriptedNode(() => ({
+    status: 200,
+    headers: { 'content-type': 'application/json', 'shardglass-audit-stamp': 's' },
+    body: JSON.stringify({ partialSuccess: { rejectedSpans: 3 } }),
+  }))
+  const connection = new ArchiveConnection(archive.url, () => ['peer'])
+  const stamps = []
+  const send = bytes =>
+    connection.send({ body: Buffer.alloc(bytes), spans: 2, onStamp: one => stamps.push(one) })
+  const results = await Promise.all([1, 2, 3, 2 ** 20].map(send))
+  await archive.close()
+  assert.equal(
+    archive.got.map(({ body }) => body.length),
+    [6, 2 ** 20],
+  )
+  assert.equal(
+    results.map(({ rejected }) => rejected),
+    [2, 1, 0, 2],
+  )
+  assert.is(stamps.join(''), 'ssss')
+})
+
+test('one token poll speaks for all replicas, except at a shardmaster of an earlier release', async () => {
+  for (const [takesNeighbours, senders] of [
+    [true, ['1/0']],
+    [undefined, ['1/0', '2/0']],
+  ]) {
+    const position = { run: 'r', revision: 1 }
+    const body = JSON.stringify({ cluster: 'c', position, tokens: null, takesNeighbours })
+    const master = await scriptedNode(() => ({ status: 200, body }))
+    const follower = new TokenFollower({
+      names: () => ['1/0', '2/0'],
+      tokens: { fromFile: [], fromCluster: NO_TOKENS, merge() {} },
+      shardmasters: () => [master.url],
+      credential: () => 'peer',
+    })
+    const seen = () => [...new Set(master.got.map(one => JSON.parse(one.body).process))]
+    try {
+      await follower.start()
+      await until('several polls', () => master.got.length > 5 && seen().length >= senders.length)
+    } finally {
+      follower.stop()
+      await master.close()
+    }
+    assert.equal(seen(), senders)
+    assert.equal(JSON.parse(master.got[0].body).neighbours, ['2/0'])
+  }
+})
+
+test.run()
