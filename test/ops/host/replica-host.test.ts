@@ -39,7 +39,11 @@ const runOf = gid => [keeperOf(gid).node.startId, keeperOf(gid).status().ballot]
 const failures = () => messages.filter(({ type }) => type === 'failure')
 const call = (gid, path, init = {}, token = TOKEN) =>
   fetch(nodes[gid].url + path, {
-    headers: { authorization: `Bearer ${token}`, connection: 'close' },
+    headers: {
+      authorization: `Bearer ${token}`,
+      connection: 'close',
+      'content-type': 'application/json',
+    },
     ...init,
   })
 const crashesOf = async gid =>
