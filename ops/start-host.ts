@@ -10,6 +10,7 @@ import { urlAt } from '../server/shardmaster/fleet/ports.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { TLS_FLAGS } from '../server/tls/tls-flags.ts'
 import { FILES, readMachineFile } from './agent/folder.ts'
+import { MachineApi } from './host/api-start.ts'
 import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './host/protocol.ts'
 import { ReplicaHost } from './host/replica-host.ts'
 
@@ -27,9 +28,13 @@ async function start(run: NodeRun): Promise<Running> {
   const tls = { ...parseFlags('start-host', TLS_FLAGS, files), peers: [urlAt(machine, 'agent')] }
   await startTls(tls, { isPeer: true, host: machine.host }, run)
   const host = new ReplicaHost(run, send)
-  process.on('message', (order: HostOrder) => host.obey(order))
+  const api = new MachineApi(run)
+  process.on('message', (order: HostOrder) => {
+    if (order.plan !== undefined) api.follow(order.plan)
+    host.obey(order)
+  })
   send({ type: 'hello', protocol: HOST_PROTOCOL })
-  return { stop: () => host.stop() }
+  return { stop: async () => void (await Promise.all([api.stop(), host.stop()])) }
 }
 
 await runProcess(nameOf(process.argv, 'host'), lifecycle => new NodeRun(lifecycle).start(start))

@@ -93,7 +93,12 @@ export class Agent {
     this.listed = this.directories.list()
     this.children = new Children({
       ...options,
-      surroundings: () => ({ machine, id, shardmasters: shardmastersOf(file.state) }),
+      surroundings: () => ({
+        machine,
+        id,
+        shardmasters: shardmastersOf(file.state),
+        groups: this.groups,
+      }),
       onExit: () => this.reportSoon(),
     })
     this.reporter = new Reporter({
@@ -336,17 +341,20 @@ export class Agent {
     }
   }
 
-  /** Any key/value node serves any key, so other groups stand in for one that has left. */
+  /** The orders name only this machine's groups, but are newer than the address book. */
+  private get groups(): ReturnType<AgentOptions['groups']> {
+    return { ...this.options.groups(), ...this.options.file.state.assignment?.groups }
+  }
+
+  /** Any key/value node serves any key, so other groups stand in for the port's own. */
   private targetsOf(listener: Listener): readonly string[] {
-    if (listener === 'agent') return []
+    if (listener === 'agent' || listener === 'api') return []
     if (typeof listener === 'string') return [this.urlOf(listener) ?? []].flat()
     const { file } = this.options
     if (listener === 0) return shardmastersOf(file.state).filter(Boolean)
-    const { 0: _, ...groups } = this.options.groups()
-    const known = { ...file.state.assignment?.groups, 0: [] }
-    const current = Object.keys(groups).length > 0 ? groups : known
-    const own = Object.entries(current).find(([gid]) => Number(gid) === listener)?.[1]
-    return (own ?? Object.values(current).flat()).filter(Boolean)
+    const { groups } = this
+    const all = Object.values({ ...groups, 0: [] }).flat()
+    return [...new Set([...(groups[listener] ?? []), ...all])].filter(Boolean)
   }
 
   /** Resolves to whether the work succeeded. */

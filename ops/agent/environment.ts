@@ -12,7 +12,7 @@ import { argumentsOf, replicaProgram, serviceProgram } from './programs.ts'
 export function readAgentEnv(folder: string, machine: MachineFile): MachineEnv {
   const known = new Set([...PROCESS_VARIABLES, HOSTS_VARIABLE])
   const { settings, warnings } = readEnvFile(join(folder, FILES.env), known)
-  const surroundings = { machine, id: '', shardmasters: [] }
+  const surroundings = { machine, id: '', shardmasters: [], groups: {} }
   const programs = [
     ...[0, 1].map(gid =>
       replicaProgram(surroundings, { gid, replica: 0, peers: [], isLearner: true }),

@@ -21,6 +21,8 @@ export type Surroundings = {
   readonly machine: MachineFile
   readonly id: string
   readonly shardmasters: readonly string[]
+  /** The base URLs of all groups that the agent knows, by gid. */
+  readonly groups: Readonly<Record<string, readonly string[]>>
 }
 
 export function listenAddress(

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { parseFlags } from '../../server/process/flags.ts'
+import { portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { INIT_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder, type NewMachines, newClientSecrets } from './folder.ts'
@@ -48,6 +49,12 @@ export function init(argv: Lines): Lines {
     ...startLines(folder, plan, names),
     `Then: ${shardctl(folder)} status`,
     ...(former ? [`To bring the data back: ${shardctl(folder)} restore BACKUP`] : []),
+    ...plan.machines
+      .slice(0, 1)
+      .map(
+        first =>
+          `API: ${urlAt(first, 'api')}, or port ${portOf(first, 'api')} of any other machine`,
+      ),
     `Dashboard: ${serviceUrl(plan, 'dashboard')}, with the token in ${join(folder.admin, 'admin.token')}`,
     `Backups: install ${join(folder.admin, 'backup')} on a machine outside the cluster.`,
     `Alerts: add your receivers to ${join(folder.admin, 'prometheus/alertmanager.yml')}.`,

@@ -10,6 +10,7 @@ import { nameOf, shardkvOptions } from '../../server/runtime/options.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
 import { missesPeer } from '../agent/programs.ts'
+import { apiReplicasOf } from './api-replicas.ts'
 import type { HostedPlan, HostedReport } from './protocol.ts'
 
 /** Starts the replica on construction. */
@@ -73,12 +74,14 @@ export class ReplicaSlot {
     this.startedAs = this.plan.flags
     const options = shardkvOptions(this.startedAs)
     const node = await startShardkv({ options, found: null }, run)
-    if (options.storage !== 'disk' || options.data === undefined) return node
-    const mark = markInUse(options.data, run.log)
-    run.crashes = mark.streak
-    const stop = (): Promise<void> => {
-      mark.clear()
-      return node.stop()
+    const { storage, data } = options
+    const mark = storage === 'disk' && data !== undefined ? markInUse(data, run.log) : null
+    if (mark !== null) run.crashes = mark.streak
+    const leaveApiPort = apiReplicasOf(run).add(options.gid, node, run)
+    const stop = async (): Promise<void> => {
+      mark?.clear()
+      await leaveApiPort()
+      if (!run.signal.aborted) await node.stop()
     }
     return { ...node, stop }
   }

@@ -53,7 +53,8 @@ export async function runMachines(options: MachinesOptions): Promise<void> {
   const folder = new DeploymentFolder(join(options.data, MACHINES_FOLDER))
   const plan = existsSync(folder.admin) ? existingPlan(folder, options) : create(folder, options)
   const machines = machinesOf(plan)
-  const [taken] = await takenPorts(agentsIn(options.data))
+  const apiPorts = machines.map(one => ({ name: one.name, port: portOf(one, 'api') }))
+  const [taken] = await takenPorts([...agentsIn(options.data), ...apiPorts])
   if (taken !== undefined) {
     throw new Error(
       `port ${taken.port} of ${taken.name} is in use: is this cluster running already?`,
@@ -191,6 +192,7 @@ function welcomeText(
     `  npx ${shardctl(folder)} put colour blue`,
     `  npx ${shardctl(folder)} machines`,
     '',
+    `Each machine serves the whole API: ${machines.map(one => urlAt(one, 'api')).join(', ')}`,
     `Log in to the dashboard with ${join(folder.admin, 'admin.token')}. Its certificate is signed by ${join(folder.admin, 'ca.crt')}.`,
     'Ctrl-C stops the cluster.',
     '',

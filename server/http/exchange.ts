@@ -4,7 +4,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
-import { type Auth, type Caller, type Grant, roleProblem } from './gate/auth.ts'
+import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
 import { BODIES_BYTES_MAX, RESPONSE_TIMEOUT_MS } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
@@ -66,7 +66,7 @@ const REVOKED = problem('unauthorized', 'the token was revoked or changed during
 })
 
 export abstract class Exchange implements Caller {
-  abstract readonly remoteAddress: string
+  protected abstract readonly socketAddress: string
   abstract readonly connection: object | null
   readonly method: string
   /** The request target as it was received: nothing decoded, nothing normalised. */
@@ -90,7 +90,7 @@ export abstract class Exchange implements Caller {
   protected bodyReadAt = 0
   /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
   heldBytes = 0
-  protected readonly shared: ExchangeShared
+  protected shared: ExchangeShared
   private route: Route | null = null
   /** Whether `shared.traffic` currently counts the request as in flight. */
   private isCounted = false
@@ -116,6 +116,22 @@ export abstract class Exchange implements Caller {
 
   get authorization(): string | undefined {
     return this.header('authorization')
+  }
+
+  /** The client's address, also if another process of the cluster has forwarded its request. */
+  get remoteAddress(): string {
+    const forwarded = this.header(FORWARDED_FOR)
+    return (forwarded && this.shared.auth.signedAddress(forwarded)) || this.socketAddress
+  }
+
+  /** Whether the request has begun and has no response yet. */
+  get isInFlight(): boolean {
+    return this.isCounted
+  }
+
+  /** Gives the request to another app of the process, before it begins. */
+  moveTo(shared: ExchangeShared): void {
+    this.shared = shared
   }
 
   /** Whether the method can change state. Error responses then include an `outcome`. */

@@ -29,7 +29,7 @@ export class NodeExchange extends Exchange {
     this.outgoing = outgoing
   }
 
-  get remoteAddress(): string {
+  protected get socketAddress(): string {
     return this.incoming.socket.remoteAddress ?? ''
   }
 
@@ -201,7 +201,7 @@ function closeIfUnread(outgoing: ServerResponse, unreadMs: number): void {
   outgoing.on('close', () => clearTimeout(timer))
 }
 
-function hasNoBody(incoming: IncomingMessage): boolean {
+export function hasNoBody(incoming: IncomingMessage): boolean {
   const { headers } = incoming
   const length = headers['content-length']
   return headers['transfer-encoding'] === undefined && (length === undefined || length === '0')

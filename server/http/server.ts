@@ -129,7 +129,11 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const isPlain = router !== null && isFastPathWanted()
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
   const destroyTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
-  await listening(server, host, port)
+  await listening(server, host, port).catch(error => {
+    // Ends its timer, since the caller may try again.
+    plain?.closeIdle()
+    throw error
+  })
   const close = (grace: { graceMs: number }) => {
     shared.isClosing = true
     return closed({ server, app, upgraded, plain, destroyTls }, grace.graceMs)

@@ -1,8 +1,9 @@
 // Assembles a node that is one replica of a shardkv group: its state machine, routes, metrics and
 // background tasks. A process may start several nodes.
 
+import { assert } from '../base/assert.ts'
 import { followServices } from '../credentials/services-file.ts'
-import { createShardkvApp } from '../http/app.ts'
+import { createShardkvApp, type HttpApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import type { Running } from '../process/lifecycle.ts'
@@ -30,6 +31,10 @@ import type { ShardkvOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
 
 export type ShardkvNode = Running & {
+  /** Its routes, which another port of the process may serve too. */
+  readonly app: HttpApp
+  /** The key's group in the replica's configuration; 0 if it has none. */
+  readonly groupOf: (key: string) => number
   /** Whether the replica is ready, has adopted configuration `num`, and has no shard in transit. */
   isSettledAt(num: number): boolean
 }
@@ -53,6 +58,7 @@ export async function startShardkv(
     return group === gid ? shard : null
   })
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
+  let app: HttpApp | undefined
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
       kind: 'shardkv',
@@ -101,7 +107,7 @@ export async function startShardkv(
             sourceOf: (shard: number) => machine.sourceOf(shard),
           }),
         }
-        return createShardkvApp({
+        app = createShardkvApp({
           ...parts,
           ...routing,
           moreRoutes: [
@@ -113,17 +119,19 @@ export async function startShardkv(
             }),
           ],
         })
+        return app
       },
     },
     run,
   )
+  assert(app !== undefined, 'a node that listens has its routes')
   run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
   const known = { node, options, addresses, found, hasJoined, run }
   const isSettledAt = (num: number): boolean =>
     node.status().isReady && config()?.num === num && !machine.hasMoves()
   return run.withTasks(
-    { ...node, isSettledAt },
+    { ...node, isSettledAt, app, groupOf: (key: string) => locations.of(key).group },
     startTasks({ ...known, hasMoves: () => machine.hasMoves() }),
   )
 }

@@ -15,6 +15,15 @@ const ENCRYPTION = 'test/ops/backup/encryption.test.ts'
 const GATE = 'test/dashboard/gate.test.ts'
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
+  // A client cannot choose the address under which its invalid tokens are counted.
+  {
+    name: 'client-address-believed-unsigned',
+    file: 'server/http/gate/auth.ts',
+    find: 'peerTokens().some(isSignedBy) ? address : null',
+    replace: 'address',
+    by: { file: 'test/ops/host/api-port.test.ts', test: 'only from a signed header' },
+  },
+
   // A revoked token never returns.
   {
     name: 'old-copy-undoes-a-revocation',

@@ -177,9 +177,9 @@ export const WRITES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'agent-forwards-request-twice',
-    file: 'ops/agent/forwarder.ts',
-    find: 'isSent || outgoing.destroyed',
-    replace: 'outgoing.destroyed',
+    file: 'ops/agent/client-proxy.ts',
+    find: 'mayHaveRun = !isRead',
+    replace: '',
     by: { file: 'test/ops/agent/network.test.ts', test: 'may have arrived' },
   },
 

@@ -27,7 +27,7 @@ async function freeBasePort() {
   for (;;) {
     const base = 12_000 + randomInt(4_000)
     const ports = [0, 1, 2, 3].flatMap(index =>
-      ['agent', 0, 1, 2, 'archive', 'dashboard'].map(one =>
+      ['agent', 'api', 0, 1, 2, 'archive', 'dashboard'].map(one =>
         portOf({ basePort: base + 1000 * index }, one),
       ),
     )

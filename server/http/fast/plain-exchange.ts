@@ -141,7 +141,7 @@ export class PlainExchange extends Exchange {
     return this.channel.socket
   }
 
-  get remoteAddress(): string {
+  protected get socketAddress(): string {
     return this.channel.socket.remoteAddress ?? ''
   }
 

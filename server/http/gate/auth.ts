@@ -31,7 +31,14 @@ export interface Auth {
   replaceTokens(tokens: readonly TokenRecord[], ended?: ReadonlyMap<string, string>): void
   /** Calls the listener after each replacement, until the returned function is called. */
   onChange(listener: () => void): () => void
+  /** The value of `FORWARDED_FOR` for a client at this address. */
+  signAddress(address: string): string
+  /** The address in such a value; null unless a holder of the peer token has signed it. */
+  signedAddress(value: string): string | null
 }
+
+/** Gives the client's address in a request that another process of the cluster has forwarded. */
+export const FORWARDED_FOR = 'shardglass-forwarded-for'
 
 export type Caller = {
   readonly authorization: string | undefined
@@ -116,7 +123,21 @@ export function createAuth(options: AuthOptions): Auth {
     listeners.add(listener)
     return () => void listeners.delete(listener)
   }
-  return { authenticate, peerProblem, isPeer, replaceTokens, onChange }
+  return { authenticate, peerProblem, isPeer, replaceTokens, onChange, ...addressSigning(options) }
+}
+
+function addressSigning({ peerTokens }: AuthOptions): Pick<Auth, 'signAddress' | 'signedAddress'> {
+  const sign = (address: string, token: string): string =>
+    `${address} ${createHmac('sha256', token).update(`shardglass: client ${address}`).digest('hex')}`
+  return {
+    signAddress: address => sign(address, peerTokens()[0] ?? ''),
+    signedAddress: value => {
+      const [address = ''] = value.split(' ')
+      const isSignedBy = (token: string): boolean =>
+        timingSafeEqual(digest(value), digest(sign(address, token)))
+      return peerTokens().some(isSignedBy) ? address : null
+    },
+  }
 }
 
 /** Returns a `forbidden` problem, or null if the grant includes the role. */

@@ -117,7 +117,7 @@ function described(operationId: string, summary: string, description: string, sc
 
 const HEALTH = { $ref: '#/components/schemas/Health' }
 
-function pageResponse(page: string): HttpResponse {
+export function pageResponse(page: string): HttpResponse {
   const headers = [
     'Content-Type',
     'text/html; charset=utf-8',

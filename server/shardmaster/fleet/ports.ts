@@ -7,17 +7,17 @@
 import { assert } from '../../base/assert.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 
-/** The number of ports for groups, which lie between base + 100 and the archive's. */
+/** The number of ports for groups, which lie between the API port and the archive's. */
 export const GROUP_PORTS = 99
 
-/** A group's port index, 0 for the shardmasters, a service, or the agent. */
-export type Listener = number | Service | 'agent'
+/** A group's port index, 0 for the shardmasters, a service, the agent, or the API port. */
+export type Listener = number | Service | 'agent' | 'api'
 
 export type GroupPort = Pick<AssignedReplica, 'gid' | 'portIndex'>
 type Place = Pick<MachineAddress, 'host' | 'basePort'>
 type Records = readonly Pick<MachineRecord, 'replicas'>[]
 
-const OFFSETS = { agent: 0, archive: 200, dashboard: 300 } as const
+const OFFSETS = { agent: 0, api: 100, archive: 200, dashboard: 300 } as const
 
 export function portOf({ basePort }: Pick<MachineAddress, 'basePort'>, listener: Listener): number {
   if (typeof listener === 'string') return basePort + OFFSETS[listener]

@@ -54,7 +54,9 @@ async function listening(server): Promise<string> {
 
 async function node(handler): Promise<string> {
   const options = { ...own, ca: ca.cert, requestCert: true, rejectUnauthorized: false }
-  return `https://${await listening(createServer(options, handler))}`
+  const serve = (request, response) =>
+    request.url === '/readyz' ? response.end() : handler(request, response)
+  return `https://${await listening(createServer(options, serve))}`
 }
 
 async function echo(request, response): Promise<void> {
@@ -67,6 +69,7 @@ async function forward(listener, targets: string[]): Promise<string> {
   const [port] = await freePorts(1)
   const forwarder = await Forwarder.open({
     ...{ listener, tls, address: { host: '127.0.0.1', port }, targets: () => targets },
+    times: { silenceMs: LIMITS.timeoutMs },
     auth: createAuth({ tokens: [], peerTokens: () => [PEER_TOKEN] }),
     onFault: error => assert.unreachable(String(error)),
   })

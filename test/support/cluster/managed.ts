@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { type Answer, Connections } from '../../../server/client/connections.ts'
-import { type Listener, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { type Listener, portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import {
   type FleetView,
@@ -281,7 +281,7 @@ export class ManagedCluster {
     const nodes = machines.flatMap(machine =>
       machine.replicas
         .filter(({ order }) => order === 'run' && machine.state !== 'retired')
-        .map(({ gid }) => ({ name: urlAt(machine, gid), gid, isRunning: true })),
+        .map(one => ({ name: urlAt(machine, portIndexOf(one)), gid: one.gid, isRunning: true })),
     )
     const status = async (url: string) => {
       const answer = await this.request(url, '/v1/status')

@@ -50,7 +50,7 @@ const NOBODY = {
 }
 
 export class WebExchange extends Exchange {
-  readonly remoteAddress = ''
+  protected readonly socketAddress = ''
   readonly connection = null
   /** Resolves to the answer. */
   readonly response: Promise<Response>

@@ -196,6 +196,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   ],
   machines: [
     'test/cluster/both-moved.test.ts',
+    'test/cluster/machines/api-port.test.ts',
     'test/cluster/machines/identity.test.ts',
     'test/cluster/machines/retired.test.ts',
     'test/cluster/new-machines.test.ts',

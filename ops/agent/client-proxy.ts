@@ -1,0 +1,139 @@
+// Passes a client's request on to another process of the cluster, for the port of a replica that has
+// moved (forwarder.ts) and for the machine's API port. The target checks the token.
+//
+// A request goes to a second target only if it was not sent, or only reads. So none runs twice.
+
+import type { Agent, ClientRequest, IncomingMessage, ServerResponse } from 'node:http'
+import { request } from 'node:https'
+import { ConnectionPool } from '../../server/client/connections.ts'
+import { type Auth, FORWARDED_FOR } from '../../server/http/gate/auth.ts'
+import { hasNoBody } from '../../server/http/node-exchange.ts'
+import { peerCertificateProblem } from '../../server/http/tls-listener.ts'
+import type { TlsContext } from '../../server/tls/tls-context.ts'
+import { IDLE_MS, type ProbeTimes, ProxyTargets, VIA } from './proxy-targets.ts'
+
+export type ProxyOptions = {
+  readonly auth: Auth
+  readonly tls: TlsContext
+  /** Overrides the defaults, for tests. */
+  readonly times?: Partial<ProbeTimes>
+}
+
+type Call = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
+
+const CONNECT_MS = 3_000
+const ATTEMPTS_MAX = 9
+const HOP_HEADERS = ['connection', 'keep-alive', 'upgrade']
+
+export class ClientProxy {
+  readonly targets: ProxyTargets
+  private readonly options: ProxyOptions
+  private readonly pools = new Map<string, ConnectionPool>()
+
+  constructor(options: ProxyOptions) {
+    this.options = options
+    this.targets = new ProxyTargets(options.tls, options.times)
+  }
+
+  /**
+   * `urls`: the targets, best first. Resolves to false if none took the request, which has then had
+   * no effect and still needs a response.
+   */
+  async forward(call: Call, urls: readonly string[]): Promise<boolean> {
+    if (call.incoming.headers.via?.includes(VIA)) return false
+    // Nothing could stand in for the only target, so it may take as long as the client waits.
+    const hasChoice = urls.length > 1
+    let left = urls
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const url = hasChoice ? (await this.targets.choose(left))?.url : left[0]
+      if (url === undefined) return false
+      if (call.outgoing.destroyed || (await this.send(call, url, hasChoice))) return true
+      left = left.filter(other => other !== url)
+    }
+    return false
+  }
+
+  async close(): Promise<void> {
+    for (const pool of this.pools.values()) pool.close()
+    await this.targets.close()
+  }
+
+  /** Resolves to false if another target may be tried. */
+  private send({ incoming, outgoing }: Call, url: string, isWatched: boolean): Promise<boolean> {
+    const upstream = this.requestAt(new URL(url), incoming)
+    const isRead = (incoming.method === 'GET' || incoming.method === 'HEAD') && hasNoBody(incoming)
+    return new Promise(resolve => {
+      let mayHaveRun = false
+      let isOver = false
+      let response: IncomingMessage | null = null
+      const end = (): void => {
+        if (isOver) return
+        isOver = true
+        clearTimeout(connecting)
+        unwatch?.()
+        outgoing.off('close', end)
+        upstream.destroy()
+        const isFinal = mayHaveRun || outgoing.headersSent || outgoing.destroyed
+        // A closed connection tells the client that the outcome is unknown.
+        if (isFinal && !outgoing.writableEnded) outgoing.destroy()
+        resolve(isFinal)
+      }
+      const onLost = (): void => void (response?.complete || end())
+      const connecting = setTimeout(end, CONNECT_MS)
+      const unwatch = isWatched ? this.targets.watch(url, onLost) : null
+      outgoing.once('close', end)
+      // Once a response has begun, it reports its own errors.
+      upstream.on('error', () => response ?? end())
+      upstream.on('continue', () => outgoing.writeContinue())
+      upstream.once('socket', () => {
+        if (isOver) return
+        clearTimeout(connecting)
+        mayHaveRun = !isRead
+        if (isRead) upstream.end()
+        else incoming.pipe(upstream)
+      })
+      upstream.on('response', received => {
+        response = received
+        const headers = without(received.rawHeaders, [...HOP_HEADERS, 'transfer-encoding'])
+        // The rest of a rejected body will not be read.
+        if (!incoming.complete) outgoing.shouldKeepAlive = false
+        outgoing.writeHead(received.statusCode ?? 502, headers)
+        if (received.headers['content-length'] === undefined) outgoing.flushHeaders()
+        received.on('error', end).pipe(outgoing)
+      })
+    })
+  }
+
+  /** The machine's certificate is shown only for a client that has one of the cluster itself. */
+  private agentFor({ host }: URL, isCertified: boolean): Agent {
+    const own = isCertified ? {} : { cert: undefined, key: undefined }
+    const tls = () => ({ ...this.options.tls.loaded.pem, ...own })
+    const key = `${host} ${isCertified}`
+    const pool =
+      this.pools.get(key) ??
+      new ConnectionPool(`https://${host}`, Number.POSITIVE_INFINITY, { tls, keepAliveMs: IDLE_MS })
+    this.pools.set(key, pool)
+    return pool.agent
+  }
+
+  private requestAt(target: URL, incoming: IncomingMessage): ClientRequest {
+    const { method, url: path, rawHeaders, headers, socket } = incoming
+    const isSameOrigin = headers.origin === `https://${headers.host}`
+    const replaced = ['host', FORWARDED_FOR, ...(isSameOrigin ? ['origin'] : [])]
+    return request({
+      agent: this.agentFor(target, peerCertificateProblem(socket) === null),
+      ...{ host: target.hostname.replace(/^\[|\]$/g, ''), port: target.port, method, path },
+      headers: [
+        ...['Host', target.host, 'Via', VIA],
+        ...[FORWARDED_FOR, this.options.auth.signAddress(socket.remoteAddress ?? '')],
+        ...(isSameOrigin ? ['Origin', target.origin] : []),
+        ...without(rawHeaders, [...HOP_HEADERS, ...replaced]),
+      ],
+    })
+  }
+}
+
+/** Filters a flat list of header names and values. */
+function without(headers: readonly string[], names: readonly string[]): string[] {
+  return headers.filter((_, at) => !names.includes(headers[at - (at % 2)]?.toLowerCase() ?? ''))
+}

@@ -1,0 +1,139 @@
+// A machine's port for the whole API, which host 0 serves. A request for keys goes to a ready replica
+// in this process (api-replicas.ts). Without one, and for the shardmasters' routes, it is forwarded.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
+import { type Problem, problem } from '../../server/http/gate/problem.ts'
+import { splitTarget } from '../../server/http/gate/target.ts'
+import { NodeExchange } from '../../server/http/node-exchange.ts'
+import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
+import { describe } from '../../server/process/lifecycle.ts'
+import type { Log } from '../../server/process/log.ts'
+import { ClientProxy, type ProxyOptions } from '../agent/client-proxy.ts'
+import { kindOf } from '../agent/cluster-paths.ts'
+import type { ApiReplicas } from './api-replicas.ts'
+import { apiPortRoutes } from './api-routes.ts'
+import type { ApiTargets } from './api-targets.ts'
+
+export type ApiPortOptions = Pick<GateOptions, 'corsOrigins'> &
+  ProxyOptions & {
+    readonly address: { readonly host: string; readonly port: number }
+    readonly replicas: ApiReplicas
+    readonly targets: () => ApiTargets
+    readonly log: Log
+  }
+
+const RETRY_MS = 1_000
+/** How long a shutdown waits for requests in flight. */
+const REQUESTS_MS = 500
+const NO_PEERS = JSON.stringify({ detail: "this is a machine's API port, not a replica" })
+
+/** Starts to listen on construction, and keeps trying while the port is taken. */
+export class ApiPort {
+  private readonly options: ApiPortOptions
+  private readonly proxy: ClientProxy
+  private readonly app: HttpApp
+  /** The connections that have left the fast path because no replica was ready. */
+  private readonly detoured = new WeakSet<object>()
+  private opening: Promise<HttpServer | null>
+  private retry: NodeJS.Timeout | undefined
+  private lastError = ''
+
+  constructor(options: ApiPortOptions) {
+    this.options = options
+    this.proxy = new ClientProxy(options)
+    const { targets } = this.proxy
+    const routes = apiPortRoutes({
+      isReady: async () => options.replicas.readyFor('') !== null || this.reachesReadyNode(),
+      readDocument: async kind => {
+        const choice = await targets.choose(options.targets()[kind])
+        return choice && targets.read(choice.url, '/openapi.json')
+      },
+    })
+    const onFault = (error: unknown): void =>
+      options.log('error', 'a request failed unexpectedly', { error: describe(error) })
+    this.app = createApp({ ...options, onFault }, routes)
+    this.opening = this.open()
+  }
+
+  async stop(): Promise<void> {
+    const server = await this.opening
+    clearTimeout(this.retry)
+    await server?.close({ graceMs: REQUESTS_MS })
+    await this.proxy.close()
+  }
+
+  private async open(): Promise<HttpServer | null> {
+    const { address, tls, replicas, log } = this.options
+    const listener: HttpApp['listener'] = (incoming, outgoing) =>
+      void this.serve(incoming, outgoing).catch(error => {
+        outgoing.destroy()
+        this.app.shared.onFault(error)
+      })
+    try {
+      const server = await startHttpServer({
+        ...address,
+        tls,
+        app: { ...this.app, listener, router: replicas },
+        onPeerPost: async () => ({ status: 404, body: NO_PEERS }),
+        onUpgrade: (_, socket) => socket.destroy(),
+      })
+      log('info', 'serving the API', { port: address.port })
+      return server
+    } catch (cause) {
+      const error = describe(cause)
+      const text =
+        'cannot open the API port, and keeps trying: the replicas serve on their own ports'
+      if (error !== this.lastError) log('error', text, { port: address.port, error })
+      this.lastError = error
+      this.retry = setTimeout(() => {
+        this.opening = this.open()
+      }, RETRY_MS)
+      return null
+    }
+  }
+
+  private async serve(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const { path } = splitTarget(incoming.url ?? '')
+    const kind = kindOf(path)
+    const targets = this.options.targets()
+    if (kind === 'port') return this.app.listener(incoming, outgoing)
+    if (kind === 'keys' && (await this.serveHere(path, incoming, outgoing))) return
+    if (kind !== null && (await this.proxy.forward({ incoming, outgoing }, targets[kind]))) return
+    const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
+    const exchange = new NodeExchange({ incoming, outgoing }, this.app.shared)
+    exchange.begin(null)
+    exchange.respond(
+      kind === null ? notHere(targets) : problem('not-ready', `this machine reaches no ${wanted}`),
+    )
+  }
+
+  /** An unready replica serves only if no other is ready: it still has stale reads, and waits for a leader. */
+  private async serveHere(
+    path: string,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+  ): Promise<boolean> {
+    const { replicas } = this.options
+    const ready = replicas.readyFor(path)
+    if (ready === null) this.detoured.add(incoming.socket)
+    // Only a new connection gets back on the fast path.
+    else if (this.detoured.has(incoming.socket)) outgoing.shouldKeepAlive = false
+    if (ready === null && replicas.first && (await this.reachesReadyNode())) return false
+    const replica = ready ?? replicas.first
+    if (replica !== undefined) replicas.pass(replica, incoming, outgoing)
+    return replica !== undefined
+  }
+
+  private async reachesReadyNode(): Promise<boolean> {
+    return (await this.proxy.targets.choose(this.options.targets().keys))?.isReady === true
+  }
+}
+
+function notHere({ ownPorts }: ApiTargets): Problem {
+  const ports = ownPorts.join(', ') || 'this machine has no replica, see shardctl members'
+  return problem(
+    'not-found',
+    `the API port has no such resource (see /docs). Routes about one replica, such as /v1/status and /metrics, are on its own port: ${ports}`,
+  )
+}

@@ -1,0 +1,53 @@
+// Opens the machine's API port when a host learns that it is host 0, and keeps its targets current.
+
+import { assert } from '../../server/base/assert.ts'
+import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
+import { createAuth } from '../../server/http/gate/auth.ts'
+import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
+import { parseFlags } from '../../server/process/flags.ts'
+import type { NodeRun } from '../../server/runtime/node-run.ts'
+import { processTls } from '../../server/tls/process-tls.ts'
+import { FILES } from '../agent/folder.ts'
+import { listenAddress } from '../agent/programs.ts'
+import { ApiPort } from './api-port.ts'
+import { apiReplicasOf } from './api-replicas.ts'
+import { type ApiTargets, apiTargetsOf } from './api-targets.ts'
+import type { HostPlan } from './protocol.ts'
+
+export class MachineApi {
+  private readonly open: (plan: HostPlan) => ApiPort
+  private targets: ApiTargets = { keys: [], shardmasters: [], any: [], ownPorts: [] }
+  private port: ApiPort | null = null
+
+  /** Throws a Refusal if the peer token or a setting cannot be read. */
+  constructor(run: NodeRun) {
+    const tls = processTls()
+    assert(tls !== null, 'a host has loaded its certificate')
+    const { corsOrigin = [] } = parseFlags(
+      'start-host',
+      { corsOrigin: API_SERVER_FLAGS.corsOrigin },
+      [],
+    )
+    // The replica that serves a request checks its token.
+    const auth = createAuth({
+      tokens: [],
+      peerTokens: followPeerTokens(FILES.peerToken, run, run.signal),
+    })
+    this.open = ({ machine }) =>
+      new ApiPort({
+        ...{ tls, auth, corsOrigins: corsOrigin, log: run.log, replicas: apiReplicasOf(run) },
+        address: listenAddress(machine, 'api'),
+        targets: () => this.targets,
+      })
+  }
+
+  follow(plan: HostPlan): void {
+    if (plan.index !== 0) return
+    this.targets = apiTargetsOf(plan)
+    this.port ??= this.open(plan)
+  }
+
+  async stop(): Promise<void> {
+    await this.port?.stop()
+  }
+}

@@ -1,0 +1,258 @@
+// A machine's API port, with stand-ins for its replicas and for the nodes that it forwards to.
+
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:https'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { createCa } from '../../../ops/deploy/x509.ts'
+import { ApiPort } from '../../../ops/host/api-port.ts'
+import { ApiReplicas } from '../../../ops/host/api-replicas.ts'
+import { freePorts } from '../../../ops/local/ports.ts'
+import { Connections } from '../../../server/client/connections.ts'
+import { createApp } from '../../../server/http/app.ts'
+import { PlainExchange } from '../../../server/http/fast/plain-exchange.ts'
+import { createAuth, FORWARDED_FOR } from '../../../server/http/gate/auth.ts'
+import { jsonResponse } from '../../../server/http/route.ts'
+import { NodeRun } from '../../../server/runtime/node-run.ts'
+import { TlsContext } from '../../../server/tls/tls-context.ts'
+import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
+import { prepare } from '../../support/prepare.ts'
+import { until } from '../../support/until.ts'
+
+const test = suite("a machine's API port")
+const folder = mkdtempSync(join(tmpdir(), 'api-port-'))
+const ca = createCa()
+const own = loopbackCertificate(ca)
+const auth = createAuth({ tokens: [], peerTokens: () => ['p'.repeat(40)] })
+const PATIENCE_MS = 60_000
+const ORIGIN = 'https://app.test'
+const cleanUps = []
+let tls: TlsContext
+
+prepare(test, async () => {
+  tls = await TlsContext.open(tlsFiles(folder, own, ca.cert).options, { isPeer: true })
+})
+test.after.each(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp()
+})
+test.after(() => rmSync(folder, { recursive: true }))
+
+/** A node on another machine. `state` is `ready`, `unready`, `frozen` or `dying`. */
+async function remote(name: string, state = 'ready') {
+  const [port] = await freePorts(1)
+  const node = { state, port, url: `https://127.0.0.1:${port}`, requests: 0 }
+  const server = createServer(own, ({ url, headers, socket }, response) => {
+    if (url !== '/readyz') node.requests += 1
+    if (node.state === 'frozen') return
+    if (url === '/readyz') response.writeHead(node.state === 'unready' ? 503 : 200).end()
+    else if (node.state === 'dying') socket.destroy()
+    else if (url === '/v1/watch') response.writeHead(200).write('first')
+    else
+      response.end(
+        JSON.stringify({ by: name, address: auth.signedAddress(headers[FORWARDED_FOR]) }),
+      )
+  })
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  const close = () => server.close().closeAllConnections()
+  cleanUps.push(close)
+  return Object.assign(node, { close })
+}
+
+async function machine({ keys = [], shardmasters = [], times = {}, port = 0 } = {}) {
+  const address = { host: '127.0.0.1', port: port || (await freePorts(1))[0] }
+  const [replicas, lines] = [new ApiReplicas(), []]
+  const urls = nodes => nodes.map(({ url }) => url)
+  const api = new ApiPort({
+    ...{ address, tls, auth, replicas, corsOrigins: [ORIGIN], log: (_, text) => lines.push(text) },
+    times: { freshMs: 0, hedgeMs: PATIENCE_MS, silenceMs: PATIENCE_MS, ...times },
+    targets: () => ({
+      keys: urls(keys),
+      shardmasters: urls(shardmasters),
+      any: [],
+      ownPorts: ['kv1 on 4201'],
+    }),
+  })
+  const client = new Connections({ perNode: 8, tls: { ca: ca.cert } })
+  cleanUps.push(
+    () => api.stop(),
+    () => client.close(),
+  )
+  await until('the first attempt to listen', () => lines.length > 0)
+  const url = `https://127.0.0.1:${address.port}`
+  const ask = async (path: string, method = 'GET', headers = {}) => {
+    const answer = await client.exchange(
+      url,
+      { method, path, headers },
+      { timeoutMs: 2 * PATIENCE_MS },
+    )
+    return answer.type === 'failed' ? answer : { ...JSON.parse(answer.body), ...answer }
+  }
+  /** Resolves once the stream has begun. */
+  const watch = async () => {
+    const request = { method: 'GET', path: '/v1/watch', headers: {} }
+    const stream = await client.stream(url, request, new AbortController().signal)
+    const state = { isOpen: true }
+    const read = async () => {
+      for await (const chunk of stream) assert.is(chunk, 'first')
+    }
+    void Promise.allSettled([read()]).then(() => Object.assign(state, { isOpen: false }))
+    return state
+  }
+  return { ask, watch, lines, add: gid => local(replicas, gid) }
+}
+
+/** A key begins with its gid. Requests for a key that ends in `held` get no response. */
+function local(replicas: ApiReplicas, gid: number) {
+  const run = new NodeRun({ onFatal: error => assert.unreachable(String(error)) })
+  const replica = { run, isReady: true, held: [] }
+  const handle = exchange => {
+    const isFast = exchange instanceof PlainExchange
+    if (!exchange.path.endsWith('held'))
+      return jsonResponse({ by: gid, isFast, address: exchange.remoteAddress })
+    replica.held.push(exchange)
+    return null
+  }
+  async function* events(signal) {
+    yield 'first'
+    await once(signal, 'abort')
+  }
+  const common = { method: 'GET', role: 'public', isHot: true, handle }
+  const app = createApp({ auth, onFault: run.onFatal }, [
+    { ...common, path: '/v1/kv/{key}' },
+    { ...common, path: '/v1/kv/{key}', method: 'DELETE' },
+    { ...common, path: '/metrics' },
+    {
+      ...common,
+      path: '/v1/watch',
+      isHot: false,
+      handle: () => ({ status: 200, headers: [], body: { events } }),
+    },
+  ])
+  run.status = () => replica
+  const leave = replicas.add(gid, { app, groupOf: key => Number(key[0]) }, run)
+  return Object.assign(replica, { leave, traffic: app.shared.traffic })
+}
+
+test("a key is served and counted by its group's replica in the process, or else by any", async () => {
+  const { ask, add } = await machine()
+  const replicas = [add(1), add(2)]
+  for (const [key, gid] of Object.entries({ '1a': 1, '2a': 2, '%32/b': 2, '3a': 1, '%': 1 }))
+    assert.is((await ask(`/v1/kv/${key}`)).by, gid, key)
+  assert.equal(
+    replicas.map(({ traffic }) => traffic.begun),
+    [3, 2],
+  )
+})
+
+test("an abort ends its replica's requests and watches, and no others", async () => {
+  const { ask, add, watch } = await machine()
+  const [first, second] = [add(1), add(2)]
+  const stream = await watch()
+  const [lost, kept] = [ask('/v1/kv/1held', 'DELETE'), ask('/v1/kv/2held', 'DELETE')]
+  await until('both have arrived', () => first.held.length + second.held.length === 2)
+  await first.run.abort()
+  const { outcome, isDefinite } = await lost
+  assert.ok(first.held[0] instanceof PlainExchange ? outcome === 'unknown' : isDefinite === false)
+  await until('the watch has ended', () => !stream.isOpen)
+  second.held[0].respond(jsonResponse({ by: 2 }))
+  assert.equal([(await kept).by, (await ask('/v1/kv/1a')).by], [2, 2])
+  add(1)
+  assert.is((await ask('/v1/kv/1a')).by, 1)
+})
+
+test('a replica that stops in order takes no new request, and finishes those that it has', async () => {
+  const { ask, add } = await machine({ keys: [await remote('other')] })
+  const replica = add(1)
+  const answer = ask('/v1/kv/1held')
+  await until('it has arrived', () => replica.held.length === 1)
+  setImmediate(() => replica.held[0].respond(jsonResponse({ by: 1 })))
+  await replica.leave()
+  await replica.run.abort()
+  assert.equal([(await answer).by, (await ask('/v1/kv/1a')).by], [1, 'other'])
+})
+
+test('an unready replica serves as the last resort, and its clients return to the fast path', async () => {
+  const other = await remote('other')
+  const { ask, add } = await machine({ keys: [other] })
+  const replica = Object.assign(add(1), { isReady: false })
+  const seen = async () => [(await ask('/v1/kv/1a')).by, (await ask('/readyz')).status]
+  assert.equal(await seen(), ['other', 200])
+  other.state = 'unready'
+  assert.equal(await seen(), [1, 503])
+  assert.is((await ask('/healthz')).status, 200)
+  replica.isReady = true
+  await until('the fast path serves', async () => (await ask('/v1/kv/1a')).isFast)
+})
+
+test('a write is not sent to a target that has died, frozen or become unready', async () => {
+  const nodes = await Promise.all(['a', 'b', 'c', 'd'].map(name => remote(name)))
+  const { ask } = await machine({ shardmasters: nodes, times: { hedgeMs: 20 } })
+  const write = async () => (await ask('/v1/config/move', 'POST')).by
+  await until('the first target serves', async () => (await write()) === 'a')
+  nodes[0].state = 'frozen'
+  nodes[1].close()
+  nodes[2].state = 'unready'
+  assert.is(await write(), 'd')
+  nodes[2].state = 'ready'
+  await until('the better target is back', async () => (await write()) === 'c')
+})
+
+test('a read whose target dies goes to the next', async () => {
+  const keys = [await remote('a', 'dying'), await remote('b')]
+  const { ask } = await machine({ keys })
+  assert.equal([(await ask('/v1/kv/a')).by, keys[0].requests], ['b', 1])
+})
+
+test('a forwarded watch ends when its target freezes', async () => {
+  const keys = [await remote('a'), await remote('b')]
+  const times = { freshMs: PATIENCE_MS, watchMs: 20, silenceMs: 500 }
+  const { watch } = await machine({ keys, times })
+  let stream = null
+  await until('a watch is open', async () => {
+    stream = await watch().catch(() => null)
+    return stream !== null && keys.some(({ requests }) => requests > 0)
+  })
+  for (const node of keys) node.state = 'frozen'
+  await until('the watch has ended', () => !stream.isOpen)
+})
+
+test("a node learns the client's address only from a signed header", async () => {
+  const { ask, add } = await machine({ shardmasters: [await remote('a')] })
+  add(1)
+  const addressAt = async (path, value) =>
+    (await ask(path, 'GET', { [FORWARDED_FOR]: value })).address
+  const signed = auth.signAddress('192.0.2.1')
+  assert.is(await addressAt('/v1/kv/1', signed), '192.0.2.1')
+  assert.is(await addressAt('/v1/kv/1', signed.replace('192', '193')), '127.0.0.1')
+  assert.is(await addressAt('/v1/config', signed), '127.0.0.1')
+})
+
+test("the port's own refusals name the cause, and have the CORS headers", async () => {
+  const { ask, add } = await machine()
+  add(1)
+  for (const path of ['/metrics', '/v1/status', '/v1/kvx']) {
+    const { status, detail } = await ask(path)
+    assert.is(status, 404)
+    assert.match(detail, 'own port: kv1 on 4201')
+  }
+  const { status, outcome, headers } = await ask('/v1/config/move', 'POST', { origin: ORIGIN })
+  assert.equal(
+    [status, outcome, headers['access-control-allow-origin']],
+    [503, 'not_applied', ORIGIN],
+  )
+  assert.is((await ask('/openapi.json')).status, 503)
+})
+
+test('a port that is in use is reported, and opened once it is free', async () => {
+  const holder = await remote('holder')
+  const { ask, lines } = await machine({ port: holder.port })
+  assert.match(lines[0], 'cannot open the API port')
+  holder.close()
+  await until('the port is open', () => lines[1] === 'serving the API')
+  assert.is((await ask('/healthz')).status, 200)
+})
+
+test.run()
