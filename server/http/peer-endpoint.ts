@@ -4,7 +4,12 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { MESSAGE_BYTES_MAX } from '../base/limits.ts'
-import { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from '../network/transport.ts'
+import {
+  CHANNEL_PATH,
+  CHANNEL_PROTOCOL,
+  CONNECTION_PATH,
+  RELAY_PATH,
+} from '../network/transport.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
 import { type Problem, problem, problemResponse } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
@@ -30,8 +35,13 @@ export type PeerHandlers = {
   ) => Promise<PeerResponse>
   /** Reports a request that was rejected for a missing or wrong peer token or certificate. */
   readonly onPeerRejected?: (request: IncomingMessage, rejection: Problem) => void
-  /** Takes ownership of the socket, and must eventually close it. */
-  readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void
+  /** Takes over the socket, and must eventually close it. After `keep`, it outlives the port. */
+  readonly onUpgrade: (
+    request: IncomingMessage,
+    socket: Duplex,
+    head: Buffer,
+    keep: () => void,
+  ) => void
 }
 
 export type PeerEndpoint = { readonly handlers: PeerHandlers; readonly shared: ExchangeShared }
@@ -40,7 +50,8 @@ export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
   // A POST is a probe, which asks for an upgrade only for the sake of earlier releases.
   const isRelayed = request.url === RELAY_PATH && request.method !== 'POST'
-  return (request.url === CHANNEL_PATH || isRelayed) && protocol === CHANNEL_PROTOCOL
+  const isDirect = request.url === CHANNEL_PATH || request.url === CONNECTION_PATH
+  return (isDirect || isRelayed) && protocol === CHANNEL_PROTOCOL
 }
 
 /** Checks the peer's certificate and token. Returns null if both are valid. */
@@ -85,6 +96,7 @@ export function servePeerUpgrade(
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
+  keep: () => void,
 ): void {
   const rejection = peerProblem(endpoint, request)
   if (rejection !== null) {
@@ -93,7 +105,7 @@ export function servePeerUpgrade(
   }
   closeWithToken(endpoint.shared, request, socket)
   try {
-    endpoint.handlers.onUpgrade(request, socket, head)
+    endpoint.handlers.onUpgrade(request, socket, head, keep)
   } catch (error) {
     endpoint.shared.onFault(error)
     socket.destroy()

@@ -105,6 +105,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     connections.reject(socket, parserProblem(error.code))
   })
   const upgraded = new Set<Duplex>()
+  const kept = new Set<Socket>()
   const toNode = nodeListener(server)
   server.on('upgrade', (request, socket, head) => {
     socket.off('error', ignored).on('error', ignored)
@@ -116,7 +117,11 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     }
     socket.on('close', () => upgraded.delete(socket))
     upgraded.add(socket)
-    servePeerUpgrade(endpoint, request, socket, head)
+    servePeerUpgrade(endpoint, request, socket, head, () => {
+      upgraded.delete(socket)
+      kept.add(request.socket)
+      socket.on('close', () => kept.delete(request.socket))
+    })
   })
   server.on('connect', (_, socket) => {
     socket.on('error', ignored)
@@ -136,7 +141,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   })
   const close = (grace: { graceMs: number }) => {
     shared.isClosing = true
-    return closed({ server, app, upgraded, plain, destroyTls }, grace.graceMs)
+    return closed({ server, app, upgraded, kept, plain, destroyTls }, grace.graceMs)
   }
   return { port: portOf(server), close }
 }
@@ -323,12 +328,14 @@ type Closing = {
   readonly server: Server
   readonly app: HttpApp
   readonly upgraded: ReadonlySet<Duplex>
+  /** Connections that serve other replicas of the process too, and stay open. */
+  readonly kept: ReadonlySet<Socket>
   readonly plain: PlainConnections | null
-  readonly destroyTls: () => void
+  readonly destroyTls: (kept: Iterable<Socket>) => void
 }
 
 function closed(
-  { server, app, upgraded, plain, destroyTls }: Closing,
+  { server, app, upgraded, kept, plain, destroyTls }: Closing,
   graceMs: number,
 ): Promise<void> {
   return new Promise(resolve => {
@@ -336,22 +343,25 @@ function closed(
       server.closeAllConnections()
       plain?.destroy()
       for (const socket of upgraded) socket.destroy()
-      destroyTls()
+      destroyTls(kept)
+      // Node would wait for the kept connections, although the port is free.
+      if (kept.size > 0) setImmediate(finish)
     }
     const idle = setInterval(() => {
       server.closeIdleConnections()
       // Peer channels never end by themselves. Keep them while client requests may need them.
       server.getConnections((_, count) => {
-        if (count <= upgraded.size) destroy()
+        if (count <= upgraded.size + kept.size) destroy()
       })
     }, IDLE_CHECK_MS)
     const grace = setTimeout(destroy, graceMs)
-    server.close(() => {
+    const finish = (): void => {
       clearInterval(idle)
       clearTimeout(grace)
       for (const socket of upgraded) socket.destroy()
       resolve()
-    })
+    }
+    server.close(finish)
     if (graceMs === 0) destroy()
     app.endStreams()
     server.closeIdleConnections()

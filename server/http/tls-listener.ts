@@ -36,13 +36,14 @@ export function peerCertificateProblem(connection: object | null): Problem | nul
 
 /**
  * Takes over the server's `connection` listeners, unless there is no certificate. Returns a
- * function that destroys all connections, including those that the HTTP server has not seen yet.
+ * function that destroys all connections, including those that the HTTP server has not seen yet,
+ * except the `kept` ones.
  */
 export function serveTls(
   server: Server,
   tls: TlsContext | null,
   options: TlsListenerOptions,
-): () => void {
+): (kept?: Iterable<Socket>) => void {
   if (tls?.options.tlsCert === undefined) return () => {}
   const listeners = server.listeners('connection')
   const serve = (socket: Socket): void => {
@@ -73,9 +74,15 @@ export function serveTls(
       socket.resume()
     })
   })
-  return () => {
-    for (const socket of open) socket.destroy()
+  return (kept = []) => {
+    const spared = new Set(Array.from(kept, endsOf))
+    for (const socket of open) if (!spared.has(endsOf(socket))) socket.destroy()
   }
+}
+
+/** Identifies a connection to one port, whether by its TLS socket or by the TCP socket beneath. */
+function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`
 }
 
 /**

@@ -4,6 +4,7 @@
 // pong, replaced. Waiting would be slower, since TCP's own backoff keeps growing during a
 // partition. Silence is also reported to paths.ts, which may move the channel to a relay.
 
+import { assert } from '../base/assert.ts'
 import type { Address } from '../base/contract.ts'
 import {
   PEER_CONNECT_MS,
@@ -21,6 +22,7 @@ import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts
 import type { Paths } from './paths.ts'
 import type { Relay } from './relay.ts'
 import { admits, ROLLED_BACK_STATUS } from './rollback-detection.ts'
+import { Opening } from './shared/opening.ts'
 import type { LinkContext } from './transport.ts'
 
 /** The state of the channel to one peer, for status and metrics. */
@@ -33,6 +35,8 @@ export type PeerState = Address & {
   readonly versions: Versions | null
   readonly incarnation: string | null
 }
+
+export type ChannelPaths = Pick<Paths, 'relayOf' | 'onSilent' | 'forget'>
 
 /** A connection that breaks within this time of opening counts as one more failed dial. */
 const SETTLED_MS = 1_000
@@ -51,9 +55,12 @@ export class PeerChannel {
   relay: string | null = null
   /** The last dial reached a process, but one side rejected the other: the link is not at fault. */
   isRejected = false
+  /** The last dial gave no link. */
+  hasFailed = false
+  isFlushDue = false
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
-  private readonly paths: Paths
+  private readonly paths: ChannelPaths
   private readonly probes: Pick<Relay, 'onDialFailed'>
   /** The relayed connection that the open one has replaced. */
   private drained: PeerLink | null = null
@@ -86,7 +93,7 @@ export class PeerChannel {
     to: DialTarget,
     context: LinkContext,
     handlers: LinkHandlers,
-    paths: Paths,
+    paths: ChannelPaths,
     probes: Pick<Relay, 'onDialFailed'>,
   ) {
     this.paths = paths
@@ -118,7 +125,8 @@ export class PeerChannel {
   }
 
   push(item: Outgoing): void {
-    this.handlers.onDropped(this.queue.push(item), 'queueFull')
+    const dropped = this.queue.push(item)
+    if (dropped.length > 0) this.handlers.onDropped(dropped, 'queueFull')
     this.open()
   }
 
@@ -127,7 +135,7 @@ export class PeerChannel {
     this.idleSweeps = 0
     if (this.measuringDial?.isSlow) this.reportSilence()
     this.measuringDial = null
-    if (this.isIdle) this.dial()
+    if (this.link === null && this.isIdle) this.dial()
   }
 
   /**
@@ -155,10 +163,10 @@ export class PeerChannel {
     return this.isSuspect ? this.suspectedAt : null
   }
 
-  /** Records a frame from the peer on any connection. `now` is in ms of `performance.now`. */
-  onHeard(now: number): void {
+  /** Records a frame from the peer on any link. `now` is in ms of `performance.now`. */
+  onHeard(link: PeerLink, now: number): void {
     if (this.unansweredSince === null) return
-    if (now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
+    if (link !== this.link && now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
     this.resetUnanswered()
   }
 
@@ -225,9 +233,11 @@ export class PeerChannel {
   private beginSuspicion(now: number): void {
     const { link } = this
     const { patience } = this.context
-    if (link === null || this.isSuspect) return
+    // Bulk data is answered on the main channel, and may take long. Routine pings watch over it.
+    if (link === null || this.isSuspect || this.to.lane === 'bulk') return
     // A ping would wait behind so much data, but a probe has a connection of its own.
-    if (this.unansweredBytes > PEER_SUSPECT_BYTES) return this.reportSilence()
+    if (this.unansweredBytes > PEER_SUSPECT_BYTES || link.carrier.socket.isLoaded)
+      return this.reportSilence()
     this.suspectedAt = now
     link.ping(() => {
       if (link !== this.link) return
@@ -276,7 +286,7 @@ export class PeerChannel {
       else this.measuringDial.isSlow = true
     }, PEER_SUSPECT_MS)
     const { unansweredDials } = this
-    const cancel = dial({ ...this.to, relay, unansweredDials }, this.context, dialled => {
+    const cancel = this.connect({ ...this.to, relay, unansweredDials }, dialled => {
       clearTimeout(slow)
       const isUnanswered = dialled.type === 'failed' && dialled.isUnanswered
       this.unansweredDials = isUnanswered ? unansweredDials + 1 : 0
@@ -288,12 +298,24 @@ export class PeerChannel {
     }
   }
 
+  /** A relayed channel shares no connection, since that would end with the relaying replica. */
+  private connect(target: DialTarget, done: (dialled: Dialled) => void): () => void {
+    const { context } = this
+    this.link?.carrier.doubt()
+    if (target.relay === null) return new Opening({ lane: 'main', ...target }, context, done).cancel
+    return dial(target, context, dialled => {
+      assert(dialled.type !== 'shared', 'only a dial with a lane is shared')
+      done(dialled)
+    })
+  }
+
   private onDialled(dialled: Dialled, relay: string | null): void {
     const { context } = this
     const hasJustFailed = this.openedAt > 0 && this.failures <= SEARCHING_FAILURES
     const maySearch = this.measuringDial === null || hasJustFailed
     this.measuringDial = null
     this.cancelDial = null
+    this.hasFailed = false
     if (dialled.type === 'open') {
       this.isRejected = !this.onOpen(dialled, relay)
       if (!this.isRejected) return
@@ -308,6 +330,7 @@ export class PeerChannel {
       const isSilent = relay !== null || (dialled.refused?.status ?? 500) >= 500
       if (isSilent && maySearch) this.reportSilence()
     }
+    this.hasFailed = true
     if (this.link !== null) return this.replaceAfter(PEER_SUSPECT_MS)
     if (dialled.type === 'failed') this.reportFailure(dialled)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
@@ -331,36 +354,33 @@ export class PeerChannel {
    * process or has a rolled-back directory.
    */
   private onOpen(
-    { peer, socket, head }: Extract<Dialled, { type: 'open' }>,
+    { peer, carrier }: Extract<Dialled, { type: 'open' }>,
     relay: string | null,
   ): boolean {
     const { context, handlers, link: old } = this
     const isOwnGroup = peer.from.gid === context.identity.self.gid
     // What the handshake reveals may abort this replica, and so close the channel.
     if ((isOwnGroup && !admits(context.startCounts, peer)) || this.isClosed) {
-      socket.destroy()
+      carrier.end(0)
       return false
     }
     const presence = context.starts.enter(peer)
     if (presence === null) {
-      socket.destroy()
+      carrier.end(0)
       return false
     }
     if (this.to.address !== null) presence.reachedAt = this.to.url
     context.reachability.onMet(peer.from, peer.versions)
     this.openedAt = performance.now()
     this.resetUnanswered()
-    const link = new PeerLink(presence, socket, this.queue, {
+    const link = new PeerLink(presence, carrier, this.queue, {
       ...handlers,
-      onFrame: (frame, from) => {
-        if (from === this.link) this.resetUnanswered()
-        handlers.onFrame(frame, from)
-      },
       onClosed: (closed, failure) => {
         if (closed === this.link) this.onClosed()
         handlers.onClosed(closed, failure)
       },
     })
+    link.channel = this
     this.link = link
     if (this.relay !== null && relay === null) {
       this.drained = old
@@ -368,7 +388,7 @@ export class PeerChannel {
     } else old?.retire(PEER_CONNECT_MS)
     this.relay = relay
     this.paths.forget(this.to.url)
-    if (head.length > 0) link.read(head)
+    link.listen()
     this.flush()
     return true
   }

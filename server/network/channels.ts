@@ -1,22 +1,23 @@
-// Manages all channels (long-lived connections to other replicas) of this process, both dialled and
+// Manages all channels (long-lived connections to other replicas) of one replica, both dialled and
 // accepted. A peer that has no known URL, or cannot be dialled, is reached over the connection that
 // the peer opened.
 
-import type { Duplex } from 'node:stream'
 import type { Requester } from '../base/backend.ts'
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
-import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX, PEER_PING_MS } from '../base/limits.ts'
+import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX } from '../base/limits.ts'
 import type { Schema } from '../base/schema.ts'
+import { BULK_TYPES, BulkChannels } from './bulk.ts'
 import { CALL_FRAMES_WIRE, type CallFrame, decodeCallFrame, encodeCallFrame } from './call-frame.ts'
 import { type PeerCalls, WITHOUT_EFFECT } from './calls.ts'
+import type { Carrier } from './carrier.ts'
 import { PeerChannel, type PeerState } from './channel.ts'
 import { countReceived, countSent, skippingOf } from './counters.ts'
 import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import { LinkMonitor } from './links/monitor.ts'
-import { type PeerFrame, PONG, peerFrameSchema, pingFrame, wireOf } from './messages.ts'
+import { type PeerFrame, type Ping, PONG, peerFrameSchema, pingFrame, wireOf } from './messages.ts'
 import { Paths, relaysBetween } from './paths.ts'
 import { Relay } from './relay.ts'
 import { REQUESTER_WIRE } from './requester.ts'
@@ -29,7 +30,7 @@ export type Destination = { readonly address: Address | null; readonly url: stri
 /** A way to reach a peer: the channel that this process dials, or a connection that it accepted. */
 type Route = PeerChannel | PeerLink
 
-const END_GRACE_MS = 250
+export const END_GRACE_MS = 250
 
 export class PeerChannels<Request, Reply> {
   readonly relay: Relay
@@ -43,22 +44,24 @@ export class PeerChannels<Request, Reply> {
   private readonly accepted = new Map<number, PeerLink[]>()
   /** The accepted connections that came without a relay. */
   private readonly direct = new WeakSet<PeerLink>()
-  /** The routes that have frames to write in this event-loop turn. */
-  private readonly dirty = new Set<Route>()
-  private readonly sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
-  private isTickFlushDue = false
-  private isTurnFlushDue = false
+  private readonly bulk: BulkChannels
   private isClosed = false
 
   constructor(context: TransportContext<Request, Reply>, calls: PeerCalls<Reply>) {
-    const { counters, starts } = context
     this.context = context
     this.calls = calls
     this.relay = new Relay(context, url => this.groups().some(group => group.includes(url)))
     this.paths = this.createPaths()
     this.monitor = this.createMonitor()
     this.schema = peerFrameSchema(context.calls)
-    this.handlers = {
+    this.handlers = this.createHandlers()
+    this.bulk = new BulkChannels(context, this.handlers)
+  }
+
+  private createHandlers(): LinkHandlers {
+    const { context, calls } = this
+    const { counters, starts } = context
+    return {
       isWanted({ wire, call }, { presence }) {
         const isKnown = presence.versions.wire >= wire
         if (!isKnown && call !== null) calls.fail(call)
@@ -68,7 +71,20 @@ export class PeerChannels<Request, Reply> {
         countSent(counters, item.type, item.size)
         if (item.call !== null) calls.onWritten(item.call, link)
       },
-      onFrame: (frame, link) => this.onFrame(frame, link),
+      onFrame: this.onFrame.bind(this),
+      onSharedPing: (ping, link) => {
+        if (this.onHeard(link)) this.notePing(ping, link)
+      },
+      pongFor: (ping, bytes) => {
+        const pong = this.pongFor(ping)
+        countReceived(counters, 'ping', bytes)
+        countSent(counters, 'pong', pong.size)
+        return pong
+      },
+      onSharedPong: (pong, bytes, link) => {
+        countReceived(counters, 'pong', bytes)
+        if (this.onHeard(link)) link.onPong(pong)
+      },
       onDropped(items, failure) {
         counters.failures[failure] += items.length
         for (const item of items) if (item.call !== null) calls.fail(item.call)
@@ -95,6 +111,8 @@ export class PeerChannels<Request, Reply> {
   send(destination: Destination, item: Outgoing): boolean {
     const route = this.routeTo(destination)
     if (route === null) this.context.counters.failures.noRoute += 1
+    else if (BULK_TYPES.has(item.type) && route instanceof PeerChannel)
+      this.push(this.bulk.channelFor(item, route), item)
     else this.push(route, item)
     return route !== null
   }
@@ -128,20 +146,13 @@ export class PeerChannels<Request, Reply> {
     this.channelTo(address, url).open()
   }
 
-  /** Writes the queued frames now. Otherwise they are written at the end of the event-loop turn. */
-  flush(): void {
-    if (this.dirty.size === 0) return
-    const routes = [...this.dirty]
-    this.dirty.clear()
-    for (const route of routes) route.flush()
-  }
-
-  /** Takes over a connection that a peer has opened. `head` holds the bytes already received. */
-  accept(presence: Presence, socket: Duplex, head: Buffer, isRelayed: boolean): void {
+  /** Takes over a channel that a peer has opened. */
+  accept(presence: Presence, carrier: Carrier, isRelayed: boolean): void {
+    if (carrier.lane === 'bulk') return this.bulk.accept(presence, carrier)
     const { handlers, accepted, direct, monitor } = this
     const key = addressKey(presence.sender)
     this.context.reachability.onMet(presence.sender, presence.versions)
-    const link = new PeerLink(presence, socket, new PeerQueue(), {
+    const link = new PeerLink(presence, carrier, new PeerQueue(), {
       ...handlers,
       onClosed(closed, failure) {
         const remaining = (accepted.get(key) ?? []).filter(other => other !== closed)
@@ -158,7 +169,7 @@ export class PeerChannels<Request, Reply> {
     if (!isRelayed) direct.add(link)
     monitor.probeOf(link.peer)?.hurry()
     if (links.length > PEER_CHANNELS_PER_PEER_MAX) links[0]?.destroy(null)
-    if (head.length > 0) link.read(head)
+    link.listen()
   }
 
   /** Checks the channels to a peer that has connected through a relay. */
@@ -171,20 +182,19 @@ export class PeerChannels<Request, Reply> {
   }
 
   /** Without a grace period, queued frames are dropped. */
-  close(graceMs = END_GRACE_MS): void {
+  close(graceMs: number): void {
     this.isClosed = true
-    if (graceMs > 0) this.flush()
-    else this.dirty.clear()
-    clearInterval(this.sweeper)
+    if (graceMs > 0) this.context.network.outbox.flush()
+    this.bulk.close(graceMs)
     for (const channel of this.dialled.values()) channel.close(graceMs)
     for (const link of [...this.accepted.values()].flat()) link.end(graceMs)
     this.relay.close()
-    this.monitor.close()
   }
 
   private createMonitor(): LinkMonitor {
-    const { self, mode, measuring, resolve } = this.context
+    const { self, mode, measuring, resolve, network } = this.context
     return new LinkMonitor({
+      readDelay: network.readDelay,
       self,
       measuring: mode === 'post' ? null : measuring,
       isRelayed: url => this.paths.relayOf(url) !== null,
@@ -275,7 +285,7 @@ export class PeerChannels<Request, Reply> {
     // The dialled connection is down or suspect. Prefer a connection that the peer opened, unless
     // that has been silent since the suspicion began.
     const own = this.accepted.get(addressKey(address))?.findLast(link => link.isOpen)
-    if (own === undefined || own.heardAt < suspectSince) return channel
+    if (own === undefined || own.carrier.socket.heardAt < suspectSince) return channel
     channel?.open()
     return own
   }
@@ -292,15 +302,25 @@ export class PeerChannels<Request, Reply> {
     return channel
   }
 
+  /** Returns false, and closes the link, if another process has replaced its peer. */
+  private onHeard(link: PeerLink): boolean {
+    const { heardAt } = link.carrier.socket
+    if (!this.context.starts.onHeard(link.presence, heardAt)) {
+      link.destroy('twin')
+      return false
+    }
+    link.channel?.onHeard(link, heardAt)
+    return true
+  }
+
   private onFrame(bytes: Buffer, link: PeerLink): void {
-    const { starts, counters, onMessage, onCall } = this.context
+    const { counters, onMessage, onCall } = this.context
     const { calls } = this
-    if (!starts.onHeard(link.presence)) return link.destroy('twin')
+    if (!this.onHeard(link)) return
     const frame = this.decode(bytes, link)
     if (frame === null) return
     countReceived(counters, frame.type, bytes.length)
-    link.heardAt = performance.now()
-    this.dialled.get(addressKey(link.peer))?.onHeard(link.heardAt)
+    this.dialled.get(addressKey(link.peer))?.onHeard(link, link.carrier.socket.heardAt)
     switch (frame.type) {
       case 'call':
         if (frame.request === null) this.reply(link, frame.id, null)
@@ -315,7 +335,7 @@ export class PeerChannels<Request, Reply> {
       case 'callReply':
         return calls.settle(frame.id, link, frame.reply ?? WITHOUT_EFFECT)
       case 'ping':
-        return this.onPing(link, frame.isExamining)
+        return this.onPing(frame, link)
       case 'pong':
         return link.onPong(frame)
       default:
@@ -323,12 +343,21 @@ export class PeerChannels<Request, Reply> {
     }
   }
 
-  private onPing(link: PeerLink, isExamining: boolean | undefined): void {
-    if (isExamining === undefined) return this.push(link, PONG)
-    if (this.direct.has(link)) this.monitor.probeOf(link.peer)?.onInbound()
+  private onPing(ping: Ping, link: PeerLink): void {
+    this.notePing(ping, link)
+    this.push(link, this.pongFor(ping))
     // Write at once: any later work of this turn would count as time in the network.
-    link.push(pingFrame({ type: 'pong', ...this.monitor.pong(isExamining) }))
-    link.flush()
+    if (ping.isExamining !== undefined) link.flush()
+  }
+
+  private notePing({ isExamining }: Ping, link: PeerLink): void {
+    if (isExamining !== undefined && this.direct.has(link))
+      this.monitor.probeOf(link.peer)?.onInbound()
+  }
+
+  private pongFor({ isExamining }: Ping): Outgoing {
+    if (isExamining === undefined) return PONG
+    return pingFrame({ type: 'pong', ...this.monitor.pong(isExamining) })
   }
 
   private reply(link: PeerLink, id: number, reply: Reply | null): void {
@@ -337,39 +366,21 @@ export class PeerChannels<Request, Reply> {
     if (item !== null) this.push(link, item)
   }
 
-  /**
-   * Queues a frame. Calls wait for the end of the turn, so that those from many client sockets
-   * share one write.
-   */
   private push(route: Route, item: Outgoing): void {
     route.push(item)
-    this.dirty.add(route)
-    if (item.call === null) {
-      if (!this.isTickFlushDue) process.nextTick(this.onTickEnd)
-      this.isTickFlushDue = true
-    } else {
-      if (!this.isTurnFlushDue) setImmediate(this.onTurnEnd)
-      this.isTurnFlushDue = true
-    }
+    this.context.network.outbox.addRoute(route, item.call !== null)
   }
 
-  private readonly onTickEnd = (): void => {
-    this.isTickFlushDue = false
-    this.flush()
-  }
-
-  private readonly onTurnEnd = (): void => {
-    this.isTurnFlushDue = false
-    this.flush()
-  }
-
-  private sweep(): void {
+  /** `count` is the same for all replicas of the process. */
+  sweep(count: number): void {
     for (const [key, channel] of this.dialled) {
       if (channel.sweep()) continue
       this.dialled.delete(key)
       this.paths.forget(channel.to.url)
     }
-    for (const link of [...this.accepted.values()].flat()) link.probe(true)
-    this.monitor.sweep()
+    for (const links of this.accepted.values()) for (const link of links) link.probe(true)
+    this.bulk.sweep()
+    this.relay.sweep()
+    this.monitor.sweep(count)
   }
 }

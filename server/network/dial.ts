@@ -2,7 +2,8 @@
 // connection carries frames. One deadline covers connecting and the response. While there is no
 // response, further attempts start in parallel, since a network partition may have swallowed the
 // earlier ones; the first response wins. The DNS lookup and the TLS handshake have deadlines of
-// their own.
+// their own. A dial with a `lane` offers to share the connection (shared/); an earlier release
+// ignores the offer.
 //
 // A busy process accepts one connection per turn of its event loop, abandoned ones included. Parallel
 // attempts can then keep its accept queue longer than the deadline for good. So after a dial that
@@ -17,10 +18,12 @@ import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect
 import { needsLookup } from '../client/host-lookup.ts'
 import { explainTls } from '../client/tls-error.ts'
 import type { TlsSessions } from '../client/tls-sessions.ts'
+import { type Carrier, type Lane, socketCarrier } from './carrier.ts'
 import type { PeerFailure } from './counters.ts'
 import {
   checkResponder,
   DUPLICATE_STATUS,
+  type PeerHeaders,
   type PeerHello,
   type PeerIdentity,
   peerHeaders,
@@ -37,18 +40,26 @@ export const UPGRADE_HEADERS = { connection: 'Upgrade', upgrade: CHANNEL_PROTOCO
 /** Where a relay takes a handshake, and the header with the base URL that it is for (relay.ts). */
 export const RELAY_PATH = '/peer/relay'
 export const RELAY_TO = 'shardglass-relay-to'
+/** Asks for a shared connection only, where CHANNEL_PATH would settle for a single channel. */
+export const CONNECTION_PATH = '/peer/connection'
+/** The header that offers to share a connection, and the two by which the peer agrees. */
+export const LANE = 'shardglass-lane'
+export const PROCESS = 'shardglass-process'
+export const ENDPOINT = 'shardglass-endpoint'
 
 /** The TLS settings for `https:` URLs: the trusted CAs, and this replica's certificate and key. */
 export type PeerTls = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>
 
+/** A new shared connection. Its peer sends nothing before the first request. */
+export type Shared = {
+  readonly type: 'shared'
+  readonly process: string
+  readonly endpoint: string
+  readonly socket: Duplex
+}
+
 export type Dialled =
-  | {
-      readonly type: 'open'
-      readonly peer: PeerHello
-      readonly socket: Duplex
-      /** The bytes that arrived after the HTTP response: the start of the first frames. */
-      readonly head: Buffer
-    }
+  | { readonly type: 'open'; readonly peer: PeerHello; readonly carrier: Carrier }
   /** `refused` is the peer's rejection, if it responded. */
   | {
       readonly type: 'failed'
@@ -67,10 +78,13 @@ export type DialTarget = {
   readonly relay?: string | null
   /** How many dials in a row have just failed with `isUnanswered`. */
   readonly unansweredDials?: number
+  readonly lane?: Lane
+  /** Default: CHANNEL_PATH. */
+  readonly path?: string
 }
 
 /** The identity and TLS settings of the dialling process. */
-type Dialler = {
+export type Dialler = {
   readonly identity: PeerIdentity
   readonly tls: PeerTls | null
   readonly sessions: TlsSessions
@@ -83,9 +97,10 @@ type Dialler = {
 export function dial(
   target: DialTarget,
   dialler: Dialler,
-  done: (dialled: Dialled) => void,
+  done: (dialled: Dialled | Shared) => void,
 ): () => void {
-  const firstHop = target.relay ? target.relay + RELAY_PATH : target.url + CHANNEL_PATH
+  const { relay, url, path = CHANNEL_PATH } = target
+  const firstHop = relay ? relay + RELAY_PATH : url + path
   const endpoint = URL.canParse(firstHop) ? new URL(firstHop) : null
   if (endpoint === null || !/^https?:$/.test(endpoint.protocol)) {
     const timer = setImmediate(() => done({ type: 'failed', failure: 'refused', refused: null }))
@@ -99,7 +114,7 @@ class Dialling {
   private readonly target: DialTarget
   private readonly endpoint: URL
   private readonly dialler: Dialler
-  private readonly done: (dialled: Dialled) => void
+  private readonly done: (dialled: Dialled | Shared) => void
   private readonly attempts = new Set<ClientRequest>()
   private deadline: NodeJS.Timeout | undefined
   private retryTimer: NodeJS.Timeout | undefined
@@ -110,7 +125,7 @@ class Dialling {
     target: DialTarget,
     endpoint: URL,
     dialler: Dialler,
-    done: (dialled: Dialled) => void,
+    done: (dialled: Dialled | Shared) => void,
   ) {
     this.target = target
     this.endpoint = endpoint
@@ -156,11 +171,12 @@ class Dialling {
 
   private attempt(): void {
     const { endpoint, attempts } = this
-    const { address: target, url, relay } = this.target
+    const { address: target, url, relay, lane } = this.target
     const { identity, tls, sessions } = this.dialler
     const headers = {
       ...peerHeaders(identity, target),
       ...UPGRADE_HEADERS,
+      ...(lane && { [LANE]: lane }),
       ...(relay && { [RELAY_TO]: encodeURI(url) }),
     }
     const request = requestFor(endpoint)(endpoint, {
@@ -174,27 +190,15 @@ class Dialling {
     })
     request.on('upgrade', (response, socket, head) => {
       attempts.delete(request)
-      const responder = speaksFrames(response.headers)
-        ? checkResponder(identity, response.headers, target)
-        : null
-      if (this.isOver || responder === null) socket.destroy()
-      if (responder === null) return this.reject(response)
-      this.finish({ type: 'open', peer: responder, socket, head })
+      const { [PROCESS]: process, [ENDPOINT]: endpoint } = response.headers
+      if (this.isOver) socket.destroy()
+      else if (lane && typeof process === 'string' && typeof endpoint === 'string')
+        this.finish({ type: 'shared', process, endpoint, socket })
+      else this.finish(checkOpened(identity, target, response.headers, socketCarrier(socket, head)))
     })
     request.on('response', response => void this.onRefused(response))
     request.on('error', error => this.fail('refused', tlsRefusal(explainTls(error))))
     request.end()
-  }
-
-  /** Fails the dial because the peer that accepted it is too old or is not the expected one. */
-  private reject(response: IncomingMessage): void {
-    const supported = versionsOf(response.headers)?.rules.to
-    const needed = this.dialler.identity.leastRules()
-    if (supported === undefined || supported >= needed) {
-      return this.fail('stranger', describeMismatch(response))
-    }
-    const detail = `the peer supports cluster version ${supported}, but ${needed} is required: upgrade it`
-    this.fail('tooOld', { status: 426, detail })
   }
 
   /** Reads the reason for a rejection, within the dial's deadline. */
@@ -209,7 +213,7 @@ class Dialling {
     } catch {
       // Report the part of the body that has arrived.
     }
-    this.fail(status === DUPLICATE_STATUS ? 'twin' : 'status', { status, detail: detailOf(text) })
+    this.finish(refusedDial(status, text))
   }
 
   private fail(failure: PeerFailure, refused: Refused | null = null): void {
@@ -217,18 +221,47 @@ class Dialling {
     this.finish({ type: 'failed', failure, refused, isUnanswered })
   }
 
-  private finish(dialled: Dialled): void {
+  private finish(dialled: Dialled | Shared): void {
     if (this.isOver) return
     this.end()
     this.done(dialled)
   }
 }
 
+/** Checks the peer that has accepted a channel. Closes it if that is too old or the wrong one. */
+export function checkOpened(
+  identity: PeerIdentity,
+  target: Address | null,
+  headers: PeerHeaders,
+  carrier: Carrier,
+): Dialled {
+  const peer = speaksFrames(headers) ? checkResponder(identity, headers, target) : null
+  if (peer !== null) return { type: 'open', peer, carrier }
+  carrier.end(0)
+  const supported = versionsOf(headers)?.rules.to
+  const needed = identity.leastRules()
+  if (supported === undefined || supported >= needed)
+    return { type: 'failed', failure: 'stranger', refused: describeMismatch(headers) }
+  const detail = `the peer supports cluster version ${supported}, but ${needed} is required: upgrade it`
+  return { type: 'failed', failure: 'tooOld', refused: { status: 426, detail } }
+}
+
+export function refusedDial(status: number, body: string): Dialled {
+  const failure = status === DUPLICATE_STATUS ? 'twin' : 'status'
+  return { type: 'failed', failure, refused: { status, detail: detailOf(body) } }
+}
+
+export function switchingProtocols(headers: Readonly<Record<string, string>>): string {
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
+  const head = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n`
+  return `${head}${lines.join('')}\r\n`
+}
+
 /**
  * Describes a node that accepted the channel, but is the wrong replica or has another frame
  * version.
  */
-function describeMismatch({ headers }: IncomingMessage): Refused {
+function describeMismatch(headers: PeerHeaders): Refused {
   const { 'shardglass-gid': gid, 'shardglass-replica': replica } = headers
   const cluster = headers['shardglass-cluster']
   const frames = headers['shardglass-frames']

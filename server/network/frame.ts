@@ -70,7 +70,7 @@ export function decodeFrameOf<T>(
   if (frame.length < PREFIX) throw new DecodeError('frame without a header')
   const start = PREFIX + frame.readUInt32LE(0)
   if (start > frame.length) throw new DecodeError('header longer than its frame')
-  const raw = parse(frame.toString('utf8', PREFIX, start))
+  const raw = parseJson(frame.toString('utf8', PREFIX, start))
   const attached = ownBytes(frame.subarray(start))
   let at = 0
   const take = (placeholder: unknown): Uint8Array => {
@@ -131,7 +131,7 @@ export function decodeJson<T>(
   onSkipped: OnSkipped | null = null,
 ): T | null {
   const reading = { bytes: fromBase64, isStrict: onSkipped === null, further: 0 }
-  return read(schema, parse(json), reading, onSkipped)
+  return read(schema, parseJson(json), reading, onSkipped)
 }
 
 function toBase64(bytes: Uint8Array): { readonly base64: string } {
@@ -151,7 +151,7 @@ function fromBase64(raw: unknown): Uint8Array {
   throw new DecodeError('neither a text nor {"base64": …}')
 }
 
-function parse(json: string): unknown {
+export function parseJson(json: string): unknown {
   try {
     return JSON.parse(json)
   } catch (cause) {

@@ -1,9 +1,7 @@
-// One open connection to a peer, dialled by either side. At most PEER_WINDOW_BYTES are buffered in
-// the socket. Further frames wait in a bounded queue, which drops its oldest frames if the peer
-// does not read. Pings measure the round trip and detect a dead connection.
+// One open channel to a peer, dialled by either side. Its carrier (carrier.ts) buffers one window of
+// bytes. Further frames wait in a bounded queue, which drops its oldest frames if the peer does not
+// read. Pings measure the round trip and detect a dead connection.
 
-import { Socket } from 'node:net'
-import type { Duplex } from 'node:stream'
 import { DecodeError } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import {
@@ -11,12 +9,11 @@ import {
   PEER_PINGS_MAX,
   PEER_QUEUE_BYTES_MAX,
   PEER_QUEUE_FRAMES_MAX,
-  PEER_WINDOW_BYTES,
 } from '../base/limits.ts'
 import { monotonicMicros } from '../process/clock.ts'
+import type { Carrier } from './carrier.ts'
 import type { PeerFailure } from './counters.ts'
-import { FrameReader } from './frame.ts'
-import { PING } from './messages.ts'
+import { PING, type Ping } from './messages.ts'
 import type { Presence } from './starts.ts'
 
 /** The fields of a pong that answers a measuring ping (links/probe.ts). */
@@ -50,6 +47,10 @@ export type LinkHandlers = {
   onWritten(item: Outgoing, link: PeerLink): void
   /** Handles a received frame. If it throws a DecodeError, the connection is closed. */
   onFrame(frame: Buffer, link: PeerLink): void
+  /** See CarrierListener. */
+  onSharedPing(ping: Ping, link: PeerLink): void
+  pongFor(ping: Ping, bytes: number): Outgoing
+  onSharedPong(pong: Pong, bytes: number, link: PeerLink): void
   onDropped(items: readonly Outgoing[], failure: PeerFailure): void
   /** A ping was answered. */
   onRoundTrip(peer: Sender, micros: number): void
@@ -59,17 +60,17 @@ export type LinkHandlers = {
 
 type PendingPing = { readonly at: number; readonly isFirst: boolean; readonly ping: Outgoing }
 
-export const TCP_PROBE_MS = 10_000
-/** Up to this total size, joining frames in one buffer costs less than writing each separately. */
-const JOINED_BYTES_MAX = 32 * 1024
-
 export class PeerLink {
   /** The peer, as identified by the handshake. */
   readonly peer: Sender
   /** The peer's process, which all connections to it share (starts.ts). */
   readonly presence: Presence
   queue: PeerQueue<Outgoing>
+  readonly carrier: Carrier
+  /** The channel that has dialled this link; null if the peer has. */
+  channel: { onHeard(link: PeerLink, now: number): void } | null = null
   isOpen = true
+  isFlushDue = false
   /** The round trip of the last ping in µs, or null before the first pong. */
   roundTripMicros: number | null = null
   /**
@@ -77,58 +78,58 @@ export class PeerLink {
    * first pong.
    */
   roundTripMicrosMin: number | null = null
-  /** When the last frame arrived, in ms of `performance.now`; 0 if none has. */
-  heardAt = 0
-  /** Bytes written and read. */
-  carriedBytes = 0
   /** Pings that were written and not answered yet, oldest first. */
   private readonly pendingPings: PendingPing[] = []
-  /** The pings that `probe` has queued since the last incoming frame. */
+  /** The pings that `probe` has queued since `probedHeardAt`. */
   private unanswered = 0
+  /** The socket's `heardAt` at the last `probe`. */
+  private probedHeardAt = 0
   /** A ping is queued, to be written together with the next frame. */
   private isPingWaiting = false
-  /** Bytes written since the last frame came in. */
-  private unansweredBytes = 0
   /** A frame other than a ping or pong was written since the last ping. */
   private isUsed = false
-  private readonly socket: Duplex
+  private isDestroyed = false
+  private readonly earlierBytes: number
   private readonly handlers: LinkHandlers
-  private readonly reader = new FrameReader()
 
   /** `queue` may already hold frames, and may outlive this connection. */
   constructor(
     presence: Presence,
-    socket: Duplex,
+    carrier: Carrier,
     queue: PeerQueue<Outgoing>,
     handlers: LinkHandlers,
   ) {
     this.peer = presence.sender
     this.presence = presence
-    this.socket = socket
+    this.carrier = carrier
+    this.earlierBytes = carrier.socket.carriedBytes
     this.queue = queue
     this.handlers = handlers
     presence.links.add(this)
-    if (socket instanceof Socket) {
-      socket.setNoDelay(true)
-      socket.setKeepAlive(true, TCP_PROBE_MS)
-      socket.setTimeout(0)
-    }
-    socket.on('error', () => this.finish('reset'))
-    socket.on('close', () => this.finish(null))
-    socket.on('end', () => this.destroy(null))
-    socket.on('drain', () => this.flush())
-    socket.on('data', (chunk: Buffer) => this.read(chunk))
   }
 
-  /** Processes received bytes. Callers use it for bytes that arrived with the handshake. */
-  read(chunk: Buffer): void {
-    this.carriedBytes += chunk.length
+  /** Bytes written and read on the socket since the link opened, also by others that share it. */
+  get carriedBytes(): number {
+    return this.carrier.socket.carriedBytes - this.earlierBytes
+  }
+
+  /** Starts receiving. Frames that came with the handshake are handled before it returns. */
+  listen(): void {
+    const { handlers } = this
+    this.carrier.listen({
+      onFrame: this.onFrame,
+      onDrain: () => this.flush(),
+      onClosed: failure => this.finish(failure),
+      onSharedPing: ping => handlers.onSharedPing(ping, this),
+      pongFor: handlers.pongFor,
+      onSharedPong: (pong, bytes) => handlers.onSharedPong(pong, bytes, this),
+    })
+  }
+
+  private readonly onFrame = (frame: Buffer): void => {
+    if (this.isDestroyed) return
     try {
-      this.reader.push(chunk, frame => {
-        this.unanswered = 0
-        this.unansweredBytes = 0
-        this.handlers.onFrame(frame, this)
-      })
+      this.handlers.onFrame(frame, this)
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error
       this.destroy('invalid')
@@ -136,26 +137,23 @@ export class PeerLink {
   }
 
   push(item: Outgoing): void {
-    this.handlers.onDropped(this.queue.push(item), 'queueFull')
+    const dropped = this.queue.push(item)
+    if (dropped.length > 0) this.handlers.onDropped(dropped, 'queueFull')
   }
 
-  /** Writes the queued frames that fit the window, in one system call if possible. */
+  /** Gives the carrier the queued frames that fit its window. */
   flush(): void {
-    const { socket, queue } = this
+    const { carrier, queue } = this
     if (!this.isOpen || queue.length === 0) return
-    const frames: Buffer[] = []
-    const bytesMax = PEER_WINDOW_BYTES - socket.writableLength
-    let bytes = 0
-    while (bytes < bytesMax) {
+    let room = carrier.room()
+    while (room > 0 && queue.length > 0) {
       const item = queue.shift()
-      if (item === undefined) break
-      if (!this.handlers.isWanted(item, this)) continue
-      frames.push(item.frame)
-      bytes += item.size
+      if (item === undefined || !this.handlers.isWanted(item, this)) continue
+      carrier.add(item)
+      room -= item.size
       this.onWritten(item)
     }
-    this.carriedBytes += bytes
-    writeFrames(socket, frames, bytes)
+    carrier.send(queue.length > 0)
   }
 
   /** Sends a ping on this connection at once, and calls `onPong` when it is answered. */
@@ -193,7 +191,10 @@ export class PeerLink {
       if (mayWrite) this.flush()
       return
     }
-    const probesMax = PEER_PINGS_MAX + this.unansweredBytes / PEER_BYTES_PER_EXTRA_PING
+    const { heardAt, unansweredBytes } = this.carrier.socket
+    if (heardAt !== this.probedHeardAt) this.unanswered = 0
+    this.probedHeardAt = heardAt
+    const probesMax = PEER_PINGS_MAX + unansweredBytes / PEER_BYTES_PER_EXTRA_PING
     if (this.unanswered >= probesMax) return this.destroy('silent')
     if (!this.isUsed && this.unanswered === 0) return
     this.isUsed = false
@@ -209,13 +210,13 @@ export class PeerLink {
     if (!this.isOpen) return
     if (graceMs === 0) return this.destroy(null)
     this.flush()
-    this.finishSending(graceMs)
+    this.carrier.end(graceMs)
   }
 
   /** Closes a connection that was replaced. Frames already written may still arrive. */
   retire(graceMs: number): void {
     this.finish('silent')
-    this.finishSending(graceMs)
+    this.carrier.end(graceMs)
   }
 
   /**
@@ -229,11 +230,11 @@ export class PeerLink {
 
   destroy(failure: PeerFailure | null): void {
     this.finish(failure)
-    this.socket.destroy()
+    this.isDestroyed = true
+    this.carrier.end(0)
   }
 
   private onWritten(item: Outgoing): void {
-    this.unansweredBytes += item.size
     if (item.type === 'ping') {
       this.isPingWaiting = false
       // Only the first pending ping is recorded: a later one's pong may arrive with the first.
@@ -246,34 +247,17 @@ export class PeerLink {
     this.handlers.onWritten(item, this)
   }
 
-  private finishSending(graceMs: number): void {
-    this.socket.end()
-    const timer = setTimeout(() => this.destroy(null), graceMs)
-    this.socket.once('close', () => clearTimeout(timer))
-  }
-
   private finish(failure: PeerFailure | null): void {
     if (!this.isOpen) return
     this.isOpen = false
+    if (failure === 'silent') this.carrier.doubt()
     this.handlers.onClosed(this, failure)
-  }
-}
-
-/** Writes the frames in one system call. */
-function writeFrames(socket: Duplex, frames: readonly Buffer[], bytes: number): void {
-  const [first] = frames
-  if (first === undefined) return
-  if (frames.length === 1) socket.write(first)
-  else if (bytes <= JOINED_BYTES_MAX) socket.write(Buffer.concat(frames, bytes))
-  else {
-    socket.cork()
-    for (const frame of frames) socket.write(frame)
-    socket.uncork()
   }
 }
 
 export type QueueBounds = { readonly bytesMax: number; readonly countMax: number }
 
+const NONE: readonly never[] = []
 const BOUNDS: QueueBounds = { bytesMax: PEER_QUEUE_BYTES_MAX, countMax: PEER_QUEUE_FRAMES_MAX }
 
 /**
@@ -283,7 +267,9 @@ const BOUNDS: QueueBounds = { bytesMax: PEER_QUEUE_BYTES_MAX, countMax: PEER_QUE
 export class PeerQueue<T extends { readonly size: number }> {
   private readonly bounds: QueueBounds
   private items: T[] = []
-  private total = 0
+  /** The number of items and their total size. Callers must only read them. */
+  length = 0
+  bytes = 0
 
   constructor(bounds = BOUNDS) {
     this.bounds = bounds
@@ -292,10 +278,11 @@ export class PeerQueue<T extends { readonly size: number }> {
   /** Appends an item, which is always kept. Returns the older items dropped to make space. */
   push(item: T): readonly T[] {
     const { bytesMax, countMax } = this.bounds
-    this.items.push(item)
-    this.total += item.size
+    this.length = this.items.push(item)
+    this.bytes += item.size
+    if (this.bytes <= bytesMax && this.length <= countMax) return NONE
     const dropped: T[] = []
-    while (this.length > 1 && (this.total > bytesMax || this.length > countMax)) {
+    while (this.length > 1 && (this.bytes > bytesMax || this.length > countMax)) {
       const oldest = this.shift()
       if (oldest !== undefined) dropped.push(oldest)
     }
@@ -304,7 +291,8 @@ export class PeerQueue<T extends { readonly size: number }> {
 
   shift(): T | undefined {
     const item = this.items.shift()
-    this.total -= item?.size ?? 0
+    this.length = this.items.length
+    this.bytes -= item?.size ?? 0
     return item
   }
 
@@ -312,15 +300,8 @@ export class PeerQueue<T extends { readonly size: number }> {
   clear(): readonly T[] {
     const { items } = this
     this.items = []
-    this.total = 0
+    this.length = 0
+    this.bytes = 0
     return items
-  }
-
-  get length(): number {
-    return this.items.length
-  }
-
-  get bytes(): number {
-    return this.total
   }
 }

@@ -23,7 +23,7 @@ import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/wire/message.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
 import type { CallFrame } from './call-frame.ts'
-import { encodeFrameOf } from './frame.ts'
+import { decodeFrameOf, encodeFrameOf } from './frame.ts'
 import type { Outgoing, Pong } from './link.ts'
 import { requesterSchema } from './requester.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
@@ -63,7 +63,7 @@ export function answersTo(type: Message['type']): readonly string[] {
 export type PeerFrame<Request, Reply> = Message | CallFrame<Request, Reply> | PingFrame
 
 /** A ping with `isExamining`, true or false, asks for the fields of `Pong`. */
-type Ping = { readonly isExamining?: boolean; readonly padding?: string }
+export type Ping = { readonly isExamining?: boolean; readonly padding?: string }
 type PingFrame = ({ readonly type: 'ping' } & Ping) | ({ readonly type: 'pong' } & Pong)
 
 /** The first wire version whose pings and pongs have fields. */
@@ -107,4 +107,9 @@ export const EXAMINING_PING = pingFrame({ type: 'ping', isExamining: true })
 export function pingFrame(ping: PingFrame, wire = MEASURING_WIRE): Outgoing {
   const frame = encodeFrameOf(pingSchema, ping)
   return { frame, size: frame.length, type: ping.type, wire, call: null }
+}
+
+/** Decodes a ping or pong without its length prefix. Skips the fields of a later release. */
+export function decodePing(frame: Buffer): PingFrame | null {
+  return decodeFrameOf(pingSchema, frame, () => undefined)
 }

@@ -11,17 +11,19 @@ import { Socket } from 'node:net'
 import { unescape as percentDecoded } from 'node:querystring'
 import type { Duplex } from 'node:stream'
 import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connect.ts'
-import { type Answer, Connections, type Exchange } from '../client/connections.ts'
+import { type Answer, Connections } from '../client/connections.ts'
 import { TlsError } from '../client/tls-error.ts'
 import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
+import { TCP_PROBE_MS } from './frame-socket.ts'
 import { checkPeer, type PeerHeaders, peerHeaders } from './identity.ts'
-import { TCP_PROBE_MS } from './link.ts'
 import { PROBE_MS } from './paths.ts'
 import { type PostAnswer, refusal } from './post/receiver.ts'
+import type { SingleRequest } from './shared/requests.ts'
 import type { LinkContext } from './transport.ts'
 
 /** Names the node that opened the connection of a probe or a relayed channel, as `gid/replica`. */
 export const VIA = 'shardglass-via'
+export const HEALTH_PATH = '/healthz'
 /** Asks the relay only whether it reaches the peer. */
 const PROBE = 'shardglass-probe'
 /** The most channels and probes that one node relays at a time. Each takes two sockets. */
@@ -33,7 +35,10 @@ const PROBES_MAX = 16
 /** Shorter than the time after which a node closes an idle connection. */
 const PROBE_KEEP_ALIVE_MS = 55_000
 
-type Context = Pick<LinkContext, 'identity' | 'tls' | 'sessions' | 'counters'>
+type Context = Pick<
+  LinkContext,
+  'identity' | 'tls' | 'sessions' | 'counters' | 'network' | 'requests'
+>
 
 export class Relay {
   private readonly context: Context
@@ -42,6 +47,8 @@ export class Relay {
   private readonly peers = new Set<Duplex>()
   /** Kept open, since peers are probed when they are slow, and a handshake would slow them more. */
   private readonly probes: Connections
+  /** The URLs to which `probes` may have a connection. */
+  private readonly probed = new Set<string>()
   private servedProbes = 0
 
   constructor(context: Context, isMember: (url: string) => boolean) {
@@ -69,6 +76,16 @@ export class Relay {
    */
   onDialFailed(url: string): void {
     this.probes.closeIdle(url)
+    this.context.network.locator.forget(url)
+  }
+
+  /** Closes the connections of probes that can use a shared one from now on. */
+  sweep(): void {
+    for (const node of this.probed) {
+      if (!this.context.network.locator.find(node, 'main')?.connection.isSound) continue
+      this.probes.closeIdle(node)
+      this.probed.delete(node)
+    }
   }
 
   /** Responds to another node's probe with 200 if this one reaches the peer. Never rejects. */
@@ -164,11 +181,15 @@ export class Relay {
   }
 
   private getHealth(url: string): Promise<Answer> {
-    return this.exchange(url, { method: 'GET', path: '/healthz', headers: this.via })
+    return this.exchange(url, { method: 'GET', path: HEALTH_PATH, headers: this.via })
   }
 
-  private exchange(url: string, request: Exchange): Promise<Answer> {
-    return this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
+  private async exchange(url: string, request: SingleRequest): Promise<Answer> {
+    const shared = await this.context.requests.exchange(url, request, PROBE_MS)
+    if (shared !== null) return shared
+    const answer = await this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
+    if (answer.type === 'answer') this.probed.add(url)
+    return answer
   }
 }
 

@@ -108,8 +108,8 @@ export class PeerStarts {
   }
 
   /** Records a frame from the process. Returns false if the frame must be ignored. */
-  onHeard(presence: Presence): boolean {
-    presence.heardAt = this.nowMs()
+  onHeard(presence: Presence, now = this.nowMs()): boolean {
+    presence.heardAt = now
     return !presence.isReplaced
   }
 

@@ -7,12 +7,20 @@ import type { Duplex } from 'node:stream'
 import type { PeerCaller, Requester, Unreachable } from '../base/backend.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
 import type { CallSchema } from '../base/schema.ts'
-import { TlsSessions } from '../client/tls-sessions.ts'
+import type { TlsSessions } from '../client/tls-sessions.ts'
+import { type Applicant, socketApplicant, streamApplicant } from './applicant.ts'
 import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
-import { type Destination, PeerChannels } from './channels.ts'
+import { END_GRACE_MS, PeerChannels } from './channels.ts'
 import { createPeerCounters, failureOfStatus, type PeerCounters } from './counters.ts'
-import { CHANNEL_PATH, CHANNEL_PROTOCOL, type PeerTls, RELAY_PATH } from './dial.ts'
+import {
+  CHANNEL_PATH,
+  CHANNEL_PROTOCOL,
+  CONNECTION_PATH,
+  LANE,
+  type PeerTls,
+  RELAY_PATH,
+} from './dial.ts'
 import {
   checkPeer,
   DUPLICATE_STATUS,
@@ -26,20 +34,26 @@ import {
   type Range,
   speaksFrames,
 } from './identity.ts'
+import type { Outgoing } from './link.ts'
 import type { LinkMonitor, Measuring } from './links/monitor.ts'
 import { wireOf } from './messages.ts'
-import { Patience } from './patience.ts'
+import type { Patience } from './patience.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
-import { VIA } from './relay.ts'
+import { HEALTH_PATH, VIA } from './relay.ts'
 import { admits, NO_START_COUNTS, ROLLED_BACK, type StartCounts } from './rollback-detection.ts'
+import type { StreamRequest } from './shared/control.ts'
+import { PeerNetwork } from './shared/network.ts'
+import { SharedRequests } from './shared/requests.ts'
+import type { Stream } from './shared/stream.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
-export { CHANNEL_PATH, CHANNEL_PROTOCOL, RELAY_PATH } from './dial.ts'
+export { CHANNEL_PATH, CHANNEL_PROTOCOL, CONNECTION_PATH, RELAY_PATH } from './dial.ts'
 export { ID_IN_USE, type PeerTokens } from './identity.ts'
 export { type PeerNote, refusedNote } from './reachability.ts'
 export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'
+export { PeerNetwork } from './shared/network.ts'
 
 export type TransportMode = 'channel' | 'post'
 
@@ -58,6 +72,10 @@ export type TransportOptions<Request, Reply> = {
   /** See PeerIdentity; default false. */
   readonly isListed?: boolean
   readonly mode: TransportMode
+  /** Shared by the transports of one process; default one of its own. */
+  readonly network?: PeerNetwork
+  /** Send POSTs over shared connections where the peer has them; default false. */
+  readonly sharesPosts?: boolean
   /** The schema of forwarded requests: `shardkvCalls` or `shardmasterCalls`. */
   readonly calls: CallSchema<Request, Reply>
   readonly tls?: PeerTls | null
@@ -95,6 +113,7 @@ export type TransportContext<Request, Reply> = Required<TransportOptions<Request
   readonly starts: PeerStarts
   readonly sessions: TlsSessions
   readonly patience: Patience
+  readonly requests: SharedRequests
 }
 
 /** The part of the context that does not depend on the request type. */
@@ -107,6 +126,8 @@ export type LinkContext = Pick<
   | 'starts'
   | 'sessions'
   | 'patience'
+  | 'network'
+  | 'requests'
   | 'startCounts'
   | 'onNote'
   | 'onDuplicate'
@@ -117,6 +138,7 @@ const OTHER_FRAMES = {
   status: 400,
   detail: `this node supports frames of version ${FRAMES_VERSION}`,
 }
+const POST_PATH = /^\/peer\/([A-Za-z]{1,40})$/
 /** The wire version that every release accepts by POST. */
 const POSTED_WIRE = 3
 /** A peer that supports this cluster version is sent every message by POST. */
@@ -130,6 +152,8 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   private readonly channels: PeerChannels<Request, Reply>
   private readonly posts: PeerPosts<Request, Reply>
   private readonly receiver: PostReceiver<Request, Reply>
+  /** The id by which streams name this transport. */
+  private readonly endpoint: string
   private isClosed = false
 
   constructor(options: TransportOptions<Request, Reply>) {
@@ -154,27 +178,26 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       counters.failures.twin += 1
       onDuplicate(peer)
     })
+    const { network = new PeerNetwork(), sharesPosts = false } = options
+    const { sessions, patience, locator } = network
+    const { count } = startCounts
+    const identity = { self, start, cluster, peerTokens, leastRules, count, votes, isListed }
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
       ...{ startCounts, onRolledBack, isListed, groups, measuring },
-      identity: {
-        self,
-        start,
-        cluster,
-        peerTokens,
-        leastRules,
-        count: startCounts.count,
-        votes,
-        isListed,
-      },
+      ...{ identity, network, sharesPosts, sessions, patience },
       reachability: new Reachability(onNote, onRules),
-      sessions: new TlsSessions(),
-      patience: new Patience(),
+      requests: new SharedRequests(locator, { identity, tls, sessions }),
     }
     this.channels = new PeerChannels(this.context, this.calls)
     this.posts = new PeerPosts(this.context)
     this.receiver = new PostReceiver(this.context, this.calls)
+    this.endpoint = network.join({
+      peerTokens,
+      onRequest: (request, stream, from) => this.handleStream(request, stream, from),
+      sweep: sweeps => this.channels.sweep(sweeps),
+    })
   }
 
   /**
@@ -183,27 +206,30 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    */
   send(to: readonly Address[], message: Message): void {
     if (this.isClosed) return
-    const { self, mode, onMessage, resolve } = this.context
-    const remote: Address[] = []
-    const byChannel: Destination[] = []
+    const { self, onMessage, resolve } = this.context
+    let item: Outgoing | null | undefined
     for (const address of to) {
       if (this.isSelf(address)) onMessage(self, message)
-      else if (this.wasTooOld(address)) byChannel.push(this.recheck(address))
-      else if (!this.receiver.answer(address, message)) remote.push(address)
+      else if (this.dropIfTooOld(address) || !this.sendByPost(address, message)) {
+        if (item === undefined) item = this.channels.encode(message, null)
+        if (item !== null) this.channels.send({ address, url: resolve(address) }, item)
+      }
     }
-    for (const address of remote) {
-      const isPosted = mode === 'post' && this.acceptsByPost(address, message)
-      const url = resolve(address)
-      // A peer without a known URL may still have a channel open to this process.
-      if (isPosted && url !== null) this.posts.send(address, url, message)
-      else byChannel.push({ address, url })
-    }
-    const item = byChannel.length === 0 ? null : this.channels.encode(message, null)
-    if (item !== null) for (const to of byChannel) this.channels.send(to, item)
   }
 
+  /** Sends the message as a POST or as the response to one. Returns false if it needs a channel. */
+  private sendByPost(address: Address, message: Message): boolean {
+    const { mode, resolve } = this.context
+    if (this.receiver.answer(address, message)) return true
+    // A peer without a known URL may still have a channel open to this process.
+    const url = mode === 'post' && this.acceptsByPost(address, message) ? resolve(address) : null
+    if (url !== null) this.posts.send(address, url, message)
+    return url !== null
+  }
+
+  /** Writes the queued frames of all replicas of the process. */
   flush(): void {
-    this.channels.flush()
+    this.context.network.outbox.flush()
   }
 
   /**
@@ -266,49 +292,79 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   /**
-   * Handles `Upgrade: shardglass-peer` on `/peer/channel` or `/peer/relay`. Takes over the socket,
-   * or sends a rejection and closes it.
+   * Handles `Upgrade: shardglass-peer`. Takes over the socket, or sends a rejection and closes it.
+   * Calls `onShared` if the socket now serves the whole process, and must outlive its port.
    */
-  handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  handleUpgrade(
+    request: IncomingMessage,
+    socket: Duplex,
+    head: Buffer,
+    onShared?: () => void,
+  ): void {
     const { headers, url } = request
-    const { identity, starts, onNote, resolve } = this.context
     if (url === RELAY_PATH && !this.isClosed) return this.channels.relay.accept(request, socket)
-    const isChannel = url === CHANNEL_PATH && headers.upgrade?.toLowerCase() === CHANNEL_PROTOCOL
-    if (this.isClosed) return this.refuse(socket, 503, 'stopping')
-    if (!isChannel) return this.refuse(socket, 404, 'no such channel')
-    const checked = checkPeer(identity, headers)
-    const refuse = (refused: Refused): void => {
-      onNote(refusedNote(refused, headers, request.socket.remoteAddress ?? null))
-      this.refuse(socket, refused.status, refused.detail)
-    }
-    if (checked.type === 'refused') return refuse(checked)
-    if (!speaksFrames(headers)) return refuse(OTHER_FRAMES)
-    const onError = () => socket.destroy()
-    socket.on('error', onError) // the socket may fail while admission waits for a pong
-    starts.admit(checked, resolve(checked.from), entered => {
-      if (entered === 'occupied') return refuse(ID_IN_USE)
+    const applicant = socketApplicant({ request, socket, head })
+    const lane = headers[LANE]
+    const isShared = lane === 'main' || lane === 'bulk'
+    const isPath = url === CHANNEL_PATH || (url === CONNECTION_PATH && isShared)
+    if (this.isClosed) return this.refuse(applicant, 503, 'stopping')
+    if (!isPath || headers.upgrade?.toLowerCase() !== CHANNEL_PROTOCOL)
+      return this.refuse(applicant, 404, 'no such channel')
+    if (!isShared) return this.admit(applicant)
+    if (this.check(applicant) === null) return
+    onShared?.()
+    this.context.network.accept(this.endpoint, lane, { request, socket, head })
+  }
+
+  private handleStream(
+    { path, headers, body }: StreamRequest,
+    stream: Stream,
+    from: string | null,
+  ): void {
+    if (path === CHANNEL_PATH) return this.admit(streamApplicant(stream, headers, from))
+    if (path === HEALTH_PATH) return stream.respond({ status: 200, headers: {}, body: '' })
+    const type = POST_PATH.exec(path)?.[1]
+    if (type === undefined) return stream.respond(refusal(404, 'there is no such message'))
+    void this.handlePost(type, headers, Buffer.from(body)).then(answer =>
+      this.isClosed ? stream.end() : stream.respond(answer),
+    )
+  }
+
+  /** Authenticates and identifies a peer. Returns null after rejecting it. */
+  private check(applicant: Applicant): PeerHello | null {
+    const checked = checkPeer(this.context.identity, applicant.headers)
+    if (checked.type === 'sender' && speaksFrames(applicant.headers)) return checked
+    this.refuseWithNote(applicant, checked.type === 'refused' ? checked : OTHER_FRAMES)
+    return null
+  }
+
+  /** Runs the handshake of a channel, which is the same on a socket and on a stream. */
+  private admit(applicant: Applicant): void {
+    const { identity, starts, resolve } = this.context
+    const hello = this.check(applicant)
+    if (hello === null) return
+    starts.admit(hello, resolve(hello.from), entered => {
+      if (entered === 'occupied') return this.refuseWithNote(applicant, ID_IN_USE)
       if (entered === 'there')
         return this.refuse(
-          socket,
+          applicant,
           DUPLICATE_STATUS,
           'its data directory is in use by two processes',
         )
       if (typeof entered === 'string')
-        return this.refuse(socket, 503, 'its previous process may still be running')
-      if (this.isRolledBack(checked)) {
+        return this.refuse(applicant, 503, 'its previous process may still be running')
+      if (this.isRolledBack(hello)) {
         starts.leave(entered, null)
-        return refuse(ROLLED_BACK)
+        return this.refuseWithNote(applicant, ROLLED_BACK)
       }
-      if (socket.destroyed || this.isClosed) {
+      if (applicant.isGone() || this.isClosed) {
         starts.leave(entered, null)
-        return void socket.destroy()
+        return applicant.drop()
       }
-      entered.from = request.socket.remoteAddress ?? null
-      socket.write(switchingProtocols(ownHeaders(identity, checked.from)))
-      const isRelayed = headers[VIA] !== undefined
-      this.channels.accept(entered, socket, head, isRelayed)
-      if (isRelayed) this.channels.suspect(checked.from)
-      socket.off('error', onError)
+      entered.from = applicant.from
+      const isRelayed = applicant.headers[VIA] !== undefined
+      this.channels.accept(entered, applicant.accept(ownHeaders(identity, hello.from)), isRelayed)
+      if (isRelayed) this.channels.suspect(hello.from)
     })
   }
 
@@ -346,38 +402,38 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   }
 
   /**
-   * Sends the queued frames, unless `isAbrupt`, then closes all connections. Pending calls end as
+   * Sends the queued frames, unless `isAbrupt`, then closes all channels. Pending calls end as
    * unreachable.
    */
   close({ isAbrupt = false } = {}): void {
     if (this.isClosed) return
     this.isClosed = true
-    this.channels.close(isAbrupt ? 0 : undefined)
+    const graceMs = isAbrupt ? 0 : END_GRACE_MS
+    this.channels.close(graceMs)
     this.posts.close()
     this.receiver.close()
     this.calls.close()
+    this.context.requests.close()
+    this.context.network.leave(this.endpoint, graceMs)
   }
 
   /**
-   * Disconnects a peer that was too old, and returns the destination to redial. The peer may have
-   * been upgraded since, even behind a connection that still looks open, and only a new handshake
-   * can tell.
+   * Disconnects a peer that, at its last contact, lacked the cluster version that is required now.
+   * It may have been upgraded since, even behind a connection that still looks open, and only a new
+   * handshake can tell.
    */
-  private recheck(address: Address): Destination {
-    this.context.starts.disconnect(address, 'tooOld')
-    return { address, url: this.context.resolve(address) }
+  private dropIfTooOld(address: Address): boolean {
+    const { reachability, leastRules, starts } = this.context
+    const rules = reachability.rulesOf(address)
+    if (rules === null || rules.to >= leastRules()) return false
+    starts.disconnect(address, 'tooOld')
+    return true
   }
 
   /** If not, the message needs a channel, whose handshake tells whether the peer supports it. */
   private acceptsByPost(address: Address, { type }: Message): boolean {
     const rules = this.rulesOf(address)?.to ?? this.context.leastRules()
     return wireOf(type) <= POSTED_WIRE || rules >= ALL_POSTED_RULES
-  }
-
-  /** Whether the peer, at its last contact, lacked the cluster version that is required now. */
-  private wasTooOld(address: Address): boolean {
-    const rules = this.rulesOf(address)
-    return rules !== null && rules.to < this.context.leastRules()
   }
 
   /**
@@ -394,19 +450,13 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     return address.gid === gid && address.replica === replica
   }
 
-  private refuse(socket: Duplex, status: number, detail: string): void {
-    if (status !== DUPLICATE_STATUS) this.counters.failures[failureOfStatus(status)] += 1
-    const { headers, body } = refusal(status, detail)
-    const length = Buffer.byteLength(body)
-    const head = `HTTP/1.1 ${status} Refused\r\nConnection: close\r\nContent-Length: ${length}\r\n`
-    socket.on('error', () => socket.destroy())
-    socket.end(`${head}Content-Type: ${headers['content-type']}\r\n\r\n${body}`)
-    socket.resume()
+  private refuseWithNote(applicant: Applicant, refused: Refused): void {
+    this.context.onNote(refusedNote(refused, applicant.headers, applicant.from))
+    this.refuse(applicant, refused.status, refused.detail)
   }
-}
 
-function switchingProtocols(headers: Readonly<Record<string, string>>): string {
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`)
-  const head = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${CHANNEL_PROTOCOL}\r\n`
-  return `${head}${lines.join('')}\r\n`
+  private refuse(applicant: Applicant, status: number, detail: string): void {
+    if (status !== DUPLICATE_STATUS) this.counters.failures[failureOfStatus(status)] += 1
+    applicant.refuse(refusal(status, detail))
+  }
 }

@@ -34,6 +34,7 @@ import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-reco
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
+import { networkOf } from './peer-network.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
 import type { Storage } from './storage.ts'
 import { Donor } from './store-copy/donor.ts'
@@ -123,7 +124,7 @@ export class HostedReplica<Request, Reply> {
       app: this.createApp(registry),
       onPeerPost: (type, headers, body) =>
         donor?.respond(type, body) ?? transport.handlePost(type, headers, body),
-      onUpgrade: (request, socket, head) => transport.handleUpgrade(request, socket, head),
+      onUpgrade: (...upgrade) => transport.handleUpgrade(...upgrade),
     }
   }
 
@@ -213,6 +214,7 @@ export class HostedReplica<Request, Reply> {
       peerTokens,
       leastRules: () => this.core.marked,
       isListed: (this.parts.found?.formerUrl ?? null) === null,
+      network: networkOf(this.process.run),
       mode: options.peerTransport,
       calls,
       startCounts:
@@ -368,6 +370,7 @@ export class HostedReplica<Request, Reply> {
         openShardmasters({
           options: { ...options, gid },
           incarnation: this.storage.incarnation,
+          network: networkOf(this.process.run),
           startId: this.process.run.startId,
           peerTokens: this.process.peerTokens,
           peerLines: this.process.peerLines,

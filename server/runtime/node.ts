@@ -4,7 +4,7 @@
 import type { PeerCaller } from '../base/backend.ts'
 import type { CopiedFrom, ReplicaStatus } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
-import type { PeerTokens } from '../network/transport.ts'
+import type { PeerNetwork, PeerTokens } from '../network/transport.ts'
 import type { Host } from '../node/host.ts'
 import type { DataDirectory } from '../node/identity.ts'
 import { Refusal, type Running } from '../process/lifecycle.ts'
@@ -15,6 +15,7 @@ import { HostedReplica } from './hosted-replica.ts'
 import type { NodeParts } from './node-parts.ts'
 import { NodeProcess } from './node-process.ts'
 import type { NodeRun } from './node-run.ts'
+import { networkOf } from './peer-network.ts'
 import { openDirectory, openStorage } from './storage.ts'
 import { copyStore } from './store-copy/copier.ts'
 import { dropPart } from './store-copy/part-file.ts'
@@ -24,6 +25,7 @@ export type StartedNode<Request, Reply> = Running & {
   readonly host: Host<Request, Reply>
   readonly peers: PeerCaller<Request, Reply>
   readonly incarnation: string
+  readonly network: PeerNetwork
   readonly startId: string
   readonly status: () => ReplicaStatus
   readonly peerTokens: PeerTokens
@@ -71,6 +73,7 @@ export async function startNode<Request, Reply>(
     host: replica.host,
     peers: replica.transport,
     incarnation: storage.incarnation,
+    network: networkOf(run),
     startId: run.startId,
     status: run.status,
     peerTokens: process.peerTokens,

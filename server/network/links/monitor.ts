@@ -8,7 +8,7 @@ import { addressKey } from '../identity.ts'
 import type { Pong } from '../link.ts'
 import { ownOffset } from './clock-offset.ts'
 import { LinkProbe } from './probe.ts'
-import { ReadDelay } from './read-delay.ts'
+import type { ReadDelay } from './read-delay.ts'
 import type { ClockOffset, LinkState, NetworkReport } from './report.ts'
 import { type Peer, peersIn, selectPeers } from './selection.ts'
 
@@ -27,6 +27,7 @@ export type MonitorOptions = {
   readonly self: Address
   /** Null if this transport only responds to the measurements of others. */
   readonly measuring: Measuring | null
+  readonly readDelay: ReadDelay
   channelTo(peer: Address): PeerChannel | null
   isRelayed(url: string): boolean
 }
@@ -39,7 +40,6 @@ const RELAYED_PEERS_MAX = 8
 
 export class LinkMonitor {
   private readonly options: MonitorOptions
-  private readonly readDelay = new ReadDelay()
   private probes = new Map<number, LinkProbe>()
   private config: number | null = null
   private all: readonly Peer[] = []
@@ -70,13 +70,14 @@ export class LinkMonitor {
 
   /** The response to a peer's measuring ping. */
   pong(isExamining: boolean): Pong {
-    if (isExamining) this.readDelay.extend()
-    const { stalledMicros, micros: waitedMicros } = this.readDelay
+    if (isExamining) this.options.readDelay.extend()
+    const { stalledMicros, micros: waitedMicros } = this.options.readDelay
     const wallMs = Math.max(0, Math.floor(this.options.measuring?.wallMs() ?? Date.now()))
     return waitedMicros === null ? { wallMs } : { wallMs, waitedMicros, stalledMicros }
   }
 
-  sweep(): void {
+  /** `count` is the same for all replicas of the process. */
+  sweep(count: number): void {
     const { measuring } = this.options
     if (measuring === null) return
     if (this.sweeps % GROUP_SWEEPS === 0) {
@@ -84,11 +85,7 @@ export class LinkMonitor {
       this.onClock(false)
     }
     this.sweeps += 1
-    for (const probe of this.probes.values()) probe.sweep()
-  }
-
-  close(): void {
-    this.readDelay.stop()
+    for (const probe of this.probes.values()) probe.sweep(count)
   }
 
   private get clock(): ClockOffset | null {
@@ -129,7 +126,7 @@ export class LinkMonitor {
       intervalSweeps: isInGroup ? GROUP_SWEEPS : OTHER_SWEEPS,
       // Spread the first dials, whose TLS handshakes would otherwise slow down a start.
       firstSweep: isInGroup ? 0 : GROUP_SWEEPS + (index % (OTHER_SWEEPS / 2)),
-      readDelay: this.readDelay,
+      readDelay: this.options.readDelay,
       channel: () => this.options.channelTo(peer),
       onClock: isStep => this.onClock(isStep),
     })

@@ -88,7 +88,8 @@ export class LinkProbe {
     }
   }
 
-  sweep(): void {
+  /** Routine pings fall on the same `count` in all probes, which lets a connection merge them. */
+  sweep(count = 0): void {
     this.sweeps += 1
     const link = this.channel?.link ?? null
     if (this.pending?.link !== link) this.pending = null
@@ -103,7 +104,7 @@ export class LinkProbe {
     if (this.isExamining) this.options.readDelay.extend()
     // A connection that has just opened is pinged at once.
     const isUnproven = this.failingSince !== null && link !== null
-    if (this.sweeps >= this.dueAt || this.isExamining || isUnproven) this.attempt()
+    if (this.sweeps >= this.dueAt || this.isExamining || isUnproven) this.attempt(count)
     this.carriedBytes = link?.carriedBytes ?? 0
   }
 
@@ -144,10 +145,11 @@ export class LinkProbe {
     return since === null ? 0 : this.sweeps - since
   }
 
-  private attempt(): void {
+  private attempt(count: number): void {
+    const { intervalSweeps } = this.options
     const channel = this.options.channel()
     this.channel = channel
-    this.dueAt = this.sweeps + this.options.intervalSweeps
+    this.dueAt = this.sweeps + intervalSweeps - (count % intervalSweeps)
     if (channel === null || channel.isRejected) this.failingSince = null
     else this.failingSince ??= this.sweeps
     channel?.openToMeasure()

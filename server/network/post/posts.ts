@@ -22,6 +22,7 @@ import { messageSchema } from '../messages.ts'
 import { detailOf, tlsRefusal } from '../reachability.ts'
 import { requesterHeader } from '../requester.ts'
 import { ROLLED_BACK_STATUS } from '../rollback-detection.ts'
+import type { SingleRequest } from '../shared/requests.ts'
 import type { TransportContext } from '../transport.ts'
 
 /** The largest message in base64, plus a margin for its other fields. */
@@ -140,8 +141,7 @@ export class PeerPosts<Request, Reply> {
       ...(requester && requesterHeader(requester)),
     }
     const exchange = { method: 'POST', path: `/peer/${type}`, headers, body } as const
-    const limits = { timeoutMs, answerBytesMax: POST_BODY_BYTES_MAX }
-    const answer = await this.connections.exchange(url, exchange, limits)
+    const answer = await this.exchange(url, exchange, timeoutMs)
     if (this.isClosed) return answer
     if (answer.type === 'failed') {
       counters.failures[failureOf(answer)] += 1
@@ -157,6 +157,19 @@ export class PeerPosts<Request, Reply> {
       if (versions !== null) reachability.onMet(address, versions)
     }
     return answer
+  }
+
+  private async exchange(url: string, request: SingleRequest, timeoutMs: number): Promise<Answer> {
+    const { sharesPosts, requests } = this.context
+    const endsAt = performance.now() + timeoutMs
+    const leftMs = (): number => Math.max(1, Math.ceil(endsAt - performance.now()))
+    if (sharesPosts) {
+      await requests.connect(url, timeoutMs / 2)
+      const answer = this.isClosed ? null : await requests.exchange(url, request, leftMs())
+      if (answer !== null) return answer
+    }
+    const limits = { timeoutMs: leftMs(), answerBytesMax: POST_BODY_BYTES_MAX }
+    return this.connections.exchange(url, request, limits)
   }
 
   private onAnswer(to: Address, answered: Answered, micros: number): void {

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GroupReply } from '../../base/machine.ts'
-import { type PeerTokens, Transport } from '../../network/transport.ts'
+import { type PeerNetwork, type PeerTokens, Transport } from '../../network/transport.ts'
 import { possibleReplicas } from '../../shardkv/config/possible-replicas.ts'
 import { shardmasterCalls } from '../../shardmaster/calls.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
@@ -14,6 +14,7 @@ export type ShardmasterTransport = Transport<ShardmasterRequest, ShardmasterRepl
 export type TransportOptions = {
   readonly options: Pick<ShardkvOptions, 'gid' | 'replica' | 'cluster'>
   readonly incarnation: string
+  readonly network: PeerNetwork
   readonly startId: string
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
@@ -52,6 +53,7 @@ export async function callLeader(
 export function openShardmasters({
   options,
   incarnation,
+  network,
   startId,
   peerTokens,
   peerLines,
@@ -63,7 +65,10 @@ export function openShardmasters({
     start: startId,
     cluster,
     peerTokens,
+    // A channel would be taken for that of the replica itself, and get its messages.
     mode: 'post',
+    network,
+    sharesPosts: true,
     calls: shardmasterCalls,
     resolve: address => urlOf(address.replica),
     onMessage: () => undefined, // this transport only sends requests

@@ -218,9 +218,10 @@ test('a high-latency connection is given two round trips', async () => {
   proxy.stall()
   proxy.delayMs = () => 250
   await sayUntil(a, b, () => (a.transport.peers()[0]?.roundTripMicros ?? 0) > 400_000)
-  const pongs = a.transport.counters.received.pong ?? 0
-  const arePongs = (more: number) => () => (a.transport.counters.received.pong ?? 0) >= pongs + more
-  await sayUntil(a, b, arePongs(1)) // until then a fresh one was dialled beside it
+  const pings = a.transport.counters.sent.ping ?? 0
+  const arePongs = (more: number) => () => (a.transport.counters.received.pong ?? 0) >= pings + more
+  // A ping from before the first round trip may have a fresh connection dialled beside it.
+  await sayUntil(a, b, arePongs(0))
   const { connections } = proxy
   await sayUntil(a, b, arePongs(4))
   assert.is(proxy.connections, connections)
@@ -264,8 +265,7 @@ test('a large amount of data in flight is given the time that it needs', async (
   const { a, b, proxy } = await pair()
   proxy.stall()
   const value = Buffer.alloc(PEER_SUSPECT_BYTES + 1)
-  const entries = { type: 'entries', from: 1, entries: [{ slot: 1, value }], first: 1, decided: 1 }
-  a.transport.send([b.self], entries as Message)
+  a.transport.send([b.self], { ...beat(1), type: 'accept', slot: 1, value } as Message)
   let isReplaced = false
   void anotherIsReplaced().then(() => {
     isReplaced = true

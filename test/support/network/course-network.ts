@@ -4,6 +4,7 @@
 
 import { CHANNEL_PATH } from '../../../server/network/dial.ts'
 import { FrameReader } from '../../../server/network/frame.ts'
+import { CONTROL_MARK } from '../../../server/network/shared/control.ts'
 import { PAXOS_MESSAGES } from '../../../server/paxos/message.ts'
 import { SHARDKV_MESSAGES } from '../../../server/shardkv/wire/message.ts'
 import { Random } from '../random.ts'
@@ -94,8 +95,9 @@ export class FaultyNetwork extends FaultyProxy {
     }
   }
 
-  /** Pings belong to the connection, and arrive as long as it stands. */
+  /** Pings and control frames belong to the connection, and arrive as long as it stands. */
   private losesFrame(frame: Buffer): boolean {
+    if (frame[3] === CONTROL_MARK) return false
     const headerBytes = frame.readUInt32LE(0)
     const { type } = headerBytes > 0 ? JSON.parse(frame.toString('utf8', 4, 4 + headerBytes)) : {}
     if (type === 'ping' || type === 'pong') return false

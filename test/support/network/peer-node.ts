@@ -3,8 +3,10 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
+import { LANE } from '../../../server/network/dial.ts'
 import type { Range } from '../../../server/network/identity.ts'
 import {
+  type PeerNetwork,
   type PeerNote,
   type StartCounts,
   Transport,
@@ -26,6 +28,10 @@ export type PeerNode = {
   /** What to do with a message that came, besides keeping it. */
   onMessage: (from: Sender, message: Message) => void
   onCall: (request: ShardkvRequest, done: (reply: ShardkvReply) => void) => void
+  /** The open connections that came through its port. */
+  readonly sockets: ReadonlySet<Socket>
+  /** Ends the replica and frees its port, while its process lives on. */
+  abort(): void
   /** Connections end at once; messages to it are lost. */
   kill(): Promise<void>
   close(): Promise<void>
@@ -35,6 +41,9 @@ export type PeerNodeOptions = {
   readonly gid?: number
   readonly replica: number
   readonly mode?: TransportMode
+  readonly network?: PeerNetwork
+  /** False: ignores offers to share a connection, as earlier releases do. */
+  readonly isSharing?: boolean
   readonly token?: string
   readonly cluster?: string
   readonly incarnation?: string
@@ -53,7 +62,7 @@ export type PeerNodeOptions = {
 
 export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
   const { gid = 1, replica, mode = 'channel', incarnation = 'aa', ...more } = options
-  const { token, cluster, port: wantedPort, ...rest } = more
+  const { token, cluster, port: wantedPort, isSharing = true, ...rest } = more
   const urls = new Map<string, string>()
   const received: PeerNode['received'] = []
   const requests: ShardkvRequest[] = []
@@ -77,6 +86,7 @@ export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
   })
   const server = createServer()
   const sockets = keepSockets(server)
+  if (!isSharing) server.on('upgrade', ({ headers }) => delete headers[LANE])
   route(server, transport)
   const port = await listen(server, wantedPort ?? 0)
   const shut = () => shutDown(server, sockets)
@@ -90,6 +100,11 @@ export async function startPeer(options: PeerNodeOptions): Promise<PeerNode> {
     urls,
     onMessage: () => {},
     onCall: () => {},
+    sockets,
+    abort() {
+      transport.close({ isAbrupt: true })
+      server.close()
+    },
     async kill() {
       await shut()
       transport.close()

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXAMINING_PING, PADDED_PING } from '../../../../server/network/messages.ts'
+import { CONTROL_BYTES } from '../../../../server/network/shared/control.ts'
 import { FaultyProxy } from '../../../support/network/faulty-proxy.ts'
 import { startPeer } from '../../../support/network/peer-node.ts'
 import { useVirtualTime } from '../../../support/steady-clock.ts'
@@ -90,7 +91,8 @@ test('a cut between idle nodes of two groups is confirmed in 24 s', async () => 
 test('a firewall that blocks the connections of one side makes a one-way link', async () => {
   const { links, nodes, reach } = await triangle()
   links.blocksDial = (from, to) => from === 'kv1-0' && to === 'kv1-1'
-  nodes[0].transport.context.starts.disconnect(nodes[1].self, 'reset')
+  for (const link of nodes[0].transport.context.starts.presenceOf(nodes[1].self).links)
+    link.carrier.socket.end(0)
   await reach('oneWay ok, ok ok, ok ok', 20)
 })
 
@@ -115,7 +117,8 @@ test('retransmission delays make a link lossy until they end', async () => {
   const { links, reach, first } = await triangle()
   // Each end loses its own share of pings, however the pings of the two interleave.
   const isLost = { 'kv1-0': sometimes(), 'kv1-1': sometimes() }
-  const isPing = (bytes: number) => bytes === PADDED_PING.size || bytes === EXAMINING_PING.size
+  const isPing = (bytes: number) =>
+    [PADDED_PING.size, EXAMINING_PING.size].includes(bytes - CONTROL_BYTES)
   links.delayMs = (from, to, bytes) =>
     isHit(from, to) && isPing(bytes) && isLost[from]() ? 200 : 0
   await reach('lossy ok, lossy ok, ok ok', 25)
@@ -175,7 +178,7 @@ test('a peer of an older release gets only plain pings, which give its round tri
     own.transport.context.starts.presenceOf(peer.self).versions.wire = 3
   const sizes = new Set()
   links.delayMs = (from, to, bytes) => {
-    if (isHit(from, to)) sizes.add(bytes % (8 + '{"type":"ping"}'.length))
+    if (isHit(from, to)) sizes.add(bytes % (CONTROL_BYTES + 8 + '{"type":"ping"}'.length))
     return 0
   }
   await sleep(7_000)

@@ -1,0 +1,100 @@
+// Opens a channel as a stream, with the handshake of a dial (dial.ts). If no response comes, the
+// connection may have died unnoticed, so a replacement is dialled meanwhile.
+
+import { PEER_SILENT_MS } from '../../base/limits.ts'
+import { HANDSHAKE_TIMEOUT_MS } from '../../client/connect.ts'
+import type { PeerFailure } from '../counters.ts'
+import { CHANNEL_PATH, checkOpened, type Dialled, refusedDial } from '../dial.ts'
+import { peerHeaders } from '../identity.ts'
+import { PATIENCE_MS_MAX } from '../patience.ts'
+import type { LinkContext } from '../transport.ts'
+import type { SharedConnection } from './connection.ts'
+import { NO_ENDPOINT_STATUS, OPENED_STATUS, type StreamResponse } from './control.ts'
+import type { Located, SharedTarget } from './locator.ts'
+import type { Stream } from './stream.ts'
+
+/** A request is repeated after a replaced connection, and after an ended run. */
+const REQUESTS_MAX = 3
+
+export class Opening {
+  private readonly target: SharedTarget
+  private readonly context: LinkContext
+  private readonly done: (dialled: Dialled) => void
+  private stream: Stream | null = null
+  private cancelSearch: (() => void) | null = null
+  private timer: NodeJS.Timeout | undefined
+  private requests = 0
+
+  /** Calls `done` once, later, unless `cancel` comes first. */
+  constructor(target: SharedTarget, context: LinkContext, done: (dialled: Dialled) => void) {
+    this.target = target
+    this.context = context
+    this.done = done
+    this.locate()
+  }
+
+  readonly cancel = (): void => {
+    clearTimeout(this.timer)
+    this.cancelSearch?.()
+    this.stream?.end()
+    this.stream = null
+  }
+
+  private locate(): void {
+    const { target, context } = this
+    this.cancelSearch = context.network.locator.locate(target, context, result => {
+      if (result.type !== 'located') this.finish(result)
+      else if (result.connection.socket !== this.stream?.socket) this.request(result)
+    })
+  }
+
+  private request({ connection, endpoint, streams, dialMs }: Located): void {
+    this.cancel()
+    const { identity, patience } = this.context
+    const headers = peerHeaders(identity, this.target.address)
+    const request = { endpoint, path: CHANNEL_PATH, headers, body: '' }
+    const stream = connection.request(request, response => this.onResponse(stream, response))
+    streams.add(stream)
+    this.stream = stream
+    this.requests += 1
+    const slackMs = Math.min(PATIENCE_MS_MAX, dialMs + patience.waitMs(performance.now()))
+    const onLate = (): void => {
+      if (this.stream === stream) this.onLate(connection)
+    }
+    // Read the sockets first: the response may have arrived during a stall of this process.
+    this.timer = setTimeout(() => setImmediate(onLate), PEER_SILENT_MS + slackMs)
+  }
+
+  private onLate(connection: SharedConnection): void {
+    const giveUp = (): void => {
+      connection.doubt()
+      this.fail('timeout')
+    }
+    this.timer = setTimeout(giveUp, HANDSHAKE_TIMEOUT_MS)
+    if (connection.socket.isLoaded) return
+    connection.doubt()
+    this.locate()
+  }
+
+  private onResponse(stream: Stream, response: StreamResponse | null): void {
+    const { target, context } = this
+    this.stream = null
+    if (response?.status === OPENED_STATUS)
+      return this.finish(checkOpened(context.identity, target.address, response.headers, stream))
+    if (response !== null && response.status !== NO_ENDPOINT_STATUS)
+      return this.finish(refusedDial(response.status, response.body))
+    if (response !== null) context.network.locator.forget(target.url)
+    if (this.requests >= REQUESTS_MAX) return this.fail('reset')
+    this.cancel()
+    this.locate()
+  }
+
+  private fail(failure: PeerFailure): void {
+    this.finish({ type: 'failed', failure, refused: null })
+  }
+
+  private finish(dialled: Dialled): void {
+    this.cancel()
+    this.done(dialled)
+  }
+}
