@@ -31,7 +31,7 @@ import type { Member, PaxosMessage, Slot } from './message.ts'
 import { onLearnerProgress, onLearnerReject } from './promotion.ts'
 import { isOwnVoteAwaited, onAccepted, onOwnRecordsDurable } from './proposer.ts'
 import type { LogRecord } from './record.ts'
-import { recover } from './recovery.ts'
+import { type Recovered, recover } from './recovery.ts'
 import type { Settings } from './settings.ts'
 import { SlotMap } from './slot-map.ts'
 import {
@@ -66,8 +66,8 @@ export type PeerOptions = {
   readonly settings: Settings
   readonly random: () => number
   readonly store: Store
-  /** The records of the write-ahead log, oldest first. */
-  readonly records: readonly LogRecord[]
+  /** The records of the write-ahead log, oldest first, or the state recovered from them. */
+  readonly records: readonly LogRecord[] | Recovered
   /** The last slot that the store has applied. */
   readonly applied: Slot
   readonly nowMicros: number
@@ -84,8 +84,9 @@ export type PeerOptions = {
 }
 
 export function createPeer(options: PeerOptions): PeerState {
-  const { gid, self, peers, settings, random, store, applied, nowMicros } = options
-  const { membership, promised, marked, log } = recover(options.records, applied)
+  const { gid, self, peers, settings, random, store, records, applied, nowMicros } = options
+  const { membership, promised, marked, log } =
+    'log' in records ? records : recover(records, applied)
   const state: PeerState = {
     ...initialFields(),
     gid,

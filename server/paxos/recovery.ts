@@ -4,6 +4,7 @@
 // the entries recorded before it. A crash preserves a prefix of the records, so a watermark never
 // survives without those entries.
 
+import { atOnce, SLICE_RECORDS, type Sliced } from '../base/sliced.ts'
 import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
 import { Log } from './log.ts'
 import type { Membership, Slot } from './message.ts'
@@ -30,12 +31,18 @@ type Entries = ReadonlyMap<Slot, Entry>
  * Replays the records. `applied` is the last slot that the store has applied, and so is decided.
  */
 export function recover(records: readonly LogRecord[], applied: Slot): Recovered {
+  return atOnce(recoverInSlices(records, applied))
+}
+
+export function* recoverInSlices(records: Iterable<LogRecord>, applied: Slot): Sliced<Recovered> {
+  let count = 0
   let membership: Membership | null = null
   let promised = ZERO_BALLOT
   let watermark = 0
   let marked = 0
   const entries = new Map<Slot, Entry>()
   for (const record of records) {
+    if (++count % SLICE_RECORDS === 0) yield
     if (record.type === 'formed') membership = record.formation
     if (record.type === 'promise' || record.type === 'accept') {
       if (compareBallots(record.ballot, promised) > 0) promised = record.ballot
@@ -54,7 +61,7 @@ export function recover(records: readonly LogRecord[], applied: Slot): Recovered
     if (record.type === 'marked') marked = Math.max(marked, record.rules)
     if (record.type === 'installed') markDoubtful(entries, watermark + 1, record.slot)
   }
-  return { membership, promised, marked, log: rebuild(entries, applied, watermark) }
+  return { membership, promised, marked, log: yield* rebuild(entries, applied, watermark) }
 }
 
 /**
@@ -69,7 +76,7 @@ function markDoubtful(entries: Entries, from: Slot, to: Slot): void {
  * Builds the in-memory log. An applied slot is kept for peers to fetch only if the records show it
  * as decided: the store may be durable further than the log, which then holds an older value.
  */
-function rebuild(entries: Entries, applied: Slot, watermark: Slot): Log {
+function* rebuild(entries: Entries, applied: Slot, watermark: Slot): Sliced<Log> {
   const isDecided = (slot: Slot) => {
     const entry = entries.get(slot)
     return entry !== undefined && !entry.isDoubtful && slot <= watermark
@@ -81,6 +88,7 @@ function rebuild(entries: Entries, applied: Slot, watermark: Slot): Log {
   log.decided = applied
   log.highest = applied
   for (const slot of [...entries.keys()].sort((a, b) => a - b)) {
+    if (slot % SLICE_RECORDS === 0) yield
     const entry = entries.get(slot)
     if (entry === undefined || slot < first) continue
     log.put(slot, { ballot: entry.ballot, value: entry.value })

@@ -2,7 +2,8 @@
 // whole data directory that belongs to another history. The data is kept for inspection, and the
 // replica restarts without it, as a learner.
 
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { INCARNATION_FILES } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
@@ -12,11 +13,9 @@ const KEPT_MAX = 2
 /** Two divergences within this time point to a faulty disk, memory or build. */
 const REPEAT_MS = 3_600_000
 
-/** Renames the store's folder by appending the time, and removes the oldest such folders. */
+/** Renames the store's folder by appending the time. */
 export function quarantineStore(storeDir: string, nowMs = Date.now()): void {
-  const older = quarantinedStores(storeDir)
   renameSync(storeDir, `${storeDir}${DIVERGED_INFIX}${nowMs}`)
-  for (const { path } of older.slice(KEPT_MAX - 1)) rmSync(path, { recursive: true, force: true })
 }
 
 /**
@@ -43,12 +42,24 @@ export function quarantineDirectory(
 ): string {
   const isLasting = MAY_HOLD_LOST_WRITES[cause]
   const kept = resolve(dir, `${isLasting ? LOST_WRITES_PREFIX : OLD_PREFIX}${nowMs}`)
-  const older = isLasting ? [] : readdirSync(dir).filter(name => name.startsWith(OLD_PREFIX))
   moveData(dir, kept)
-  for (const name of older.sort().slice(0, 1 - KEPT_MAX)) {
-    rmSync(join(dir, name), { recursive: true, force: true })
-  }
   return kept
+}
+
+/**
+ * Removes all but the newest quarantined stores and old directories. The start that follows a
+ * quarantine calls this, because it can wait for large files to be deleted.
+ */
+export async function pruneQuarantine(storeDir: string): Promise<void> {
+  const dir = dirname(storeDir)
+  for (const prefix of [basename(storeDir) + DIVERGED_INFIX, OLD_PREFIX]) {
+    const times = readdirSync(dir)
+      .filter(name => name.startsWith(prefix))
+      .map(name => Number(name.slice(prefix.length)))
+      .filter(Number.isFinite)
+    for (const at of times.sort((a, b) => b - a).slice(KEPT_MAX))
+      await rm(join(dir, `${prefix}${at}`), { recursive: true, force: true })
+  }
 }
 
 export function lostWritesIn(dir: string): readonly string[] {

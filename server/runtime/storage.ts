@@ -6,9 +6,12 @@ import { dirname } from 'node:path'
 import { NO_START_COUNTS, type StartCounts } from '../network/transport.ts'
 import { type DataDirectory, openDataDirectory } from '../node/identity.ts'
 import { decodeRecord, type LogRecord } from '../paxos/record.ts'
+import { type Recovered, recover, recoverInSlices } from '../paxos/recovery.ts'
+import { readApplied } from '../replica/store-meta.ts'
 import type { DurableStore } from '../storage/durable-store.ts'
-import { type LmdbStore, openLmdbStore } from '../storage/lmdb/lmdb-store.ts'
-import { openWal, type Wal } from '../storage/log/log-writer.ts'
+import { inTurns } from '../storage/in-turns.ts'
+import { type LmdbStore, openLmdbStore, WriterThreads } from '../storage/lmdb/lmdb-store.ts'
+import { openWal, SyncTurns, type Wal } from '../storage/log/log-writer.ts'
 import { MemoryStore } from '../storage/memory.ts'
 import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
@@ -17,12 +20,17 @@ import { isRecoveryPending } from './forced-recovery.ts'
 import type { NodeRun } from './node-run.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 import {
+  pruneQuarantine,
   type QuarantineCause,
   quarantineDirectory,
   quarantineStore,
   refuseIfDivergedTwice,
   watchQuarantine,
 } from './quarantine.ts'
+import { SharedPart } from './shared-part.ts'
+
+const WRITER_THREADS = new SharedPart<WriterThreads>()
+const SYNC_TURNS = new SharedPart<SyncTurns>()
 
 export type Storage = {
   readonly incarnation: string
@@ -31,8 +39,8 @@ export type Storage = {
   readonly onDisk: LmdbStore | null
   /** The write-ahead log; null with storage in memory. */
   readonly wal: Wal | null
-  /** The log's records at startup, oldest first. */
-  readonly records: readonly LogRecord[]
+  /** What the log's records held at startup. */
+  readonly records: Recovered
   /** Moves a diverged store aside, so that the next start is without it. */
   quarantineStore(): void
   /** How often this replica and its peers have started, to detect a rolled-back directory. */
@@ -70,7 +78,17 @@ export async function openDirectory({
   const { data, cluster, replica } = node
   if (node.storage === 'memory' || data === undefined) return null
   const isNewIncarnation = isRecoveryPending(data)
-  return await openDataDirectory({ dir: data, cluster, gid, replica, kind, isNewIncarnation })
+  const directory = await openDataDirectory({
+    dir: data,
+    cluster,
+    gid,
+    replica,
+    kind,
+    isNewIncarnation,
+  })
+  // A copy that cannot be removed takes space, but must not keep the replica down.
+  await pruneQuarantine(directory.storeDir).catch(error => process.emitWarning(error))
+  return directory
 }
 
 /** Opens the log and the store. Rejects if either is damaged. The run closes them. */
@@ -87,6 +105,7 @@ export async function openStorage(
   refuseIfDivergedTwice(storeDir)
   // The store comes first: its own thread opens it while this thread reads the log.
   const openingStore = openLmdbStore(storeDir, {
+    threads: WRITER_THREADS.of(run, () => new WriterThreads()),
     onFailure: run.onDiskFailure,
     onFlush: flush => {
       metrics.onRound(flush)
@@ -99,6 +118,7 @@ export async function openStorage(
   })
   const openingLog = openWal({
     dir: logDir,
+    turns: SYNC_TURNS.of(run, () => new SyncTurns()),
     // On a nearly full disk the log allocates its full size while there is still space.
     startsSmall: hasAmpleSpace(dir),
     header,
@@ -120,18 +140,28 @@ export async function openStorage(
   })
   return {
     ...{ incarnation: identity.incarnation, store, onDisk: store, wal, startCounts },
-    records: recovered.map(decodeRecord),
+    records: await inTurns(recoverInSlices(drain(recovered), readApplied(store))),
     isForcedRecovery: isRecoveryPending(dir),
     quarantineStore: () => quarantineStore(storeDir),
     quarantine: cause => quarantineDirectory(dir, cause),
   }
 }
 
+/** Decodes the payloads, and empties their list, which would keep whole segments in memory. */
+function* drain(payloads: Buffer[]): Generator<LogRecord> {
+  for (const payload of payloads.splice(0)) yield decodeRecord(payload)
+}
+
 function inMemory(): Storage {
   const nothing = (): void => undefined
   return {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
-    ...{ onDisk: null, records: [], startCounts: NO_START_COUNTS, isForcedRecovery: false },
+    ...{
+      onDisk: null,
+      records: recover([], 0),
+      startCounts: NO_START_COUNTS,
+      isForcedRecovery: false,
+    },
     ...{ quarantineStore: nothing, quarantine: () => null },
   }
 }

@@ -3,7 +3,7 @@
 // fails, and changing a mapped page (as LMDB does for each reader) kills the process. `chattr +C`
 // applies to the files that are created in the folder afterwards.
 
-import { spawnSync } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 
@@ -16,10 +16,10 @@ const LOCK = 'lock.mdb'
  * Turns off copy-on-write if the folder is on btrfs. Call it before opening any file there, and
  * while no other process uses the folder.
  */
-export function writeInPlace(folder: string): void {
+export async function writeInPlace(folder: string): Promise<void> {
   if (fs.statfsSync(folder).type !== BTRFS) return
-  const { status } = spawnSync('chattr', ['+C', folder], { stdio: 'ignore' })
-  if (status === 0) fs.rmSync(path.join(folder, LOCK), { force: true })
+  const error = await new Promise(resolve => execFile('chattr', ['+C', folder], resolve))
+  if (error === null) fs.rmSync(path.join(folder, LOCK), { force: true })
   else
     process.emitWarning(`chattr +C ${folder} failed: the process may crash if this disk fills up`)
 }

@@ -41,7 +41,7 @@ export class PartFile {
   }
 
   static async create(folders: Folders): Promise<PartFile> {
-    writeInPlace(folders.storeDir)
+    await writeInPlace(folders.storeDir)
     return new PartFile(folders, await open(join(folders.storeDir, PART), 'w', 0o600))
   }
 

@@ -5,6 +5,9 @@
 // O_DSYNC. `noSync` can leave a torn tree after a power cut, and `overlappingSync` saves no sync
 // with synchronous transactions.
 
+import fs from 'node:fs'
+import { join } from 'node:path'
+import type { MessagePort } from 'node:worker_threads'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
 import { type ByteString, writeByteString } from '../../base/bytes.ts'
@@ -37,12 +40,15 @@ export type RunOptions = {
   readonly countMax: number
 }
 
-/** The options that the writer thread receives when it starts. */
+/** The options with which a writer thread opens a file. */
 export type WriterOptions = {
   readonly dir: string
   readonly mapBytes: number
   readonly runs: RunOptions
 }
+
+/** Gives a writer thread another store. All further messages of that store use `port`. */
+export type WriterStart = WriterOptions & { readonly port: MessagePort }
 
 export type WriterMessage =
   /** A piece of the next flush's changes (piece.ts). */
@@ -100,6 +106,9 @@ export const FORMAT = 2
 /** LMDB's name for the file. */
 export const DATA_FILE = 'data.mdb'
 
+/** A process has about 96 TiB of address space for maps, so over a thousand of this size fit. */
+const MAP_BYTES_MIN = 64 * 2 ** 30
+const MAP_HEADROOM = 4
 const READERS_MAX = 512
 const BLOCK_KEY_BYTES = 6
 
@@ -113,6 +122,15 @@ const KEYS = {
  * the lookup.
  */
 const VALUES = { encode: (value: Buffer) => value, decode: copyOf }
+
+/**
+ * The size of the map for the file in `dir`, which costs only address space. If the file outgrows
+ * it, the library maps twice as much, and keeps the old map for the transactions that still read it.
+ */
+export function mapBytesFor(dir: string): number {
+  const size = fs.statSync(join(dir, DATA_FILE), { throwIfNoEntry: false })?.size ?? 0
+  return MAP_BYTES_MIN * Math.max(1, Math.ceil((MAP_HEADROOM * size) / MAP_BYTES_MIN))
+}
 
 /**
  * Opens or creates the file. Both threads must pass the same options. Tests set `pageBytes` for a

@@ -2,19 +2,12 @@
 // time, in pieces so that the event loop keeps running, and reports when the flush is durable. A
 // flush that finds the disk full is retried; any other failure is final.
 
-import { Worker } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
-import type {
-  FileHead,
-  RunOptions,
-  StateNumber,
-  WriterMessage,
-  WriterOptions,
-  WriterReport,
-} from './file.ts'
+import type { FileHead, RunOptions, StateNumber, WriterMessage, WriterReport } from './file.ts'
 import type { Layer } from './layer.ts'
 import { packPieces } from './piece.ts'
 import type { IndexParts } from './run-index.ts'
+import { type WriterChannel, WriterThreads } from './writer-threads.ts'
 
 /** The changes that become durable together. The layers must not change until the commit. */
 export type Flush = {
@@ -29,6 +22,8 @@ export type Flush = {
 export type FlushWriterOptions = {
   readonly dir: string
   readonly mapBytes: number
+  /** Default: a thread of its own. */
+  readonly threads?: WriterThreads | undefined
   readonly retryMs: number
   readonly runs: RunOptions
   readonly onCommitted: (flush: Flush, ms: number) => void
@@ -52,7 +47,12 @@ export class FlushWriter {
   /** The disk is full, and the flush in flight will be retried. */
   isFull = false
   private readonly options: FlushWriterOptions
-  private readonly worker: Worker
+  private readonly channel: WriterChannel
+  /** Set until the thread has opened the file. */
+  private onOpened: ((opened: Opened | Error) => void) | null = null
+  /** Resolves when the thread no longer uses the file. */
+  private readonly closed: Promise<void>
+  private onClosed = (): void => undefined
   private sending: Sending | null = null
   /** The flush attempts so far, including retries. */
   private rounds = 0
@@ -63,9 +63,15 @@ export class FlushWriter {
 
   private constructor(options: FlushWriterOptions) {
     this.options = options
-    const { dir, mapBytes, runs } = options
-    const workerData: WriterOptions = { dir, mapBytes, runs }
-    this.worker = startThread(workerData)
+    const { dir, mapBytes, runs, threads = new WriterThreads() } = options
+    this.channel = threads.open({ dir, mapBytes, runs }, error => {
+      this.fail(error)
+      this.onClosed()
+    })
+    this.channel.port.on('message', (report: WriterReport) => this.onReport(report))
+    this.closed = new Promise<void>(resolve => {
+      this.onClosed = resolve
+    }).then(this.channel.release)
   }
 
   /** Resolves with the current state's tree and index once the thread has opened the file. */
@@ -73,14 +79,12 @@ export class FlushWriter {
     options: FlushWriterOptions,
   ): Promise<Opened & { readonly writer: FlushWriter }> {
     const writer = new FlushWriter(options)
-    const { state, index } = await writer.opened().catch(async cause => {
-      await writer.worker.terminate()
-      throw new Error(`the store ${options.dir} cannot be opened: ${String(cause)}`, { cause })
+    const opened = await new Promise<Opened | Error>(resolve => {
+      writer.onOpened = resolve
     })
-    writer.worker.on('message', (report: WriterReport) => writer.onReport(report))
-    writer.worker.on('error', error => writer.fail(error))
-    writer.worker.on('exit', () => writer.fail(new Error('its thread has ended')))
-    return { writer, state, index }
+    if (!(opened instanceof Error)) return { writer, state: opened.state, index: opened.index }
+    await writer.closed
+    throw new Error(`the store ${options.dir} cannot be opened: ${opened}`, { cause: opened })
   }
 
   get isBusy(): boolean {
@@ -117,25 +121,12 @@ export class FlushWriter {
     return new Promise(resolve => this.headRequests.push(resolve))
   }
 
-  /** Ends the thread. A flush in flight is dropped unless it was sent completely. */
-  async close(): Promise<void> {
+  /** Has the thread close the file. A flush in flight is dropped unless it was sent completely. */
+  close(): Promise<void> {
     if (this.retry !== null) clearTimeout(this.retry)
-    if (this.isOver) return
-    this.isOver = true
-    const ended = new Promise(resolve => this.worker.once('exit', resolve))
     this.post({ type: 'close' })
-    await ended
-  }
-
-  private opened(): Promise<Opened> {
-    return new Promise((resolve, reject) => {
-      this.worker.once('message', (report: WriterReport) => {
-        if (report.type === 'ready') resolve(report)
-        else reject(new Error(report.type === 'refused' ? report.message : 'out of turn'))
-      })
-      this.worker.once('error', reject)
-      this.worker.once('exit', () => reject(new Error('its thread has ended')))
-    })
+    this.isOver = true
+    return this.closed
   }
 
   private begin(sending: Sending): void {
@@ -163,11 +154,18 @@ export class FlushWriter {
   }
 
   private post(message: WriterMessage): void {
+    if (this.isOver) return
     const isPiece = message.type === 'piece' && message.bytes.buffer instanceof ArrayBuffer
-    this.worker.postMessage(message, isPiece ? [message.bytes.buffer] : [])
+    this.channel.port.postMessage(message, isPiece ? [message.bytes.buffer] : [])
   }
 
   private onReport(report: WriterReport): void {
+    if (report.type === 'ready') {
+      this.onOpened?.(report)
+      this.onOpened = null
+    }
+    if (report.type === 'refused') this.fail(new Error(report.message))
+    if (report.type === 'closed') this.onClosed()
     if (report.type === 'committed') this.onCommitted(report.flush, report.ms)
     if (report.type === 'merged') this.options.onMerged(report.state)
     if (report.type === 'head') this.headRequests.shift()?.(report)
@@ -190,35 +188,12 @@ export class FlushWriter {
     this.options.onCommitted(sending.flush, ms)
   }
 
-  private fail(cause: unknown): void {
+  private fail(cause: Error): void {
     if (this.isOver) return
-    this.isOver = true
-    void this.worker.terminate()
-    this.options.onFailure(new Error('the store cannot be made durable', { cause }))
+    void this.close()
+    if (this.onOpened !== null) this.onOpened(cause)
+    else this.options.onFailure(new Error('the store cannot be made durable', { cause }))
   }
-}
-
-/**
- * Keeps the thread's young generation small. Its garbage is mostly off-heap buffers, which are
- * freed only when that generation is collected; at V8's default size they would add up to 50 MB.
- */
-const LIMITS = { maxYoungGenerationSizeMb: 3 }
-
-/**
- * Starts the writer thread from the compiled file or, when running from source, with the TypeScript
- * loader registered first.
- */
-function startThread(workerData: WriterOptions): Worker {
-  if (!import.meta.url.endsWith('.ts')) {
-    return new Worker(new URL('writer.js', import.meta.url), {
-      workerData,
-      resourceLimits: LIMITS,
-    })
-  }
-  const loader = JSON.stringify(import.meta.resolve('tsx/esm/api'))
-  const file = JSON.stringify(new URL('writer.ts', import.meta.url).href)
-  const code = `import(${loader}).then(tsx => { tsx.register(); return import(${file}) })`
-  return new Worker(code, { eval: true, workerData, resourceLimits: LIMITS })
 }
 
 function* messagesOf(flush: Flush, number: number): Generator<WriterMessage, undefined> {

@@ -14,6 +14,7 @@ import {
   DATA_FILE,
   holdFile,
   type LmdbFile,
+  mapBytesFor,
   openLmdbFile,
   type RunOptions,
   type StateNumber,
@@ -24,11 +25,13 @@ import { Layers } from './layers.ts'
 import { type StoreSpace, spaceOf } from './reserve-space.ts'
 import { Rewrite } from './rewrite.ts'
 import { RunIndex } from './run-index.ts'
+import type { WriterThreads } from './writer-threads.ts'
 
 export { DATA_FILE } from './file.ts'
 export { FILE_FORM, type FileImage } from './image.ts'
 export { ReadOnlyStore } from './read-only-store.ts'
 export type { StoreSpace } from './reserve-space.ts'
+export { WriterThreads } from './writer-threads.ts'
 
 export type LmdbStoreOptions = {
   /** The store has failed and nothing more becomes durable. The process must stop. Called once. */
@@ -37,7 +40,9 @@ export type LmdbStoreOptions = {
   readonly onFlush?: (flush: { readonly ms: number; readonly bytes: number }) => void
   /** Called after each flush that failed for lack of disk space, for metrics. */
   readonly onFull?: () => void
-  /** The file's maximum size, which costs only address space; default 1 TiB. */
+  /** The threads that the stores of a host share. Default: a thread of its own. */
+  readonly threads?: WriterThreads
+  /** The initial size of the file's map. By default it follows the file's size. */
   readonly mapBytes?: number
   /** Unflushed bytes that trigger a flush; default 8 MiB. */
   readonly flushBytes?: number
@@ -56,7 +61,6 @@ export type LmdbStoreOptions = {
 
 type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) => void }
 
-const MAP_BYTES = 2 ** 40
 /**
  * The default of `flushBytes`. A value that is a view on a log entry counts with the entry's whole
  * size, even once overwritten.
@@ -79,6 +83,12 @@ const BULK_BYTES = 1024 * 1024
  */
 const BULK_MS = 250
 const LAYER_BYTES_MAX = 32 * 1024 * 1024
+/**
+ * Up to this many stores of a host each get the whole of `flushBytes` and `layerBytesMax`. More
+ * stores divide that sum, down to a share at which a flush still holds a whole batch.
+ */
+const FULL_SHARES = 4
+const SHARE_MIN = 1 / 8
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, countMax: 128 }
 /** The subfolder that holds the new file during a defragmentation. */
@@ -89,8 +99,8 @@ const SNAPSHOT = 'the replica is receiving a snapshot'
 /** Opens the store in its own folder `dir`, which is created if necessary. */
 export async function openLmdbStore(dir: string, options: LmdbStoreOptions): Promise<LmdbStore> {
   fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
-  writeInPlace(dir)
-  fs.rmSync(path.join(dir, REWRITE_DIR), { recursive: true, force: true })
+  await writeInPlace(dir)
+  await fs.promises.rm(path.join(dir, REWRITE_DIR), { recursive: true, force: true })
   let store: LmdbStore | null = null
   const { layers, ...opened } = await openFile(dir, options, () => store)
   store = new LmdbStore(layers, { ...opened, options, path: path.join(dir, DATA_FILE) })
@@ -104,10 +114,11 @@ async function openFile(
   options: LmdbStoreOptions,
   store: () => LmdbStore | null,
 ): Promise<OpenFile> {
-  const mapBytes = options.mapBytes ?? MAP_BYTES
+  const mapBytes = options.mapBytes ?? mapBytesFor(dir)
   const { writer, state, index } = await FlushWriter.start({
     dir,
     mapBytes,
+    threads: options.threads,
     retryMs: options.retryMs ?? RETRY_MS,
     onCommitted: (flush, ms) => store()?.onCommitted(flush, ms),
     runs: { ...RUNS, ...options.runs },
@@ -171,7 +182,13 @@ export class LmdbStore extends DurableStore<Layers> {
     const { writer, options } = this.parts
     if (this.writing.length === 0 || writer.isFull) return false
     const bytes = this.current.active.bytes + (this.replacement?.active.bytes ?? 0)
-    return bytes >= (options.layerBytesMax ?? LAYER_BYTES_MAX)
+    return bytes >= this.share * (options.layerBytesMax ?? LAYER_BYTES_MAX)
+  }
+
+  /** The fraction of the limits on unflushed bytes that this store may use. */
+  private get share(): number {
+    const stores = this.parts.options.threads?.stores ?? 1
+    return stores <= FULL_SHARES ? 1 : Math.max(SHARE_MIN, FULL_SHARES / stores)
   }
 
   flush(): Promise<void> {
@@ -274,10 +291,16 @@ export class LmdbStore extends DurableStore<Layers> {
     const rewrite = new Rewrite()
     this.rewrite = rewrite
     let unused: Pick<Parts, 'writer' | 'file'> | null = null
+    // Closed last, in the thread pool: the last close frees the old file's blocks, which is slow.
+    let oldFile: fs.promises.FileHandle | null = null
     try {
       fs.mkdirSync(dir, { mode: 0o700 })
       this.write()
-      await rewrite.copy(base, { dir, mapBytes: options.mapBytes ?? MAP_BYTES })
+      await rewrite.copy(base, {
+        dir,
+        mapBytes: options.mapBytes ?? mapBytesFor(path.dirname(dir)),
+      })
+      oldFile = await fs.promises.open(this.parts.path)
       await rewrite.until(() => file.readers === 0)
       this.isPaused = true
       await rewrite.until(() => !writer.isBusy)
@@ -294,7 +317,8 @@ export class LmdbStore extends DurableStore<Layers> {
       this.write()
       await rewrite.close()
       if (unused !== null) await closeFile(unused)
-      fs.rmSync(dir, { recursive: true, force: true })
+      await oldFile?.close()
+      await fs.promises.rm(dir, { recursive: true, force: true })
       this.rewrite = null
     }
   }
@@ -434,7 +458,7 @@ export class LmdbStore extends DurableStore<Layers> {
   private isFlushDue(state: Layers): boolean {
     const { flushBytes = FLUSH_BYTES, flushKeys = FLUSH_KEYS } = this.parts.options
     const { bytes, size, bulkBytes } = state.active
-    if (bytes >= flushBytes || size >= flushKeys) return true
+    if (bytes >= this.share * flushBytes || size >= flushKeys) return true
     if (bulkBytes < this.bulkBytes) return false
     return state === this.replacement || performance.now() >= this.bulkAt
   }

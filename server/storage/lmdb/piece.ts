@@ -39,15 +39,23 @@ function emptyPiece(length: number): Buffer<ArrayBuffer> {
   return Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, length))
 }
 
+const EMPTY = Buffer.alloc(0)
+/** The buffer for the next flush of any store of this thread, so that an idle store keeps none. */
+let spare = EMPTY
+
 /**
  * Concatenates the pieces of a flush in a reused buffer. If kept separately, the pieces would
  * outlive V8's young generation, and tens of MB would wait for garbage collection.
  */
 export class PieceBuffer {
-  private buffer = Buffer.alloc(0)
+  private buffer = EMPTY
   private length = 0
 
   add(piece: Uint8Array): void {
+    if (this.buffer === EMPTY) {
+      this.buffer = spare
+      spare = EMPTY
+    }
     const length = this.length + piece.length
     if (length > this.buffer.length) {
       const larger = Buffer.allocUnsafeSlow(2 * length)
@@ -58,10 +66,12 @@ export class PieceBuffer {
     this.length = length
   }
 
-  /** The pieces added since the last call. The view is valid until the next `add`. */
+  /** The pieces added since the last call. The view is valid until any instance's next `add`. */
   take(): Buffer {
     const bytes = this.buffer.subarray(0, this.length)
-    if (this.buffer.length > KEPT_BYTES_MAX) this.buffer = Buffer.alloc(0)
+    const { length } = this.buffer
+    if (length > spare.length && length <= KEPT_BYTES_MAX) spare = this.buffer
+    this.buffer = EMPTY
     this.length = 0
     return bytes
   }

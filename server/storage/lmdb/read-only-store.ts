@@ -2,14 +2,14 @@
 
 import { DurableStore } from '../durable-store.ts'
 import { LmdbBase } from './base.ts'
-import { FORMAT, type LmdbFile, openLmdbFile } from './file.ts'
+import { FORMAT, type LmdbFile, mapBytesFor, openLmdbFile } from './file.ts'
 import { Layers } from './layers.ts'
 
 export class ReadOnlyStore extends DurableStore<Layers> {
   private readonly file: LmdbFile
 
   constructor(dir: string) {
-    const file = openLmdbFile({ dir, mapBytes: 2 ** 40, isReadOnly: true })
+    const file = openLmdbFile({ dir, mapBytes: mapBytesFor(dir), isReadOnly: true })
     const [format, state] = ['format', 'state'].map(key => Number(file.meta.getBinary(key) ?? 0))
     if (format !== FORMAT) throw new Error(`its store has format ${format}, not ${FORMAT}`)
     const number = state === 1 ? 1 : 0

@@ -1,10 +1,10 @@
-// The thread that writes the store's file. It receives a flush in pieces, reserves space for it
+// A thread that writes stores' files. It receives a flush in pieces, reserves space for it
 // (reserve-space.ts), and commits it in one synced transaction. Between flushes it deletes unused
 // data and compacts runs (merge.ts), in small steps.
 
 import { constants, getPriority, setPriority } from 'node:os'
 import { join } from 'node:path'
-import { parentPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort } from 'node:worker_threads'
 import type { ByteString } from '../../base/bytes.ts'
 import { append, canAppend } from './append.ts'
 import { type Change, listed } from './change.ts'
@@ -19,8 +19,8 @@ import {
   type StateNumber,
   type Tree,
   type WriterMessage,
-  type WriterOptions,
   type WriterReport,
+  type WriterStart,
 } from './file.ts'
 import { Merger, type Step, type TreeChanges } from './merge.ts'
 import { PieceBuffer, packedChanges } from './piece.ts'
@@ -57,6 +57,7 @@ const NICE_INCREMENT = 5
 
 class Writer {
   private readonly file: LmdbFile
+  private readonly port: MessagePort
   private readonly space: FileReserve
   private readonly mergers: readonly [Merger, Merger]
   /** The pieces of the next flush, for each of the two states. */
@@ -67,11 +68,12 @@ class Writer {
   private hasFreedPages = false
   private work: NodeJS.Timeout | null = null
 
-  constructor({ dir, mapBytes, runs }: WriterOptions) {
-    this.file = openLmdbFile({ dir, mapBytes })
-    this.space = new FileReserve(this.file, join(dir, DATA_FILE))
+  constructor(file: LmdbFile, space: FileReserve, { port, runs }: WriterStart) {
+    this.file = file
+    this.space = space
+    this.port = port
     const merger = (state: StateNumber): Merger => {
-      const onMerged = (): void => report({ type: 'merged', state })
+      const onMerged = (): void => this.report({ type: 'merged', state })
       return new Merger({ file: this.file, state, options: runs, onMerged })
     }
     this.mergers = [merger(0), merger(1)]
@@ -98,10 +100,10 @@ class Writer {
         if (message.isLow) this.space.setTail(TAIL_BYTES)
         break
       case 'head':
-        report({ type: 'head', ...this.space.head() })
+        this.report({ type: 'head', ...this.space.head() })
         return
       case 'close':
-        void this.close()
+        if (this.work !== null) clearTimeout(this.work)
         return
     }
     this.workLater(0)
@@ -110,20 +112,15 @@ class Writer {
   private start(): void {
     const { meta } = this.file
     const format = numberAt(meta, FORMAT_KEY)
-    if (format !== null && format > FORMAT) {
-      report({
-        type: 'refused',
-        message: `format ${format}, this program knows ${FORMAT}: written by a newer version?`,
-      })
-      return
-    }
+    if (format !== null && format > FORMAT)
+      throw new Error(`format ${format}, this program knows ${FORMAT}: written by a newer version?`)
     if (format !== FORMAT) meta.transactionSync(() => putNumber(meta, FORMAT_KEY, FORMAT))
     const state = stateIn(meta)
     this.clear(state === 1 ? 0 : 1)
-    this.workLater(0)
     const { parts } = this.indexOf(state)
     const buffers = parts.tables.map(({ pairs }) => pairs.buffer as ArrayBuffer)
-    report({ type: 'ready', state, index: parts }, buffers)
+    this.report({ type: 'ready', state, index: parts }, buffers)
+    this.workLater(0)
   }
 
   /**
@@ -162,12 +159,12 @@ class Writer {
       this.onFailed(message, describeFailure(error))
       return
     }
-    report({ type: 'committed', flush: message.flush, ms: performance.now() - start })
+    this.report({ type: 'committed', flush: message.flush, ms: performance.now() - start })
     this.workLater(0)
   }
 
   private onFailed({ flush }: Commit, failure: Pick<Failed, 'message' | 'isFull'>): void {
-    report({ type: 'failed', flush, ...failure })
+    this.report({ type: 'failed', flush, ...failure })
   }
 
   private put(
@@ -301,12 +298,8 @@ class Writer {
     return this.space.reserve(changes, this.isLowOnSpace ? FLUSH_MARGIN_BYTES : 0)
   }
 
-  private async close(): Promise<void> {
-    if (this.work !== null) clearTimeout(this.work)
-    this.space.close()
-    await this.file.root.close()
-    report({ type: 'closed' })
-    parentPort?.close()
+  private report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void {
+    this.port.postMessage(message, moved)
   }
 }
 
@@ -334,10 +327,6 @@ function describeFailure(error: unknown): Pick<Failed, 'message' | 'isFull'> {
   return { message, isFull: code === MAP_FULL }
 }
 
-function report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void {
-  parentPort?.postMessage(message, moved)
-}
-
 /**
  * Lowers this thread's priority: no request waits for a flush, and all replicas of a group flush at
  * once. Only Linux sets priorities per thread.
@@ -351,6 +340,30 @@ function yieldToRequests(): void {
   }
 }
 
-const writer = new Writer(workerData)
-yieldToRequests()
-parentPort?.on('message', (message: WriterMessage) => writer.onMessage(message))
+/** Serves one more store. A file that cannot be opened fails that store alone. */
+async function serve(start: WriterStart): Promise<void> {
+  const { port, dir } = start
+  let file: LmdbFile | null = null
+  let space: FileReserve | null = null
+  try {
+    file = openLmdbFile(start)
+    space = new FileReserve(file, join(dir, DATA_FILE))
+    const writer = new Writer(file, space, start)
+    await new Promise<void>(resolve => {
+      port.on('message', (message: WriterMessage) => {
+        writer.onMessage(message)
+        if (message.type === 'close') resolve()
+      })
+    })
+  } catch (error) {
+    const { message } = describeFailure(error)
+    port.postMessage({ type: 'refused', message } satisfies WriterReport)
+  }
+  space?.close()
+  await file?.root.close()
+  port.postMessage({ type: 'closed' } satisfies WriterReport)
+}
+
+parentPort?.on('message', (start: WriterStart) => void serve(start))
+// A node's start waits for the first file, so that is opened at the normal priority.
+parentPort?.once('message', yieldToRequests)

@@ -15,9 +15,11 @@ import {
   recordBytes,
   SEGMENT_HEADER_BYTES,
 } from './segment.ts'
+import { SyncTurns } from './sync-turns.ts'
 
 export { readPayloads } from './recovery.ts'
 export { WalDamageError } from './segment.ts'
+export { SyncTurns } from './sync-turns.ts'
 
 export type WalOptions = {
   /** The log's own folder. The caller creates and locks it. */
@@ -42,6 +44,8 @@ export type WalOptions = {
   readonly onWrite?: (write: WalWrite) => void
   /** Called after each write that failed for lack of disk space. */
   readonly onFull?: () => void
+  /** Shared by the logs of a host. */
+  readonly turns?: SyncTurns
   readonly files?: WalFiles
   /** The delay before retrying on a full disk; default 1,000 ms. */
   readonly retryMs?: number
@@ -92,8 +96,8 @@ const WRITE_BYTES_MAX = 4 * 1024 * 1024
  */
 export async function openWal(
   options: WalOptions,
-): Promise<{ readonly wal: Wal; readonly recovered: readonly Buffer[] }> {
-  if (options.files === undefined) writeInPlace(options.dir)
+): Promise<{ readonly wal: Wal; readonly recovered: Buffer[] }> {
+  if (options.files === undefined) await writeInPlace(options.dir)
   const files = options.files ?? nodeWalFiles(options.dir)
   const found = await recover(files)
   const { segmentBytes = SEGMENT_BYTES, retryMs = RETRY_MS } = options
@@ -120,6 +124,7 @@ type ResolvedOptions = WalOptions & Required<Pick<WalOptions, 'files' | 'retryMs
 export class Wal {
   private readonly options: ResolvedOptions
   private readonly pool: SegmentPool
+  private readonly turns: SyncTurns
   private readonly pace = new WritePace()
   /** The sequence number and predecessor's checksum that the next record must carry. */
   private link: Link
@@ -142,6 +147,8 @@ export class Wal {
   constructor(options: ResolvedOptions, pool: SegmentPool, link: Link) {
     this.options = options
     this.pool = pool
+    this.turns = options.turns ?? new SyncTurns()
+    this.turns.logs += 1
     this.link = link
   }
 
@@ -197,6 +204,7 @@ export class Wal {
       await (this.writing ?? this.pool.idle())
     }
     if (this.retry !== null) clearTimeout(this.retry)
+    this.turns.logs -= 1
     await this.pool.close()
     this.announce()
   }
@@ -232,7 +240,8 @@ export class Wal {
         const batch = this.takeBatch()
         if (batch === null) break
         const isLarge = batch.bytes.length >= BACKGROUND_SYNC_BYTES
-        const isBackgroundSync = !isAwaited && isLarge && this.pace.isBlocking
+        const isBackgroundSync =
+          this.pace.isBlocking && ((!isAwaited && isLarge) || !this.turns.claim(this))
         if (isBackgroundSync || !this.pace.blocksNext) {
           this.writing = this.writeLater(batch, isBackgroundSync)
           return
@@ -269,6 +278,7 @@ export class Wal {
     const { files } = this.options
     const { fd, position } = batch.segment
     const start = performance.now()
+    this.turns.syncing += 1
     try {
       if (isBackgroundSync) writeFullyNow(files, fd, batch.bytes, position)
       else await writeFully(files, fd, batch.bytes, position)
@@ -279,6 +289,7 @@ export class Wal {
     } catch (error) {
       this.onWriteError(error)
     }
+    this.turns.syncing -= 1
     this.writing = null
     this.isRunning = false
     this.announce()

@@ -8,6 +8,8 @@
 //   - A record of a later write: the invalid record was durable. Truncating would forget
 //     promises and votes, so the log is rejected.
 
+import { atOnce, type Sliced } from '../../base/sliced.ts'
+import { inTurns } from '../in-turns.ts'
 import { isOutOfRoom, type WalFiles } from './files.ts'
 import {
   type Checking,
@@ -32,7 +34,7 @@ export type SealedSegment = {
 
 export type Recovered = {
   /** The payloads of all valid records in order, as views on the segments' buffers. */
-  readonly payloads: readonly Buffer[]
+  readonly payloads: Buffer[]
   readonly sealed: readonly SealedSegment[]
   /** The numbers of segments that were prepared but hold no record. */
   readonly empty: readonly number[]
@@ -43,12 +45,14 @@ export type Recovered = {
 const FIRST_LINK: Link = { sequence: 1, previous: 0 }
 /** The size of one read. */
 const READ_BYTES = 128 * 1024
+/** The bytes that are verified or searched in one turn of the event loop. */
+const SLICE_BYTES = 512 * 1024
 const ZEROS = Buffer.alloc(4096)
 
 /** Reads all segments and truncates torn tails. Throws WalDamageError before changing anything. */
 export async function recover(files: WalFiles): Promise<Recovered> {
   const segments = await loadSegments(files)
-  const { walked, link } = examine(segments)
+  const { walked, link } = await inTurns(examineInSlices(segments))
   const sealed = walked.map((found, index) => seal(files, segments[index], found))
   return {
     payloads: walked.flatMap(found => found.records.map(record => record.payload)),
@@ -79,21 +83,24 @@ export type Walked = { readonly records: readonly WalRecord[]; readonly end: num
  * Verifies the chain of records without I/O. Returns the records of each non-empty segment, and the
  * link of the next record. Throws WalDamageError.
  */
-export function examine(segments: readonly LoadedSegment[]): {
-  readonly walked: readonly Walked[]
-  readonly link: Link
-} {
+export function examine(segments: readonly LoadedSegment[]): Examined {
+  return atOnce(examineInSlices(segments))
+}
+
+type Examined = { readonly walked: readonly Walked[]; readonly link: Link }
+
+function* examineInSlices(segments: readonly LoadedSegment[]): Sliced<Examined> {
   const walked: Walked[] = []
   let link: Link | null = segments[0] === undefined || segments[0].number === 1 ? FIRST_LINK : null
   for (const segment of segments) {
-    const found = walk(segment, link)
+    const found: Walked = yield* walk(segment, link)
     if (found.records.length === 0) break
     walked.push(found)
     link = linkAfter(found.records)
   }
   if (link === null) throw new WalDamageError(`${at(segments, 0)}: its first record is damaged`)
-  refuseMisplacedFirst(segments[0], walked[0])
-  refuseLaterRecords(segments, walked, link)
+  yield* refuseMisplacedFirst(segments[0], walked[0])
+  yield* refuseLaterRecords(segments, walked, link)
   return { walked, link }
 }
 
@@ -149,7 +156,7 @@ async function load(files: WalFiles, name: string): Promise<Buffer> {
 /**
  * The records that continue `link` from the segment's start. A null link accepts any first record.
  */
-function walk(segment: LoadedSegment, link: Link | null): Walked {
+function* walk(segment: LoadedSegment, link: Link | null): Sliced<Walked> {
   const records: WalRecord[] = []
   let expected = link
   let end = SEGMENT_HEADER_BYTES
@@ -158,9 +165,14 @@ function walk(segment: LoadedSegment, link: Link | null): Walked {
     if (record === null || (expected !== null && !follows(record, expected))) break
     records.push(record)
     expected = { sequence: record.sequence + 1, previous: record.crc }
+    if (record.end >= sliceEnd(end)) yield
     end = record.end
   }
   return { records, end }
+}
+
+function sliceEnd(offset: number): number {
+  return offset - (offset % SLICE_BYTES) + SLICE_BYTES
 }
 
 function follows(record: WalRecord, link: Link): boolean {
@@ -178,14 +190,17 @@ function linkAfter(records: readonly WalRecord[]): Link | null {
  * would pass, and the next segment could even continue it. Such a copy is exposed by the original
  * records that follow it in the file with equal or lower sequence numbers.
  */
-function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked | undefined): void {
+function* refuseMisplacedFirst(
+  segment: LoadedSegment | undefined,
+  found: Walked | undefined,
+): Sliced<void> {
   const first = found?.records[0]
   if (segment === undefined || found === undefined || first === undefined) return
   const upToFirst = {
     min: Math.max(1, first.sequence - recordsMax([segment])),
     max: first.sequence,
   }
-  const [hidden] = scan(segment, found.end, upToFirst)
+  const [hidden] = yield* scan(segment, found.end, upToFirst)
   if (hidden === undefined) return
   throw new WalDamageError(
     `${at([segment], 0)}: it begins with record ${first.sequence}, but record ` +
@@ -198,16 +213,16 @@ function refuseMisplacedFirst(segment: LoadedSegment | undefined, found: Walked 
  * Throws if the invalid record `link.sequence` was once durable, as a record of a later write
  * proves.
  */
-function refuseLaterRecords(
+function* refuseLaterRecords(
   segments: readonly LoadedSegment[],
   walked: readonly Walked[],
   link: Link,
-): void {
+): Sliced<void> {
   const lastIndex = Math.max(0, walked.length - 1)
   const later = { min: link.sequence, max: link.sequence + recordsMax(segments) }
-  segments.slice(lastIndex).forEach((segment, index) => {
+  for (const [index, segment] of segments.slice(lastIndex).entries()) {
     const from = index === 0 ? walked[lastIndex]?.end : undefined
-    for (const record of scan(segment, from ?? SEGMENT_HEADER_BYTES, later)) {
+    for (const record of yield* scan(segment, from ?? SEGMENT_HEADER_BYTES, later)) {
       const isSameWrite = record.sequence > link.sequence && record.batchStart <= link.sequence
       if (isSameWrite) continue
       throw new WalDamageError(
@@ -216,7 +231,7 @@ function refuseLaterRecords(
           'is left as it is. Restore the data directory, or start this replica with an empty one.',
       )
     }
-  })
+  }
 }
 
 type Sequences = { readonly min: number; readonly max: number }
@@ -226,22 +241,29 @@ function* scan(
   { bytes, checking }: LoadedSegment,
   from: number,
   wanted: Sequences,
-): Generator<WalRecord> {
-  for (let at = nextCandidate(bytes, from, wanted); at !== null; ) {
-    const record = readRecordAt(bytes, at, checking)
-    if (record !== null) yield record
-    at = nextCandidate(bytes, record?.end ?? at + 1, wanted)
+): Sliced<readonly WalRecord[]> {
+  const records: WalRecord[] = []
+  for (let at = from; at < bytes.length; ) {
+    const end = sliceEnd(at)
+    const candidate = nextCandidate(bytes, at, wanted)
+    const record = candidate === null ? null : readRecordAt(bytes, candidate, checking)
+    if (record !== null) records.push(record)
+    at = record?.end ?? (candidate === null ? end : candidate + 1)
+    if (at >= end && at < bytes.length) yield
   }
+  return records
 }
 
 /**
- * The next offset at which a record could begin, judging only by its sequence number field. This
- * filter avoids a checksum at every byte of a recycled segment, which would take ten seconds.
+ * The next offset at which a record could begin, judging only by its sequence number field; null
+ * if there is none in this slice.
+ *
+ * The filter avoids a checksum at every byte of a recycled segment, which would take ten seconds.
  * Blocks of zeros are skipped, since no record has the sequence number 0.
  */
 function nextCandidate(bytes: Buffer, from: number, { min, max }: Sequences): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const last = view.byteLength - RECORD_HEADER_BYTES
+  const last = Math.min(view.byteLength - RECORD_HEADER_BYTES, sliceEnd(from) - 1)
   for (let at = from; at <= last; at++) {
     if (at % ZEROS.length === 0 && isZero(bytes, at)) {
       at += ZEROS.length - RECORD_HEADER_BYTES // the next record's header may begin in this block

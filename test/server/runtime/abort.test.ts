@@ -36,7 +36,7 @@ test('an abort writes nothing that was only in memory', async () => {
   const again = await openIn(second)
   const found = ['flushed', 'half of a step'].map(key => String(again.store.get(key) ?? 'absent'))
   await second.abort()
-  assert.equal([found, again.records], [['yes', 'absent'], []])
+  assert.equal([found, again.wal.recordCount], [['yes', 'absent'], 0])
 })
 
 test('an abort silences at once, and releases in reverse order after the start has ended', async () => {

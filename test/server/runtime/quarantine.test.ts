@@ -9,6 +9,7 @@ import * as assert from 'uvu/assert'
 import {
   lostWritesIn,
   MAY_HOLD_LOST_WRITES,
+  pruneQuarantine,
   quarantineDirectory,
   quarantineStore,
   refuseIfDivergedTwice,
@@ -56,7 +57,7 @@ test('a changed value is found, named, kept for inspection and repaired', async 
   assert.is((await clerk.get('key7'))?.value.toString(), 'value 7')
 })
 
-test('a replica that diverges twice within an hour stays out until an operator intervenes', () => {
+test('a replica that diverges twice within an hour stays out until an operator intervenes', async () => {
   const store = join(folder, 'store')
   const differ = (at: number): void => {
     mkdirSync(store)
@@ -68,6 +69,7 @@ test('a replica that diverges twice within an hour stays out until an operator i
   differ(minutes(61))
   refuseIfDivergedTwice(store, minutes(62))
   differ(minutes(100))
+  await pruneQuarantine(store)
   assert.throws(() => refuseIfDivergedTwice(store, minutes(101)), /twice within an hour/)
   assert.is(readdirSync(folder).length, 2)
   rmSync(join(folder, `store-differed-${minutes(100)}`), { recursive: true })
@@ -82,16 +84,18 @@ const DIRECTORIES = {
 }
 
 for (const cause of Object.keys(MAY_HOLD_LOST_WRITES)) {
-  test(`${cause}: a directory that may hold lost writes is reported and never pruned`, () => {
+  test(`${cause}: a directory that may hold lost writes is reported and never pruned`, async () => {
     const dir = mkdtempSync(join(folder, 'data-'))
     const quarantine = (reason: string, at: number): string => {
       mkdirSync(join(dir, 'store'))
       return quarantineDirectory(dir, reason, at)
     }
     const paths = [1, 2, 3].map(at => quarantine(cause, at))
+    await pruneQuarantine(join(dir, 'store'))
     const kept = paths.filter(path => existsSync(join(path, 'store'))).length
     assert.equal({ kept, reported: lostWritesIn(dir).length }, DIRECTORIES[cause])
     for (const at of [4, 5, 6]) quarantine('rolledBack', at)
+    await pruneQuarantine(join(dir, 'store'))
     assert.is(lostWritesIn(dir).length, DIRECTORIES[cause].reported)
   })
 }

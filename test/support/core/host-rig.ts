@@ -39,6 +39,7 @@ export type Rig = {
 }
 
 type RigOptions = {
+  readonly replay?: Replica<string, Reply>['replay']
   readonly isMemory?: boolean
   readonly recordBytes?: number
   readonly flushLog?: (rig: Rig, isAwaited: boolean) => void
@@ -55,6 +56,7 @@ export function createRig(options: RigOptions = {}): Rig {
       return { ...EMPTY, ...rig.answer(inputs, now) }
     },
     status: () => ({ ...STATUS, role: rig.role, leader: rig.leader }),
+    replay: options.replay,
     marked: 0,
     durableState: () => [],
     urlOf: () => null,
