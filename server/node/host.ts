@@ -73,6 +73,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private stoppedReply: Reply | null = null
   private inputs: Input<Request>[] = []
   private lifecycle: Lifecycle = 'running'
+  /** Whether the host has stopped or failed. */
+  private isOver = false
   /** The scheduled next step; null if there is none. */
   private turn: NodeJS.Immediate | null = null
   private isStepping = false
@@ -93,6 +95,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private readonly alarm = new Alarm(() => this.onAlarm())
 
   private flushing: Promise<void> | null = null
+  private trimmedBelow: Slot = 0
   private flushedSlot: Slot = 0
   private unflushedLogBytes = 0
   /** Set while `stop` waits for the core to be done. */
@@ -102,12 +105,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   constructor(options: HostOptions<Request, Reply>) {
     this.options = options
-    this.startedAt = options.clock.now().micros
+    this.startedAt = options.clock.micros()
     this.admission = options.admission
       ? new Admission({
           policy: options.admission,
           start: (request, done, tokenName) => this.start(request, done, tokenName),
-          nowMicros: () => options.clock.now().micros,
+          nowMicros: () => options.clock.micros(),
         })
       : null
     this.replayed = new Promise(resolve => {
@@ -186,7 +189,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    */
   onDurable(upTo: number): void {
     this.durable = Math.max(this.durable, upTo)
-    this.durableAt = this.options.clock.now().micros
+    this.durableAt = this.options.clock.micros()
     if (this.isDurableAwaited) this.schedule()
   }
 
@@ -231,6 +234,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   /** Takes no further step, and answers no pending request. */
   abort(): void {
     this.lifecycle = 'failed'
+    this.isOver = true
     this.halt()
     this.onQuiet?.()
   }
@@ -248,6 +252,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     await this.nextLeader
     if (this.isOver) return
     this.lifecycle = 'stopped'
+    this.isOver = true
     this.redirectClients()
     this.halt()
     try {
@@ -274,10 +279,6 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     }
   }
 
-  private get isOver(): boolean {
-    return this.lifecycle === 'failed' || this.lifecycle === 'stopped'
-  }
-
   private feed(input: Input<Request>): void {
     if (this.isOver) return
     this.inputs.push(input)
@@ -287,18 +288,23 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   /** Schedules a step. A running step checks for more work itself when it ends. */
   private schedule(): void {
     if (this.turn !== null || this.isStepping || this.isOver) return
-    this.turn = setImmediate(() => {
-      this.turn = null
-      this.guarded(() => this.step())
-    })
+    this.turn = setImmediate(this.takeTurn)
+  }
+
+  private readonly takeTurn = (): void => {
+    this.turn = null
+    try {
+      this.step()
+    } catch (error) {
+      this.fail(error)
+    }
   }
 
   /** Runs the scheduled step now. */
   private stepEarly(): void {
     if (this.turn === null) return
     clearImmediate(this.turn)
-    this.turn = null
-    this.guarded(() => this.step())
+    this.takeTurn()
   }
 
   /**
@@ -330,17 +336,17 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
       const next = clock.now()
       output = this.stepCore(next, output.isAwaited ? this.takeInputs(next) : [])
     }
-    if (!this.isOver) this.writeLog(false)
+    if (!this.isOver && this.isUnwritten) this.writeLog(false)
     this.isStepping = false
     if (this.isOver) return
-    if (this.admission?.isBusy) this.admission.afterStep(clock.now().micros, replica.backlog())
+    if (this.admission?.isBusy) this.admission.afterStep(clock.micros(), replica.backlog())
     if (this.admissionWakeAt === 0) this.schedule()
     const isDurableDue = this.isDurableAwaited && this.hasNewlyDurable
     const shouldContinue = output.hasMore || output.isGathering
     if (shouldContinue || this.inputs.length > 0 || isDurableDue) this.schedule()
     this.considerFlush(now.micros)
     this.arm(now.micros)
-    this.considerQuiet()
+    if (this.onQuiet !== null) this.considerQuiet()
   }
 
   /** Replays one slice of the log per event-loop turn. Returns true after the last. */
@@ -349,7 +355,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     const progress = replica.replay?.() ?? 'done'
     if (progress === 'more') this.schedule()
     if (progress === 'paused') {
-      const now = clock.now().micros
+      const now = clock.micros()
       this.alarm.set(now + STORE_POLL_MS * 1000, now)
     }
     if (progress !== 'done') return false
@@ -371,7 +377,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     const output = replica.step(now, inputs)
     this.counters.steps += 1
     this.counters.inputs += inputs.length
-    this.counters.stepMicros += clock.now().micros - now.micros
+    this.counters.stepMicros += clock.micros() - now.micros
     this.wakeAt = output.wakeAt
     this.isDurableAwaited = output.isDurableAwaited
     this.perform(output, now)
@@ -395,15 +401,17 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   private perform(output: Output<Reply>, now: Now): void {
     const { transport, log, onEvents } = this.options
-    this.append(output.records)
+    if (output.records.length > 0) this.append(output.records)
     for (const { to, message } of output.sends) transport.send(to, message)
     transport.flush()
     if (output.isAwaited) this.writeLog(true)
     // This precedes the replies, so that rejected requests can wait for the next leader.
-    this.succession.onEvents(output.events)
+    if (output.events.length > 0) this.succession.onEvents(output.events)
     if (output.replies.length > 0) this.answer(output.replies)
     if (output.events.length > 0) onEvents(output.events, now)
-    if (output.trimBelow > 0) log?.trimBelow(output.trimBelow)
+    if (output.trimBelow <= this.trimmedBelow) return
+    this.trimmedBelow = output.trimBelow
+    log?.trimBelow(output.trimBelow)
   }
 
   private writeLog(isAwaited: boolean): void {
@@ -414,10 +422,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   private append(records: readonly LogRecord[]): void {
     const { log, encodeHead, tailOf, slotOf } = this.options
-    this.isUnwritten ||= records.length > 0
+    this.isUnwritten = true
     this.counters.records += records.length
     if (log === null) {
-      if (records.length > 0) this.onDurable(this.counters.records)
+      this.onDurable(this.counters.records)
       return
     }
     for (const record of records) {
@@ -444,7 +452,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   private onAlarm(): void {
-    const now = this.options.clock.now().micros
+    const now = this.options.clock.micros()
     if (now >= Math.min(this.wakeAt, this.admissionWakeAt)) {
       this.schedule()
       return

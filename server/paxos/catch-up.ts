@@ -46,8 +46,9 @@ export function tickCatchUp(state: PeerState): void {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.knownDecided) {
     catchUp.behindSince = null
-    endFetching(state)
-    return probeIfLeaderless(state)
+    if ((catchUp.fetch ?? catchUp.snapshot ?? catchUp.preferredSource) !== null) endFetching(state)
+    if (state.role === 'stranger') probeIfLeaderless(state)
+    return
   }
   if (state.applyLag !== null) return
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)

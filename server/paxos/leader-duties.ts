@@ -81,7 +81,7 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
   if (isDiskTooSlow(state, leadership)) return stepDown(state, 'slowDisk')
   if (state.applyLag !== null && isStoreStalled(state, leadership, state.applyLag))
     return stepDown(state, 'slowDisk')
-  proposeInherited(state, leadership)
+  if (leadership.nextSlot <= leadership.barrier) proposeInherited(state, leadership)
   if (tickThrifty(state, leadership)) sendHeartbeat(state, leadership)
   resend(state, leadership)
   const isHeartbeatDue = state.now >= nextHeartbeatAt(state, leadership)

@@ -345,16 +345,16 @@ function reelectAfterChange(state: PeerState): void {
 /** Runs the peer's work that is due. */
 export function tickPeer(state: PeerState): void {
   // A repeated accept or prepare writes no record, so no `durable` input would release its reply.
-  sendWithheldReplies(state)
+  if (state.withheldReplies.length > 0) sendWithheldReplies(state)
   if (state.role === 'forming') return tickBootstrap(state)
   if (state.leadership !== null && state.leadership.membership !== state.membership)
     reelectAfterChange(state)
   if (state.leadership !== null) tickLeader(state, state.leadership)
   else if (state.role !== 'stranger' && state.now >= state.electionAt) startPreVote(state)
   else if (state.candidate !== null) retryRequests(state, state.candidate)
-  pingLeader(state)
+  if (state.leadership === null) pingLeader(state)
   tickCatchUp(state)
-  closeIdleSnapshot(state)
+  if (state.snapshotSource !== null) closeIdleSnapshot(state)
 }
 
 /** When `tickPeer` has something to do next, µs. */

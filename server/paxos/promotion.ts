@@ -123,8 +123,7 @@ export function tickMembers(state: PeerState, { changesMembers }: Rules): void {
 /** Whether an undecided slot may hold a membership change. */
 export function isChanging({ inFlight, inherited }: Leadership): boolean {
   if (inherited.size > 0) return true
-  for (const [, { value }] of inFlight) if (newMembersIn(value) !== null) return true
-  return false
+  return inFlight.find(({ value }) => newMembersIn(value) !== null) !== undefined
 }
 
 /** The membership after adding, removing or replacing one voter; `before` if no change is due. */

@@ -4,10 +4,15 @@
 import type { Now } from '../base/contract.ts'
 import { HEARTBEAT_MS } from '../base/limits.ts'
 
-export type Clock = { now(): Now }
+export type Clock = {
+  now(): Now
+  /** The monotonic part of `now`, without the cost of reading the wall clock. */
+  micros(): number
+}
 
 export const systemClock: Clock = {
   now: () => ({ micros: monotonicMicros(), wallMs: Date.now() }),
+  micros: monotonicMicros,
 }
 
 /** Whole µs since some fixed time before this process began. */

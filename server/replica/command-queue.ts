@@ -18,14 +18,12 @@ export type Queued = {
 }
 
 export class CommandQueue {
+  /** The number of commands. A field, because every step reads it several times. */
+  length = 0
   private commands: Queued[] = []
   private bytes = 0
   /** The expected size of a batch, estimated from the commands that are queued or in flight. */
   private readonly batchSize = new BatchSizeEstimate()
-
-  get length(): number {
-    return this.commands.length
-  }
 
   /** When the oldest command was queued, µs; Infinity if there is none. */
   get oldestAt(): number {
@@ -37,7 +35,7 @@ export class CommandQueue {
   }
 
   push(queued: Queued): void {
-    this.commands.push(queued)
+    this.length = this.commands.push(queued)
     this.bytes += queued.command.length
   }
 
@@ -60,6 +58,7 @@ export class CommandQueue {
       count += 1
     }
     this.bytes -= bytes
+    this.length -= count
     assert(count < this.commands.length || this.bytes === 0, 'an empty queue has no bytes')
     this.batchSize.noteBatchSent()
     return this.commands.splice(0, count)
@@ -69,6 +68,7 @@ export class CommandQueue {
   takeAll(): readonly Queued[] {
     const { commands } = this
     this.commands = []
+    this.length = 0
     this.bytes = 0
     return commands
   }

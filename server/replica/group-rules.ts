@@ -115,7 +115,7 @@ export class GroupRules implements RulesView {
   /** Advances any membership change and any upgrade. */
   tick(): void {
     const { leadership, now, settings, effects, others } = this.peer
-    tickMembers(this.peer, this.current)
+    if (leadership !== null) tickMembers(this.peer, this.current)
     if (leadership !== this.leadership) this.onLeadership(leadership)
     if (leadership === null) return
     const { rules } = this.target

@@ -148,13 +148,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     for (const input of inputs) this.onInput(input)
     this.isGrowing = this.queue.length > length
     tickPeer(this.peer)
-    this.failLostRequests()
-    this.proposeQueued()
+    this.dispatchRequests()
     this.disks.tick(this.queue.length)
     if (inputs.length > 0 && shouldSendBeforeApplying(this.peer)) return this.takeOutput(true)
     this.makeProgress()
     if (now.micros >= this.machine.wakeAt()) {
       this.machine.onTick(this.context)
+      this.dispatchRequests()
       this.makeProgress()
     }
     trimLog(this.peer)
@@ -232,13 +232,20 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   /** Makes all the progress that is possible without new input. */
   private makeProgress(): void {
-    this.failLostRequests()
-    this.proposeQueued()
     this.applyDecided()
     this.comparison.tick()
     this.rules.tick()
     this.noteLeadership()
     if (this.reads.size > 0) this.answerReads()
+    if (this.queue.length > 0) this.proposeQueued()
+  }
+
+  /** Proposes the queued commands, or fails the requests if this replica no longer leads. */
+  private dispatchRequests(): void {
+    const { peer, queue, reads } = this
+    this.isGathering = false
+    if (peer.lostWaiters.length + queue.length + reads.size === 0) return
+    this.failLostRequests()
     this.proposeQueued()
   }
 
@@ -287,12 +294,14 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /** Whether to delay the next batch because more commands are expected: see command-queue.ts. */
-  private awaitsMore({ inFlight, roundTrip }: Leadership): boolean {
+  private awaitsMore({ inFlight, nextSlot, roundTrip }: Leadership): boolean {
     const { settings, applied, log } = this.peer
     if (settings.batchWaitRoundTrip === 0) return false
     let commandsInFlight = 0
-    for (const [, slot] of inFlight)
-      if (slot.decidedAt === 0) commandsInFlight += slot.waiters.length
+    for (let slot = log.decided + 1; slot < nextSlot; slot++) {
+      const proposal = inFlight.get(slot)
+      if (proposal?.decidedAt === 0) commandsInFlight += proposal.waiters.length
+    }
     if (this.queue.isComplete(commandsInFlight, settings)) return false
     if (commandsInFlight > 0 && roundTrip.isKnown && roundTrip.floor <= settings.batchWaitRoundTrip)
       return true
@@ -396,8 +405,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private wakeAt(): number {
     const { peer, comparison, rules, disks, machine } = this
-    const own = Math.min(comparison.wakeAt(), rules.wakeAt(), disks.wakeAt())
-    return Math.min(peerWakeAt(peer), own, machine.wakeAt())
+    const at = Math.min(peerWakeAt(peer), disks.wakeAt(), machine.wakeAt())
+    return peer.leadership === null ? at : Math.min(at, comparison.wakeAt(), rules.wakeAt())
   }
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {

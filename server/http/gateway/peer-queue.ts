@@ -20,6 +20,7 @@ export class PeerQueue<Request, Reply> {
   private readonly admission: Admission<PeerCall<Request, Reply>, Reply | null>
   /** The calls that have ended since the last step. */
   private ended = { reads: 0, writes: 0 }
+  private inFlight = 0
   private readonly nowMs: () => number
   private repliedAt = Number.NEGATIVE_INFINITY
   /** In µs. */
@@ -44,6 +45,8 @@ export class PeerQueue<Request, Reply> {
 
   /** Sends or drops the call of a read or a write, now or later. */
   submit(call: PeerCall<Request, Reply>, requester: Requester): void {
+    // A lone call cannot overload its replica, so it skips the window and its two steps.
+    if (this.inFlight === 0 && this.admission.queued === 0) return this.send(call, null)
     this.admission.submit(call, call.drop, requester)
     this.schedule()
   }
@@ -52,12 +55,16 @@ export class PeerQueue<Request, Reply> {
     return this.nowMs() - this.repliedAt > SILENCE_MS
   }
 
-  private send(call: PeerCall<Request, Reply>, kind: 'reads' | 'writes'): void {
+  /** `kind` names the window that has admitted the call, if any. */
+  private send(call: PeerCall<Request, Reply>, kind: 'reads' | 'writes' | null): void {
+    this.inFlight += 1
     call.send(hasReplied => {
-      this.ended[kind] += 1
+      this.inFlight -= 1
       if (hasReplied) this.repliedAt = this.nowMs()
       // The calls that wait need not discover a dead replica window by window.
       else if (this.isSilent) this.admission.rejectAll(null)
+      if (kind === null) return
+      this.ended[kind] += 1
       this.schedule()
     })
   }

@@ -25,7 +25,8 @@ export type Visit = {
 
 export class Round {
   private readonly context: RoundContext
-  private readonly search: GroupSearch
+  /** Created by the first redirect to another group. */
+  private search: GroupSearch | null = null
   private calls = 0
   /** The newest configuration that any rejection of the request has named. */
   private newestConfig: number
@@ -38,7 +39,6 @@ export class Round {
   /** `previous` is the same request's last round, if any. */
   constructor(context: RoundContext, previous: Round | null) {
     this.context = context
-    this.search = new GroupSearch(context.self.gid, context.groups, context.random)
     this.newestConfig = previous?.newestConfig ?? -1
     this.isSourceNext = previous?.isSourceNext ?? true
   }
@@ -50,6 +50,8 @@ export class Round {
         return this.visitLocalGroup(decision.leader)
       case 'group': {
         this.newestConfig = Math.max(this.newestConfig, decision.config)
+        const { self, groups, random } = this.context
+        this.search ??= new GroupSearch(self.gid, groups, random)
         const next = this.search.next(this.ownerOrSource(decision))
         if (next === null) return 'backOff'
         const moved = this.context.movedSince(decision.config, next.gid)
@@ -88,7 +90,7 @@ export class Round {
   private ownerOrSource(owner: GroupRedirect): GroupRedirect {
     const { gid, servers, source } = owner
     const isUnresponsive = this.context.hints.isUnresponsive(gid, servers.length)
-    if (!isUnresponsive || source === undefined || this.search.hasVisited(source.gid)) return owner
+    if (!isUnresponsive || source === undefined || this.search?.hasVisited(source.gid)) return owner
     const next = this.isSourceNext ? { ...owner, ...source } : owner
     this.isSourceNext = !this.isSourceNext
     return next
