@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { Connections } from '../../server/client/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
@@ -25,6 +26,8 @@ const REFRESH_MS = 2_000
 /** Refreshes to skip after one that found no newer configuration. */
 const QUIET_REFRESHES = 5
 const OTHER_NODES_QUERIED = 6
+/** A witness may be as stale as removed shardmasters are, so it is replaced after a minute. */
+const WITNESS_QUERIES_MAX = 5
 
 const urls = z.array(z.string())
 const MEMBERS = z.object({
@@ -45,6 +48,11 @@ export class AddressBook {
   /** How many more refreshes to skip. */
   private skips = 0
   private nextNodeIndex = 0
+  /** The only other node that is queried, for as long as it and all shardmasters agree. */
+  private witness: string | null = null
+  private witnessQueries = 0
+  /** To the nodes other than shardmasters. Only the witness's connection stays open. */
+  private readonly connections = new Connections({ perNode: 1 })
 
   constructor(options: AddressBookOptions) {
     this.options = options
@@ -64,33 +72,47 @@ export class AddressBook {
 
   stop(): void {
     clearInterval(this.timer)
+    void this.connections.close()
   }
 
   private async refresh(): Promise<void> {
     const token = this.options.credential()
     if (token === null || this.skips-- > 0) return
-    const results = await Promise.all(this.urlsToQuery().map(url => this.fetchMembers(url, token)))
+    const [masters, others] = [this.shardmasters().filter(Boolean), this.otherNodes()]
+    const results = await Promise.all([
+      ...others.map(url => this.fetchMembers(url, { token, connections: this.connections })),
+      ...masters.map(url => this.fetchMembers(url, { token })),
+    ])
     const [newest] = results.flat().sort((one, other) => other.config - one.config)
+    const isCurrent = results.map(found => found.some(({ config }) => config === newest?.config))
+    const doMastersAgree = isCurrent.slice(others.length).every(Boolean)
+    const hadWitness = this.witness !== null
+    this.witness = others.find((_, index) => doMastersAgree && isCurrent[index]) ?? null
+    for (const url of others) if (url !== this.witness) this.connections.closeIdle(url)
     if (newest === undefined) return
-    if (newest.config <= (this.members?.config ?? -2)) this.skips = QUIET_REFRESHES
-    else this.save(newest)
+    if (newest.config > (this.members?.config ?? -2)) this.save(newest)
+    else if (!hadWitness || this.witness !== null) this.skips = QUIET_REFRESHES
   }
 
   /**
-   * Returns the shardmasters plus a few other nodes, taken in rotation. A removed shardmaster may
-   * still respond with stale addresses, so the shardmasters alone are not enough.
+   * Returns the witness, or else a few nodes taken in rotation. A removed shardmaster may still
+   * respond with stale addresses, so the shardmasters alone are not enough.
    */
-  private urlsToQuery(): readonly string[] {
-    const all = [...this.options.nodes, ...Object.values(this.members?.groups ?? {}).flat()]
-    const others = Array.from(
-      { length: OTHER_NODES_QUERIED },
-      () => all[this.nextNodeIndex++ % all.length] ?? '',
-    )
-    return [...new Set([...this.shardmasters(), ...others])].filter(Boolean)
+  private otherNodes(): readonly string[] {
+    const { witness } = this
+    if (witness !== null && ++this.witnessQueries % WITNESS_QUERIES_MAX !== 0) return [witness]
+    if (witness !== null) this.connections.closeIdle(witness)
+    const known = new Set([...this.options.nodes, ...Object.values(this.groups()).flat()])
+    const all = [...known].filter(url => url !== '' && !this.shardmasters().includes(url))
+    const length = Math.min(all.length, witness === null ? OTHER_NODES_QUERIED : 1)
+    return Array.from({ length }, () => all[this.nextNodeIndex++ % all.length] ?? '')
   }
 
-  private async fetchMembers(url: string, token: string): Promise<Members[]> {
-    const response = await callNode(url, { path: '/v1/members', token, timeoutMs: REFRESH_MS })
+  private async fetchMembers(
+    url: string,
+    call: Pick<NodeCall, 'token' | 'connections'>,
+  ): Promise<Members[]> {
+    const response = await callNode(url, { ...call, path: '/v1/members', timeoutMs: REFRESH_MS })
     const found = response.type === 'answer' && MEMBERS.safeParse(jsonOf(response.body)).data
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }

@@ -1,0 +1,44 @@
+import '../support/steady-clock.ts'
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import { AddressBook } from '../../ops/membership/address-book.ts'
+import { runInVirtualTime } from '../support/steady-clock.ts'
+import { until } from '../support/until.ts'
+
+const test = suite('the address book')
+runInVirtualTime(test)
+
+test('at rest it asks one node beside the shardmaster, and gets past both if they are stale', async () => {
+  const asked: string[] = []
+  let stale: string[] | null = null
+  const server = createServer((request, response) => {
+    const name = request.url.split('/')[1]
+    asked.push(name)
+    const isNew = stale?.includes(name) === false
+    const known = isNew ? { config: 2, moved: { 0: [url('new')] } } : { config: 1, moved: {} }
+    response.end(JSON.stringify({ cluster: 'test', groups: { 1: nodes }, ...known }))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = (name: string): string => `http://127.0.0.1:${server.address().port}/${name}`
+  const nodes = Array.from({ length: 48 }, (_, index) => url(`kv${index}`))
+  const folder = mkdtempSync(join(tmpdir(), 'address-book-'))
+  const shardmasters = [url('old')]
+  const book = new AddressBook({ folder, shardmasters, nodes, credential: () => 't', log() {} })
+  try {
+    await until('four refreshes', () => asked.length >= 7 + 3 * 2, 120_000)
+    stale = [...new Set(asked.slice(7))].sort()
+    assert.deepEqual(stale, ['kv0', 'old'])
+    await until('the move is known', () => book.shardmasters()[0] === url('new'), 120_000)
+  } finally {
+    book.stop()
+    server.close().closeAllConnections()
+    rmSync(folder, { recursive: true })
+  }
+})
+
+test.run()
