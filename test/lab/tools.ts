@@ -54,7 +54,8 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   load: ['load/run-load.ts', 'generate load on a running cluster'],
   compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
   scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
-  'scale-out': ['compare/run-scale-out.ts', 'CPU of the busiest process at 1 to 8 groups'],
+  'scale-out': ['compare/run-scale-out.ts', 'what further groups cost, under load or at rest'],
+  'cold-start': ['compare/run-cold-start.ts', 'load eight new groups; no request may fail'],
   work: ['work/run-work.ts', 'count calls, allocation and system calls per put and get'],
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
   watchers: [

@@ -97,6 +97,10 @@ export class Bench {
         return Deployed.start()
       case 'deployed-other':
         return Deployed.start(other)
+      case 'deployed-8':
+        return Deployed.start({ groups: 8 })
+      case 'deployed-8-other':
+        return Deployed.start({ ...other, groups: 8 })
       case 'redis':
         return startRedis(this.folder)
       case 'bare':

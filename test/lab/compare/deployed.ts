@@ -1,7 +1,7 @@
 // The cluster that `shardglass init` makes for three machines, with TLS, agents, the archive and the
 // dashboard.
 
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { ROOT } from '../../support/cluster/child.ts'
 import { ManagedCluster } from '../../support/cluster/managed.ts'
 import type { System } from './system.ts'
@@ -10,6 +10,8 @@ const MACHINES = [1, 2, 3]
 
 export class Deployed implements System {
   readonly cluster: ManagedCluster
+  /** Earlier builds have no API port, so their clients use the ports of group 1. */
+  private listener: 'api' | 1 = 1
   private readonly gids: readonly number[]
 
   private constructor(cluster: ManagedCluster, groups: number) {
@@ -20,18 +22,32 @@ export class Deployed implements System {
   /** `root`: the checkout whose build runs. */
   static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
     // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
-    const options = { groups, root, sharesSession: true, flags: ['--shards', '64'] }
-    return new Deployed(await ManagedCluster.start(options), groups)
+    const options = { groups, root: resolve(root), sharesSession: true, flags: ['--shards', '64'] }
+    const cluster = await ManagedCluster.start(options)
+    const system = new Deployed(cluster, groups)
+    const { status } = await cluster.request(cluster.url(1, 'api'), '/healthz')
+    if (status === 200) system.listener = 'api'
+    return system
   }
 
   get pids(): readonly number[] {
-    return MACHINES.flatMap(number => [
+    return this.machines.flat()
+  }
+
+  /** The pids of each machine. */
+  get machines(): readonly (readonly number[])[] {
+    return MACHINES.map(number => [
       this.cluster.agent(number).pid,
       ...this.cluster.children(number),
     ])
   }
 
+  /** One address per machine. */
   get nodeUrls(): readonly string[] {
+    return MACHINES.map(number => this.cluster.url(number, this.listener))
+  }
+
+  private get replicaUrls(): readonly string[] {
     return this.gids.flatMap(gid => MACHINES.map(number => this.cluster.url(number, gid)))
   }
 
@@ -63,7 +79,7 @@ export class Deployed implements System {
 
   private views() {
     return Promise.all(
-      this.nodeUrls.map(async url => {
+      this.replicaUrls.map(async url => {
         const response = await this.cluster.request(url, '/v1/status')
         return { url, status: response.status === 200 ? JSON.parse(response.body) : null }
       }),

@@ -192,6 +192,7 @@ async function go(
   const env = { SSL_CERT_FILE: system.caFile, SHARDGLASS_TOKEN: system.token ?? '' }
   const { printed, micros } = await output(goLoad(), args, { env })
   const run = JSON.parse(printed)
+  if (run.failed > 0) console.error(`${run.failed} requests to ${target} failed: ${run.trouble}`)
   return { ...run, clientMicros: micros / (run.operations + run.early) }
 }
 

@@ -20,14 +20,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	etcd "go.etcd.io/etcd/client/v3"
 )
 
 var (
 	target  = flag.String("target", "shardglass", "shardglass or etcd")
 	urls    = flag.String("urls", "", "base URLs, separated by commas; requests take them in turn")
-	op      = flag.String("op", "put", "put or get")
+	op      = flag.String("op", "put", "put or get; for Shardglass also mix")
 	clients = flag.Int("clients", 64, "callers, each with one request in flight")
 	seconds = flag.Float64("seconds", 10, "how long to run")
 	rate    = flag.Float64("rate", 0, "requests per second; 0: as fast as responses come")
@@ -46,9 +44,12 @@ type request func(ctx context.Context, key string) error
 func shardglassRequest(endpoints []string) request {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: *clients}}
 	authorization := "Bearer " + os.Getenv("SHARDGLASS_TOKEN")
-	method := strings.ToUpper(*op)
 	var turn atomic.Int64
 	return func(ctx context.Context, key string) error {
+		method := http.MethodGet
+		if *op == "put" || (*op == "mix" && rand.Intn(2) == 0) {
+			method = http.MethodPut
+		}
 		var body io.Reader
 		if method == http.MethodPut {
 			body = strings.NewReader(*value)
@@ -65,6 +66,9 @@ func shardglassRequest(endpoints []string) request {
 		}
 		defer response.Body.Close()
 		text, err := io.ReadAll(response.Body)
+		if *op == "mix" && response.StatusCode == 404 && strings.Contains(string(text), "no-such-key") {
+			return err
+		}
 		if response.StatusCode >= 300 {
 			return fmt.Errorf("%s: %s", response.Status, text)
 		}
@@ -77,7 +81,7 @@ func shardglassRequest(endpoints []string) request {
 
 // All callers share one client, as etcd's documentation advises.
 func etcdRequest(endpoints []string) request {
-	client, err := etcd.New(etcd.Config{Endpoints: endpoints, TLS: &tls.Config{}})
+	client, err := newEtcd(etcdConfig{Endpoints: endpoints, TLS: &tls.Config{}})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -166,15 +170,15 @@ func main() {
 		connect = etcdRequest
 	}
 	send := connect(strings.Split(*urls, ","))
-	// The first second opens the connections, and does not count.
+	// The first second opens the connections, and only its failures count.
 	early, _ := run(send, 1)
 	all, elapsed := run(send, *seconds)
 	json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"operations": len(all.latenciesMs),
 		"early":      len(early.latenciesMs),
 		"perSecond":  float64(len(all.latenciesMs)) / elapsed,
-		"failed":     all.failed,
-		"trouble":    all.trouble,
+		"failed":     early.failed + all.failed,
+		"trouble":    strings.TrimSpace(early.trouble + " " + all.trouble),
 		"p50":        all.quantile(0.5),
 		"p99":        all.quantile(0.99),
 	})

@@ -79,6 +79,8 @@ export async function startEtcd(parent: string, { hasTls = false } = {}): Promis
     const quota = ['--quota-backend-bytes', String(ETCD_QUOTA_BYTES)]
     return new Program('etcd', [
       ...own,
+      // The default logger of etcd 3.4 ignores the level.
+      ...['--logger', 'zap'],
       ...urls,
       ...peers,
       ...first,

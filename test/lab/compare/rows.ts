@@ -7,7 +7,7 @@ export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
   ...(['shardglass-5', 'shardglass-split', 'shardglass-filled'] as const),
   ...(['shardglass-other', 'shardglass-split-other'] as const),
-  ...(['deployed', 'deployed-other', 'etcd-tls'] as const),
+  ...(['deployed', 'deployed-other', 'deployed-8', 'deployed-8-other', 'etcd-tls'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -183,14 +183,15 @@ function deployed(
   client: 'http' | 'clerk',
   clients: number,
   ratios: Readonly<Record<'put' | 'get', number>>,
+  system: SystemName = 'deployed',
 ): readonly Row[] {
   return (['put', 'get'] as const).map(op => {
     const load = { op, clients, keys: SPREAD_KEYS }
     const byGo = { ...load, nodes: 3, isGo: true }
     return {
-      ...{ name: `deployed-${client}-${op}-${clients}`, clients },
+      ...{ name: `${system}-${client}-${op}-${clients}`, clients },
       ours: {
-        system: 'deployed',
+        system,
         load:
           client === 'http'
             ? { ...byGo, target: 'shardglass' }
@@ -207,6 +208,7 @@ const DEPLOYED_ROWS: readonly Row[] = [
   ...deployed('http', 1, { put: 1.3, get: 1.5 }),
   ...deployed('clerk', 64, { put: 3, get: 4 }),
   ...deployed('clerk', 256, { put: 5, get: 8 }),
+  ...deployed('http', 64, { put: 1, get: 1.4 }, 'deployed-8'),
 ]
 
 /** How much of a ratio Node, its HTTP, the disk and this machine's cores allow: see bare-log.ts. */
@@ -381,6 +383,7 @@ export const ROWS: readonly Row[] = [
 
 const OTHER_BUILD: Partial<Record<SystemName, SystemName>> = {
   deployed: 'deployed-other',
+  'deployed-8': 'deployed-8-other',
   shardglass: 'shardglass-other',
   'shardglass-split': 'shardglass-split-other',
 }

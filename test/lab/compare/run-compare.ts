@@ -5,6 +5,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
+import { type Alone, aloneTable, measureAlone, type Rates } from './alone.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
 import { drive, type Generator, httpGenerator, needsWrk } from './drive.ts'
 import { missingForGo } from './go-load.ts'
@@ -98,7 +99,11 @@ function sideOf(bench: Bench, { system: name, load, isSeen, beside }: Row['ours'
   return { system, load, enter: () => system.see(isSeen) }
 }
 
-type All = { readonly outcomes: readonly Outcome[]; readonly hasFailed: boolean }
+type All = {
+  readonly outcomes: readonly Outcome[]
+  readonly alone: Alone
+  readonly hasFailed: boolean
+}
 
 async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
   const generator = httpGenerator(
@@ -107,6 +112,14 @@ async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
   const options = { pairs: Number(values.pairs), seconds: Number(values.seconds), generator }
   const outcomes: Outcome[] = []
   let hasFailed = false
+  const possible = rows.filter(row => missingFor(row, generator) === null)
+  const etcdAlone = (): Promise<Rates> =>
+    measureAlone(bench, possible, { ...options, warmup: Number(values.warmup) }).catch(error => {
+      if (!bench.isClosed) console.log(`FAILED: etcd alone: ${error.message}`)
+      hasFailed = true
+      return {}
+    })
+  const before = await etcdAlone()
   for (const row of rows) {
     const missing = missingFor(row, generator)
     if (missing !== null) {
@@ -126,7 +139,8 @@ async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
       await bench.have([])
     }
   }
-  return { outcomes, hasFailed }
+  const alone = { before, after: await etcdAlone() }
+  return { outcomes, alone, hasFailed }
 }
 
 async function main(): Promise<number> {
@@ -146,16 +160,18 @@ async function main(): Promise<number> {
   try {
     const machine = [...describeMachine(bench.folder), busyness()]
     for (const line of machine) console.log(line)
-    const { outcomes, hasFailed } = await runAll(bench, rows)
+    const { outcomes, alone, hasFailed } = await runAll(bench, rows)
     if (bench.isClosed) return INTERRUPTED // a part of the table is not to take the place of a whole one
     const lines = outcomes.flatMap(linesOf)
     console.log(`\n${textTable(lines)}\n\n${detailTable(outcomes)}`)
+    process.stdout.write(aloneTable(outcomes, alone))
     const terms = { pairs: values.pairs, seconds: values.seconds }
     if (values.markdown !== undefined) {
-      writeSection(values.markdown, 'compare', markdownText({ machine, outcomes, terms }))
+      const text = markdownText({ machine, outcomes, terms }) + aloneTable(outcomes, alone)
+      writeSection(values.markdown, 'compare', text)
     }
     if (values.json !== undefined) {
-      writeFileSync(values.json, JSON.stringify({ machine, lines, outcomes }, null, 2))
+      writeFileSync(values.json, JSON.stringify({ machine, lines, outcomes, alone }, null, 2))
     }
     return !hasFailed && lines.every(({ isMet }) => isMet !== false) ? 0 : 1
   } finally {

@@ -6,19 +6,26 @@ import { pause } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { Deployed } from './deployed.ts'
 import { type Drive, drive } from './drive.ts'
+import { IDLE_HEADS, idleRows } from './idle-figures.ts'
 import { memoryOf } from './program.ts'
 import { markdownTable } from './table.ts'
 
 const USAGE = `npm run lab -- scale-out [--groups 1,2,4,8] [--rate 50] [--seconds 15] [--warmup 20]
 
 A Clerk offers --rate puts per second. Choose a rate that the most groups sustain on this machine.
-The idle figures are taken after the load.`
+The idle figures are taken after the load.
+
+  --idle        no load: rest for --warmup seconds, then measure each kind of process; needs ss and
+                strace. A connection between machines counts for the process that dialled it
+  --build DIR   run another built checkout`
 
 const options = {
   groups: { type: 'string', default: '1,2,4,8' },
   rate: { type: 'string', default: '50' },
   seconds: { type: 'string', default: '15' },
   warmup: { type: 'string', default: '20' },
+  idle: { type: 'boolean', default: false },
+  build: { type: 'string' },
 } as const
 const { values } = flagsOf(USAGE, { options }, ['rate', 'seconds', 'warmup'])
 const seconds = Number(values.seconds)
@@ -35,7 +42,7 @@ const TICK_MS = 10
 const HEADS = [
   'groups',
   'puts/s',
-  'busiest replica',
+  'busiest host',
   'shardmasters',
   'archive',
   'all',
@@ -71,7 +78,7 @@ async function loadCells(system: Deployed): Promise<readonly string[]> {
     const ticks = ticksFromNow(system)
     await pause(seconds * 1000)
     const others = ['start-shardmaster', 'start-archive', ''].map(program => sum(ticks(program)))
-    return [Math.max(...ticks('start-shardkv')), ...others]
+    return [Math.max(...ticks('start-host'), ...ticks('start-shardkv')), ...others]
   }
   const [{ perSecond, failed }, parts] = await Promise.all([
     drive(system, { ...LOAD, warmup }, { seconds, generator: 'load' }),
@@ -84,13 +91,17 @@ async function loadCells(system: Deployed): Promise<readonly string[]> {
   ]
 }
 
-console.log(markdownTable(HEADS, []))
+async function rowsOf(system: Deployed): Promise<readonly (readonly string[])[]> {
+  if (!values.idle) return [[...(await loadCells(system)), ...(await idleCells(system))]]
+  await pause(Number(values.warmup) * 1000)
+  return idleRows(system, seconds)
+}
+
+console.log(markdownTable(values.idle ? ['groups', ...IDLE_HEADS] : HEADS, []))
 for (const groups of values.groups.split(',').map(Number)) {
-  const system = await Deployed.start({ groups })
+  const system = await Deployed.start({ groups, root: values.build })
   try {
-    console.log(
-      `| ${[groups, ...(await loadCells(system)), ...(await idleCells(system))].join(' | ')} |`,
-    )
+    for (const cells of await rowsOf(system)) console.log(`| ${[groups, ...cells].join(' | ')} |`)
   } finally {
     await system.stop()
   }

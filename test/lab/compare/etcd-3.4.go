@@ -1,0 +1,8 @@
+// The client of etcd 3.4, for load.go. go-load.ts builds with the file whose client is installed.
+package main
+
+import etcd "go.etcd.io/etcd/clientv3"
+
+type etcdConfig = etcd.Config
+
+var newEtcd = etcd.New
