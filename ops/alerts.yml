@@ -480,7 +480,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests"
           description: "{{ $value | humanize }} requests per second are rejected without taking effect."
-          action: "Run shardctl balance --by load, or add a group."
+          action: "Run shardctl balance --by load, or add a group. With agents: Run shardctl balance --by load. A further group helps only with more machines, or with idle cores and a higher SHARDGLASS_HOSTS."
           panel: "overview: Errors by code"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassoverloaded"
   - name: shardglass-tokens
@@ -580,7 +580,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart"
           description: "The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason."
-          action: "Read the end of its log for the reason."
+          action: "Read the end of its log for the reason. With agents: Read the log of its machine's agent for the reason."
           panel: "runtime-and-tracing: Uptime"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrestarting"
       - alert: ShardglassWatchesExhausted

@@ -4,6 +4,7 @@ import { cancellationText } from '../../ops/views/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { concerns, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { plural } from '../views/format.ts'
+import { foldBursts } from './bursts.ts'
 import { groupName } from './groups.ts'
 
 export type Observation = {
@@ -29,15 +30,13 @@ export function latestChanges(
   count: number,
   gid: number | null = null,
 ): readonly Observation[] {
-  return events
-    .filter(event => event.kind in KINDS && concerns(event, gid))
-    .slice(0, count)
-    .map(({ at, kind, text, href }) => ({
-      at,
-      kind: KINDS[kind] ?? 'node',
-      text,
-      href: href ?? '/timeline',
-    }))
+  const changes = events.filter(event => event.kind in KINDS && concerns(event, gid))
+  return foldBursts(changes, count).map(({ at, kind, text, href }) => ({
+    at,
+    kind: KINDS[kind] ?? 'node',
+    text,
+    href: href ?? '/timeline',
+  }))
 }
 
 function groupOfText(gid: number): string {

@@ -5,6 +5,7 @@ import { anchorOf } from '../observe/alert.ts'
 import { CAUSES, ERRORS, type Inhibition } from '../observe/inhibitions.ts'
 import type { Condition } from './conditions.ts'
 import { Evidence, type Observation } from './evidence.ts'
+import { hostingMachineOf } from './hosts.ts'
 import { groupBy } from './promql/series.ts'
 import { byRank, rankOf, worstImpact } from './ranking.ts'
 import { type Finding, type Impact, type Level, worstOf } from './verdict.ts'
@@ -32,9 +33,10 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
   const symptoms = ranked.filter(one => causes.has(one))
   const confirmed = roots.filter(({ state }) => state === 'confirmed')
   const numerous = groupBy(confirmed, nameOf).filter(({ length }) => length > CAUSES_LISTED)
+  const shared = machineKeysOf(confirmed, observation)
   const keyOf = (one: Condition): string =>
     mergeKeyOf(
-      one,
+      { ...one, key: shared.get(one) ?? one.key },
       numerous.some(([{ alert }]) => alert === one.alert),
     )
   const findings = groupBy(confirmed, keyOf).map(group => {
@@ -100,6 +102,22 @@ function mergeKeyOf({ alert, key, hasEnded }: Condition, isNumerous: boolean): s
   return alert.isMerged || ['capacity', 'symptom'].includes(alert.kind) ? alert.name : key
 }
 
+/** A common key for the conditions that an alert has on several hosted replicas of one machine. */
+function machineKeysOf(
+  conditions: readonly Condition[],
+  observation: Observation,
+): ReadonlyMap<Condition, string> {
+  const keyed = conditions.flatMap(one => {
+    const machine = one.alert.isMergedByMachine ? machineIn(one, observation) : null
+    return machine === null ? [] : [[one, `${one.alert.name} ${machine}`] as const]
+  })
+  return new Map(groupBy(keyed, ([, key]) => key).flatMap(group => (group.length > 1 ? group : [])))
+}
+
+function machineIn({ series }: Condition, observation: Observation): string | null {
+  return hostingMachineOf(new Evidence(series, observation))
+}
+
 function levelOf({ alert, since, hasEnded }: Condition, { at }: Observation): Level {
   if (hasEnded) return 'note'
   const level = rankOf(alert).level
@@ -126,12 +144,14 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
   const first = findingOf(worst, observation)
   if (group.length === 1) return first
   const all = group.map(one => findingOf(one, observation))
+  const machines = new Set(group.map(one => machineIn(one, observation)))
+  const where = machines.size === 1 && !machines.has(null) ? 'on the same machine' : 'like it'
   const isSame = all.every(({ text }) => text === first.text)
   return {
     ...first,
     text: isSame
       ? first.text
-      : first.text.replace(/;|\.(?= |$)/, ` (and ${all.length - 1} more like it)$&`),
+      : first.text.replace(/;|\.(?= |$)/, ` (and ${all.length - 1} more ${where})$&`),
     impact: worstImpact(all.map(({ impact }) => impact)),
     gid: all.every(({ gid }) => gid === first.gid) ? first.gid : null,
     nodes: [...new Set(all.flatMap(({ nodes }) => nodes))],

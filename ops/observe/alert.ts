@@ -62,6 +62,8 @@ export type Alert = {
    * Merge all instances into one finding, with the highest value (the lowest if `isLowerWorse`).
    */
   readonly isMerged?: true
+  /** The failure of a host process raises it for each replica, so those of a machine are merged. */
+  readonly isMergedByMachine?: true
   /** A lower value of `expr` is worse, as with free disk space. */
   readonly isLowerWorse?: true
   /** Template for the dashboard path with the details; default: the page of the node or group. */

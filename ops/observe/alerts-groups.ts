@@ -33,6 +33,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
       'Read the end of its log, then start it again with its data directory, unless a recovery has given it up.',
     managedAction:
       'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines.',
+    isMergedByMachine: true,
     explain: replicaDown,
     panel: ['overview', 'Replicas that are down'],
   },
@@ -228,6 +229,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     description:
       'No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended.',
     action: 'Check the firewall, certificates and peer token between the two.',
+    isMergedByMachine: true,
     panel: ['paxos', 'Time since last follower response'],
   },
   {

@@ -170,6 +170,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     description:
       'Its agent has restarted it after at least three unclean exits, less than 15 minutes apart. It may exit too early to be scraped.',
     action: "Read the log of that machine's agent for the reason.",
+    isMergedByMachine: true,
     page,
     panel: ['overview', 'Unclean exits'],
   },

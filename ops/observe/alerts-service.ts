@@ -2,6 +2,7 @@
 
 import type { RequestOp } from '../../server/http/traffic.ts'
 import { diskFull, stalledReplica } from '../health/explanations.ts'
+import { saturatedHost } from '../health/hosts.ts'
 import type { Alert } from './alert.ts'
 import { NODE_FIGURES } from './node-figures.ts'
 import { REPLICA_LABELS, type RecordedName, UNLESS_LEFT } from './recording-rules.ts'
@@ -101,6 +102,8 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     summary: '{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests',
     description: '{{ $value | humanize }} requests per second are rejected without taking effect.',
     action: 'Run shardctl balance --by load, or add a group.',
+    managedAction:
+      'Run shardctl balance --by load. A further group helps only with more machines, or with idle cores and a higher SHARDGLASS_HOSTS.',
     page: '/timeline?view=groups',
     panel: ['overview', 'Errors by code'],
   },
@@ -141,6 +144,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     description:
       'Its event loop is busy {{ $value | humanizePercentage }} of the time. All work is delayed, and its peers may soon consider it down.',
     action: 'Give it more CPU, or move shards away.',
+    explain: saturatedHost,
     panel: ['runtime-and-tracing', 'Event loop utilization'],
   },
   {
@@ -167,6 +171,8 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     description:
       'The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason.',
     action: 'Read the end of its log for the reason.',
+    managedAction: "Read the log of its machine's agent for the reason.",
+    isMergedByMachine: true,
     panel: ['runtime-and-tracing', 'Uptime'],
   },
   {

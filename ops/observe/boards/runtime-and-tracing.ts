@@ -2,7 +2,7 @@
 // archive.
 
 import type { Board, Panel } from '../board.ts'
-import { inCluster, quantileOf, rateOf, selected, sumBy } from '../query.ts'
+import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
 import { FAULTS } from './faults.ts'
 import { LINKS } from './links.ts'
 
@@ -14,7 +14,8 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Event loop utilization',
     question: 'Which process is at its CPU limit?',
-    description: 'Share of time that the event loop was busy. Near 1 everything waits for it.',
+    description:
+      'Share of time that the event loop was busy. Near 1 everything waits for it. Replicas of one host share it.',
     unit: 'ratio',
     width: 8,
     page: '/nodes',
@@ -77,7 +78,8 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Memory',
     question: 'Is a process running out of memory?',
-    description: 'Resident memory of the process, and JavaScript heap in use.',
+    description:
+      'Resident memory of the process, and JavaScript heap in use. Replicas of one host show the same figures: do not add them up.',
     unit: 'bytes',
     width: 8,
     page: '/nodes',
@@ -90,13 +92,13 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Garbage collection',
     question: 'Does garbage collection cause the pauses?',
-    description: 'Share of time spent in garbage collection, by kind.',
+    description: 'Share of time spent in garbage collection, by kind, in the worst process.',
     unit: 'ratio',
     width: 8,
     page: '/nodes',
     queries: [
       {
-        expr: sumBy('role, kind', rateOf('nodejs_gc_duration_seconds_sum')),
+        expr: maxBy('role, kind', rateOf('nodejs_gc_duration_seconds_sum')),
         legend: '{{role}} {{kind}}',
       },
     ],
@@ -120,7 +122,8 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Uptime',
     question: 'Which process restarted, and when?',
-    description: 'Process uptime. A drop indicates a restart.',
+    description:
+      'Process uptime. A drop indicates a restart. A replica that restarts within its host shows only under Unclean exits, on the overview.',
     unit: 'age',
     width: 8,
     page: '/nodes',

@@ -1,12 +1,13 @@
 // A deployment from `shardglass init`, with TLS and agents, under the traffic of three applications.
 // Its machines m1, m2, … are network namespaces on one bridge, so it needs a room (isolation.ts).
 
+import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clerk } from '../../../server/client/clerk.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { ManagedCluster, numbersTo, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { isRunning, ManagedCluster, numbersTo, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { fakeClockLibrary } from '../chaos/cluster.ts'
 import { command } from '../chaos/command.ts'
 import { Disk } from '../chaos/disk.ts'
@@ -116,17 +117,19 @@ export class Deployment extends ManagedCluster {
     await this.shardctl('leader', '--to', this.url(number, gid))
   }
 
-  /** The pid of the last start of a group's replica on that machine. */
-  pidOf(number: number, gid: number): number {
-    const starts = new RegExp(`started a process.* process=kv${gid}\\b\\S* pid=(\\d+)`, 'g')
-    return Number([...this.agent(number).output.matchAll(starts)].at(-1)[1])
+  /** The pid of the host process that listens on a replica's port; null if none does. */
+  pidOf(number: number, gid: number): number | null {
+    const filter = `sport = :${new URL(this.url(number, gid)).port}`
+    const [program, ...args] = [...this.network.enter(this.host(number)), 'ss', '-Hltnp', filter]
+    const pid = /pid=(\d+)/.exec(execFileSync(program, args, { encoding: 'utf8' }))?.[1]
+    return pid === undefined ? null : Number(pid)
   }
 
-  /** Signals a replica, and waits until its agent has restarted it and it is ready. */
-  async restartReplica(number: number, gid: number, signal: NodeJS.Signals): Promise<void> {
+  /** Signals a replica's host, and waits until the replica is ready in a new one. */
+  async restartHost(number: number, gid: number, signal: NodeJS.Signals): Promise<void> {
     const pid = this.pidOf(number, gid)
     process.kill(pid, signal)
-    await until('the agent restarts it', () => this.pidOf(number, gid) !== pid, PATIENCE_MS)
+    await until('the host has ended', () => !isRunning(pid), PATIENCE_MS)
     await this.untilServing(this.url(number, gid), '/readyz')
   }
 

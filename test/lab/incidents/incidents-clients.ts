@@ -129,7 +129,7 @@ async function leakWatches(site: Deployment): Promise<Fault> {
   for (let client = 0; client < 4; client++) leak.repeat(0, watch)
   await until('the node refuses watches', () => leak.failures.length > 0, PATIENCE_MS)
   const check = async () => `after ${attempts - leak.failures.length} watches: ${leak.failures[0]}`
-  return { subject: /kv2-m3/, check, repair: () => leak.stop() }
+  return { subject: /kv\d-m3/, check, repair: () => leak.stop() }
 }
 
 async function killBackup(site: Deployment): Promise<Fault> {

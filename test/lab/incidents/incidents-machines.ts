@@ -44,6 +44,16 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
       return { subject: /agent.*\bm3\b/, repair: () => site.agent(VICTIM).signal('SIGCONT') }
     },
   },
+  'host-frozen': {
+    summary: 'a host process hangs with all of its replicas',
+    condition: 'ShardglassReplicaDown',
+    remedy: /suspended/,
+    cause: async site => {
+      const pid = site.pidOf(VICTIM, 2)
+      process.kill(pid, 'SIGSTOP')
+      return { subject: /kv\d-m3 does not respond/, repair: () => process.kill(pid, 'SIGCONT') }
+    },
+  },
   'certificates-expired': {
     summary: 'the certificates of all machines expire',
     condition: 'ShardglassCertificateExpired',
@@ -75,12 +85,12 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
     cause: takePort,
   },
   crashes: {
-    summary: 'a replica crashes six times, and runs in between',
+    summary: "a replica's host process crashes six times, and runs in between",
     condition: 'ShardglassProcessCrashing',
     remedy: /log/,
     lingers: true,
     cause: async site => {
-      for (let crash = 0; crash < 6; crash++) await site.restartReplica(VICTIM, 2, 'SIGKILL')
+      for (let crash = 0; crash < 6; crash++) await site.restartHost(VICTIM, 2, 'SIGKILL')
       return { subject: /kv2-m3/, repair: () => undefined }
     },
   },

@@ -35,10 +35,10 @@ export const ROUTINES: Readonly<Record<string, Routine>> = {
     perform: (_, minutes) => pause(minutes * 60_000),
   },
   'clean-restarts': {
-    summary: 'a replica is stopped and started three times',
+    summary: 'a host process is stopped and started three times',
     expected: RESTARTING,
     perform: async site => {
-      for (let restart = 0; restart < 3; restart++) await site.restartReplica(VICTIM, 2, 'SIGTERM')
+      for (let restart = 0; restart < 3; restart++) await site.restartHost(VICTIM, 2, 'SIGTERM')
     },
   },
   'rolling-restart': {

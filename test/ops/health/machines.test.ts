@@ -102,6 +102,27 @@ test('a replica or an archive that is down on another machine is no symptom of a
     assert.ok(causes.join().includes(text), text)
 })
 
+for (const groups of [2, 16]) {
+  test(`a host of ${groups} replicas that is saturated or down is one finding`, () => {
+    const it = deployment(3, groups)
+    const more = `(and ${groups - 1} more on the same machine)`
+    it.set(/shardmaster-m1/, fleetGauges(fleetOf(3)))
+    it.set(/kv\d+-m3/, { event_loop_utilization_ratio: 1 })
+    const { findings, headline } = it.watch(new HealthMonitor()).at(-1)!
+    assert.deepEqual(
+      findings.map(({ text }) => text.includes(more)),
+      [true],
+    )
+    assert.match(headline, /m3 has idle cores, raise SHARDGLASS_HOSTS/)
+    it.fail(/kv\d+-m3/)
+    const down = it.causes().filter(text => text.includes('does not respond'))
+    assert.deepEqual(
+      down.map(text => text.includes(more)),
+      [true],
+    )
+  })
+}
+
 test('a silent agent whose replicas respond is no unreachable machine', () => {
   const it = deployment()
   it.set(/shardmaster-m1/, silent('m2'))
