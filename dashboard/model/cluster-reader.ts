@@ -3,7 +3,7 @@
 // marked with an error, and keeps its last status together with that status's age.
 
 import { EventEmitter } from 'node:events'
-import { type ScrapeResult, scrape, type Target } from '../../ops/health/scrape.ts'
+import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { Names } from '../../ops/views/names.ts'
 import { type NodeReport, readLinks } from '../../ops/views/network.ts'
@@ -21,10 +21,12 @@ import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { ClusterHealth } from './health.ts'
+import { HostBatches, type HostDirectory } from './host-batches.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import { NetworkReader } from './network-reader.ts'
 import type { NodeView } from './node-status.ts'
 import { leaversIn } from './pending-removals.ts'
+import { DRAWN_SAMPLES } from './scrape.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
 
@@ -96,6 +98,8 @@ export class ClusterReader {
   readonly changes = new EventEmitter()
   readonly handoffs = new HandoffTracker()
   readonly network = new NetworkReader((url, token) => this.source.links(url, token))
+  /** Which replicas share a process. */
+  readonly hosts: HostDirectory = new Map()
   readonly fleet: FleetReader
   readonly metrics: MetricsReader
   readonly health: ClusterHealth
@@ -105,6 +109,7 @@ export class ClusterReader {
   private readonly options: ClusterReaderOptions
   /** Two connections per node, so that a status request does not wait behind a metrics scrape. */
   private readonly connections = new Connections({ perNode: 2 })
+  private readonly batches: HostBatches
   private readonly source: ClusterSource
   private masters: { readonly token: string; readonly client: ShardmasterClient } | null = null
   private polling: Promise<void> | null = null
@@ -129,12 +134,14 @@ export class ClusterReader {
         this.changes.emit('verdict')
       },
     })
+    this.batches = new HostBatches(this.connections, this.hosts, options.nowMs)
+    const headers = selecting([...this.health.samples, ...DRAWN_SAMPLES])
     this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
       machines: token => this.master(token).machines(FLEET_HISTORY, { timeoutMs: 1_000 }),
-      metrics: (target, token) => scrape(target, { token, connections: this.connections }),
-      links: (url, token) => readLinks(url, { token, connections: this.connections }),
+      metrics: (target, token) => scrape(target, { token, headers, connections: this.batches }),
+      links: (url, token) => readLinks(url, { token, connections: this.batches }),
       status: (url, token) => this.fetchStatus(url, token),
     }
   }
@@ -222,6 +229,7 @@ export class ClusterReader {
     const late = others.length === 0 ? [] : await this.statuses(others, token)
     const leavers = leaversIn({ ...before, config, nodes: views })
     const wanted = new Set([...urlsOf(this.options, config), ...departed, ...leavers])
+    for (const url of this.hosts.keys()) if (!wanted.has(url)) this.hosts.delete(url)
     const polled = [...views, ...late].filter(({ url }) => wanted.has(url))
     this.names = this.namesOf(polled, config)
     const nodes = polled
@@ -307,7 +315,7 @@ export class ClusterReader {
   ): Promise<{ status: NodeStatus } | { error: string }> {
     const timeoutMs = this.options.timeoutMs ?? STATUS_TIMEOUT_MS
     const { status, error, cause } = await readStatus(url, {
-      connections: this.connections,
+      connections: this.batches,
       token,
       timeoutMs,
     })

@@ -57,6 +57,11 @@ export class ClusterHealth {
     this.options = options
   }
 
+  /** The names of the samples that the rules read. */
+  get samples(): ReadonlySet<string> {
+    return this.monitor.samples
+  }
+
   /** Says that this dashboard has no history, so it may have started before a new cluster. */
   awaitCluster(): void {
     this.awaitsClusterUntil = this.options.nowMs() + FIRST_CONTACT_MS

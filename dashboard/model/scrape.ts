@@ -50,14 +50,16 @@ const DISK = {
   free: 'shardglass_disk_free_bytes',
   size: 'shardglass_disk_size_bytes',
 } as const
-const parseSamples = sampleParser([
+/** The samples that `scrapeOf` reads. */
+export const DRAWN_SAMPLES: readonly string[] = [
   REQUESTS,
   BATCHED,
   LATENCY,
   SYNC,
   BY_SHARD,
   ...Object.values(DISK),
-])
+]
+const parseSamples = sampleParser(DRAWN_SAMPLES)
 
 export function scrapeOf(text: string): Scrape {
   const all = { requests: 0, failed: 0 }

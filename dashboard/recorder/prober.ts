@@ -3,11 +3,11 @@
 
 import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import type { Connections } from '../../server/client/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
+import type { HostBatches } from '../model/host-batches.ts'
 import { isResponding } from '../model/node-status.ts'
 import { rejectsToken } from './reader-token.ts'
 
@@ -42,7 +42,7 @@ const FORBIDDEN_RETRY_MS = 600_000
 const TOKEN_REJECTED = new Set([401, 403, 429])
 
 export class Prober {
-  private readonly connections: Pick<Connections, 'exchange'>
+  private readonly connections: Pick<HostBatches, 'exchange'>
   private readonly nowMs: () => number
   private readonly latest = new Map<number, Probe>()
   private readonly keys = new Map<number, string>()
@@ -50,7 +50,7 @@ export class Prober {
   private forbidden: { readonly token: string; readonly at: number } | null = null
   private startedAt = Number.NEGATIVE_INFINITY
 
-  constructor(connections: Pick<Connections, 'exchange'>, nowMs: () => number) {
+  constructor(connections: Pick<HostBatches, 'exchange'>, nowMs: () => number) {
     this.connections = connections
     this.nowMs = nowMs
   }
@@ -113,7 +113,7 @@ export class Prober {
       path: `/v1/kv?key=${encodeURIComponent(key)}`,
       headers,
     } as const
-    const startedAt = performance.now()
+    let startedAt = performance.now()
     const elapsed = (): number => performance.now() - startedAt
     let error = 'no replica responded'
     let isRejected = false
@@ -126,6 +126,8 @@ export class Prober {
       const response = await this.connections.exchange(url, request, {
         timeoutMs: DEADLINE_MS + RESPONSE_MS,
       })
+      // A slow group in the same batch says nothing about this one.
+      startedAt += response.heldMs ?? 0
       if (response.type === 'failed') {
         if (response.cause instanceof TlsError) error = response.cause.message
         continue

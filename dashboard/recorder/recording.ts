@@ -2,6 +2,7 @@
 
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import { groupsOf } from '../model/groups.ts'
+import { HostBatches } from '../model/host-batches.ts'
 import { ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
@@ -22,7 +23,7 @@ type RecordingOptions = Omit<RecorderOptions, 'prober'> & {
 export function createRecording(options: RecordingOptions): Recording {
   const { reader, token, nowMs, onFault } = options
   const connections = new RenewedConnections(nowMs)
-  const prober = new Prober(connections, nowMs)
+  const prober = new Prober(new HostBatches(connections, reader.hosts, nowMs), nowMs)
   const recorder = new Recorder({ ...options, prober })
   const onPoll = (): void => {
     const { view } = reader

@@ -17,6 +17,8 @@ export class RenewedConnections {
   /** Stays open for one more period, so that its probes in flight finish. */
   private previous: Connections | null = null
   private renewedAt: number
+  /** The base URLs to which `current` has connected. */
+  private readonly bases = new Set<string>()
 
   constructor(nowMs: () => number) {
     this.nowMs = nowMs
@@ -26,12 +28,19 @@ export class RenewedConnections {
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     if (!this.current.isClosed && Math.abs(this.nowMs() - this.renewedAt) >= RENEW_MS) {
       void this.previous?.close()
+      for (const used of this.bases) this.closeIdle(used)
+      this.bases.clear()
       this.previous = this.current
       // A new pool also drops the TLS sessions, whose resumption skips the certificate check.
       this.current = new Connections({ perNode: 1 })
       this.renewedAt = this.nowMs()
     }
+    this.bases.add(base)
     return this.current.exchange(base, request, limits)
+  }
+
+  closeIdle(base: string): void {
+    this.current.closeIdle(base)
   }
 
   async close(): Promise<void> {

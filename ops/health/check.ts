@@ -7,7 +7,7 @@ import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { type NamedMachine, Names } from '../views/names.ts'
 import { HealthMonitor } from './monitor.ts'
-import { hasExpired, roleOf, scrape, serviceTarget, type Target } from './scrape.ts'
+import { hasExpired, roleOf, scrape, selecting, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type HealthCheckOptions = {
@@ -76,9 +76,10 @@ async function verdictOn(
     machine: names.machine(one.url),
   }))
   const monitor = new HealthMonitor()
+  const headers = selecting(monitor.samples)
   for (;;) {
     const scraped = await Promise.all(
-      targets.map(async one => ({ ...one, ...(await scrape(one, { token })) })),
+      targets.map(async one => ({ ...one, ...(await scrape(one, { token, headers })) })),
     )
     const verdict = monitor.observe(Date.now(), scraped)
     if (monitor.isSettled) return verdict

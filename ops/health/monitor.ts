@@ -33,6 +33,11 @@ export class HealthMonitor {
   /** The last scrape's findings about what could not be checked. */
   private gaps: readonly Finding[] = []
 
+  /** The names of the samples that `observe` reads. */
+  get samples(): ReadonlySet<string> {
+    return this.conditions.engine.metrics
+  }
+
   /** Whether an alert rule matches that will become a finding if it keeps matching. */
   get hasPending(): boolean {
     return this.conditions.hasPending

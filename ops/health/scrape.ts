@@ -1,6 +1,7 @@
 // Reads the `/metrics` of the cluster's processes.
 
 import { callNode, type NodeCall } from '../../server/client/call-node.ts'
+import { FAMILIES_HEADER } from '../../server/client/monitoring.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { hostnameOf } from '../views/names.ts'
@@ -48,10 +49,20 @@ export function hasExpired(result: ScrapeResult): boolean {
   return result.type === 'denied' && result.isExpired === true
 }
 
+/** The headers of a scrape that needs only these samples, and those that identify the process. */
+export function selecting(samples: Iterable<string>): Readonly<Record<string, string>> {
+  const families = ['node_info', 'build_info', ...samples].flatMap(sample => {
+    const name = sample.replace(/^shardglass_|_bucket$/g, '')
+    // These endings belong to a histogram's samples, or to the name of a gauge.
+    return [name, name.replace(/_(?:sum|count)$/, '')]
+  })
+  return { [FAMILIES_HEADER]: [...new Set(families)].join() }
+}
+
 /** Fetches a target's metrics. Never rejects: failures are results. */
 export async function scrape(
   target: Target,
-  call: Pick<NodeCall, 'token' | 'connections'>,
+  call: Pick<NodeCall, 'token' | 'connections' | 'headers'>,
 ): Promise<ScrapeResult> {
   const request = { ...call, path: '/metrics', timeoutMs: SCRAPE_TIMEOUT_MS }
   const answer = await callNode(target.url, request)

@@ -21,9 +21,13 @@ export type NodeView = {
 
 const STATUS_TIMEOUT_MS = 2_000
 
+/** Imported once, so that the requests of a poll leave in one turn and can be batched. */
+let decoder: Promise<typeof import('./node-status.ts')> | undefined
+
 export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Promise<NodeView> {
   // Loaded on demand: shardctl's key commands should not wait for zod.
-  const { decodeStatus } = await import('./node-status.ts')
+  decoder ??= import('./node-status.ts')
+  const { decodeStatus } = await decoder
   const response = await callNode(url, { ...call, path: '/v1/status' })
   if (response.type === 'failed' && response.cause instanceof TlsError) {
     return { url, status: null, error: 'tls', cause: response.cause.message }

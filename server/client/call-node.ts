@@ -10,7 +10,7 @@ export type NodeCall = {
   readonly headers?: Readonly<Record<string, string>>
   readonly timeoutMs: number
   /** The pool to use. Without one, only GET requests over TLS keep their connection open. */
-  readonly connections?: Connections
+  readonly connections?: Pick<Connections, 'exchange'>
 }
 
 const keptPools = new WeakMap<ConnectionDefaults, Connections>()
@@ -31,13 +31,15 @@ function keptTls(): Connections {
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
   const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls() : null)
-  const connections = pool ?? new Connections({ perNode: 1 })
   const headers = {
     ...call.headers,
     ...(token !== undefined && { authorization: `Bearer ${token}` }),
   }
-  const answer = await connections.exchange(url, { method, path, headers }, { timeoutMs })
-  if (pool === null) await connections.close()
+  const request = { method, path, headers }
+  if (pool !== null) return pool.exchange(url, request, { timeoutMs })
+  const connections = new Connections({ perNode: 1 })
+  const answer = await connections.exchange(url, request, { timeoutMs })
+  await connections.close()
   return answer
 }
 

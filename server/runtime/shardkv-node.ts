@@ -25,6 +25,7 @@ import type { JoinResult } from './discovery/join.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
+import { createHostedApp } from './hosted-app.ts'
 import { type StartedNode, startNode } from './node.ts'
 import type { BackgroundTask, NodeRun } from './node-run.ts'
 import type { ShardkvOptions } from './options.ts'
@@ -107,7 +108,7 @@ export async function startShardkv(
             sourceOf: (shard: number) => machine.sourceOf(shard),
           }),
         }
-        app = createShardkvApp({
+        app = createHostedApp(run, createShardkvApp, {
           ...parts,
           ...routing,
           moreRoutes: [

@@ -395,6 +395,13 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: GATE, test: 'page that they wanted' },
   },
   {
+    name: 'host-batch-takes-any-route',
+    file: 'server/http/host-reads.ts',
+    find: 'refine(isHostRead,',
+    replace: 'refine(() => true,',
+    by: { file: 'test/dashboard/host-batches.test.ts', test: 'reads that could stream or wait' },
+  },
+  {
     name: 'stream-outlives-its-session',
     file: 'dashboard/live.ts',
     find: '!sessions.isValid(context.session) ||',

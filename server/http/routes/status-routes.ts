@@ -9,6 +9,8 @@ import { type ApiDocument, DOCS_CSP, docsPage, openApiDocument } from './openapi
 
 export type StatusRoutesOptions = {
   readonly status: () => NodeStatus
+  /** Further headers of the status, as a flat list of names and values. */
+  readonly statusHeaders?: readonly string[]
   /** Release of this software. */
   readonly version: string
 }
@@ -44,7 +46,7 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
       doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {
         $ref: '#/components/schemas/Status',
       }),
-      handle: () => jsonResponse(options.status()),
+      handle: () => jsonResponse(options.status(), options.statusHeaders),
     },
     ...apiRoutes(options.version, api),
   ]

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { collectDefaultMetrics, type Metric, Registry, type RegistryContentType } from 'prom-client'
 import { FamilyCollector } from './family-collector.ts'
 import { FAMILIES } from './metric-catalog.ts'
-import type { Family, ProcessKind } from './metric-family.ts'
+import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
 import type { AnySource, Sources } from './metric-sources.ts'
 
 export type Format = 'text' | 'openMetrics'
@@ -19,9 +19,10 @@ export const CONTENT_TYPES: Readonly<Record<Format, RegistryContentType>> = {
 export interface MetricRegistry {
   /**
    * Prints all families, yielding to the event loop every millisecond. Concurrent scrapes share one
-   * result.
+   * result. `only` restricts it to the named families, separated by commas, with or without
+   * `shardglass_`.
    */
-  scrape(format: Format): Promise<string>
+  scrape(format: Format, only?: string): Promise<string>
 }
 
 /** The longest time that a scrape runs without yielding. */
@@ -75,22 +76,29 @@ function registryOf(
   })
   const all = options.isBare === true ? own : [...own, ...processCollectors()]
   const registries = { text: register(all, 'text'), openMetrics: register(all, 'openMetrics') }
-  const inFlight = new Map<Format, Promise<string>>()
+  const inFlight = new Map<string, Promise<string>>()
   return {
-    scrape: format => {
-      const known = inFlight.get(format)
+    scrape: (format, only) => {
+      const key = only === undefined ? format : `${format} ${only}`
+      const known = inFlight.get(key)
       if (known !== undefined) return known
-      const text = scrape(registries[format], format).finally(() => inFlight.delete(format))
-      inFlight.set(format, text)
+      const text = scrape(registries[format], format, only).finally(() => inFlight.delete(key))
+      inFlight.set(key, text)
       return text
     },
   }
 }
 
-async function scrape(registry: Registry<RegistryContentType>, format: Format): Promise<string> {
+async function scrape(
+  registry: Registry<RegistryContentType>,
+  format: Format,
+  only: string | undefined,
+): Promise<string> {
+  const wanted = only === undefined ? null : new Set(only.split(',').map(name => name.trim()))
   const parts: string[] = []
   let since = performance.now()
   for (const { name } of registry.getMetricsAsArray()) {
+    if (wanted !== null && !wanted.has(name) && !wanted.has(name.replace(PREFIX, ''))) continue
     parts.push(await registry.getSingleMetricAsString(name))
     if (performance.now() - since < SLICE_MS) continue
     await nextTurn()

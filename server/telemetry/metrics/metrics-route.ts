@@ -1,6 +1,7 @@
 // A node's `GET /metrics`, which needs a token. scrape-listener.ts serves metrics without one.
 
-import type { Route } from '../../http/route.ts'
+import { FAMILIES_HEADER } from '../../client/monitoring.ts'
+import { header, type Route } from '../../http/route.ts'
 import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-registry.ts'
 
 const TEXT = { schema: { type: 'string' } }
@@ -15,6 +16,7 @@ export function metricsRoute(registry: MetricRegistry): Route {
       operationId: 'metrics',
       summary:
         'Metrics of this node for Prometheus; OpenMetrics with exemplars where it is accepted',
+      parameters: [header('Shardglass-Families', 'only these metrics, separated by commas')],
       responses: {
         200: {
           description: 'a line for each series',
@@ -24,7 +26,8 @@ export function metricsRoute(registry: MetricRegistry): Route {
     },
     handle: async exchange => {
       const format = formatFor(exchange.header('accept'))
-      return { status: 200, headers: headersOf(format), body: await registry.scrape(format) }
+      const body = await registry.scrape(format, exchange.header(FAMILIES_HEADER))
+      return { status: 200, headers: headersOf(format), body }
     },
   }
 }

@@ -2,7 +2,13 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { DRAWN_SAMPLES } from '../../../dashboard/model/scrape.ts'
 import { parseLabels, sampleParser } from '../../../ops/health/exposition.ts'
+import { HealthMonitor } from '../../../ops/health/monitor.ts'
+import { selecting } from '../../../ops/health/scrape.ts'
+import { Histogram } from '../../../server/base/histogram.ts'
+import { FAMILIES } from '../../../server/telemetry/metrics/metric-catalog.ts'
+import { createRegistry } from '../../../server/telemetry/metrics/metric-registry.ts'
 
 const test = suite('metrics text')
 
@@ -23,6 +29,23 @@ test('the samples of the named metrics are read, and every other line is skipped
     samples.map(({ labelText, value }) => [parseLabels(labelText), value]),
     lines.map(([, expected]) => expected).filter(Boolean),
   )
+})
+
+test('a selective scrape is shorter, and has every sample that rules and pages read', async () => {
+  const wanted = [...new HealthMonitor().samples, ...DRAWN_SAMPLES]
+  const [only] = Object.values(selecting(wanted))
+  const sources = Object.entries(FAMILIES).map(([name, { type, buckets }]) => [
+    name,
+    () => (type === 'histogram' ? new Histogram(buckets) : 1),
+  ])
+  const read = (text: string) =>
+    [...sampleParser(wanted)(text)].map(one => one.name + one.labelText)
+  for (const kind of ['shardkv', 'shardmaster', 'archive']) {
+    const registry = createRegistry(kind, Object.fromEntries(sources))
+    const [all, some] = await Promise.all([registry.scrape('text'), registry.scrape('text', only)])
+    assert.equal(read(some), read(all))
+    assert.ok(some.length < all.length)
+  }
 })
 
 test.run()

@@ -1,0 +1,134 @@
+// `POST /v1/host/reads`: one monitoring read from each of several replicas of a host process. Each
+// read passes the gate of its own replica with the caller's headers, so a batch grants nothing more.
+
+import * as z from 'zod'
+import {
+  HOST_HEADER,
+  HOST_READS_PATH,
+  type HostReadResult,
+  isHostRead,
+} from '../client/monitoring.ts'
+import type { AppOptions, HttpApp } from './app.ts'
+import { EMPTY, Exchange, type HttpResponse } from './exchange.ts'
+import { readJson } from './gate/json.ts'
+import type { Problem } from './gate/problem.ts'
+import { jsonResponse, jsonWith, type OperationDoc, type Route } from './route.ts'
+
+/** What the app of a hosted replica adds to its options. */
+export type HostReadOptions = Required<Pick<AppOptions, 'moreRoutes' | 'statusHeaders'>>
+
+type Run = { readonly startId: string; onAbort(silence: () => void): void }
+type Served = Omit<HostReadResult, 'heldMs'> & { readonly at: number }
+type Settle = (served: Served | null) => void
+type Member = { readonly app: HttpApp; readonly pending: Set<Settle> }
+
+/** Enough for a thousand replicas. A batch names each at most once, which bounds its response. */
+const BODY_BYTES_MAX = 128 * 1024
+const TARGETS = '/v1/status, /v1/links, /metrics or /v1/kv?key=KEY'
+const BODY = z.strictObject({
+  reads: z.record(z.string(), z.string().refine(isHostRead, `must be ${TARGETS}`)),
+})
+const DOC: OperationDoc = {
+  operationId: 'hostReads',
+  summary: 'One monitoring read from each of several replicas of this process',
+  description: 'The header `Shardglass-Host: HOST/RUN` of /v1/status names the run of a replica.',
+  requestBody: {
+    required: true,
+    ...jsonWith({ reads: { type: 'object', description: `by run: ${TARGETS}` } }),
+  },
+  responses: {
+    200: {
+      description: 'the results of the runs that serve here',
+      ...jsonWith({ results: { type: 'object', description: 'by run: status, body and heldMs' } }),
+    },
+  },
+}
+
+export class HostReads {
+  private readonly hostId: string
+  /** By the id of their run. */
+  private readonly members = new Map<string, Member>()
+
+  constructor(hostId: string) {
+    this.hostId = hostId
+  }
+
+  /** Creates a replica's app, and serves reads from it until its run ends. */
+  add(run: Run, createApp: (options: HostReadOptions) => HttpApp): HttpApp {
+    const route: Route = {
+      method: 'POST',
+      path: HOST_READS_PATH,
+      role: 'monitor',
+      doc: DOC,
+      handle: exchange => this.handle(exchange),
+    }
+    const statusHeaders = [HOST_HEADER, `${this.hostId}/${run.startId}`]
+    const app = createApp({ moreRoutes: [route], statusHeaders })
+    const pending = new Set<Settle>()
+    this.members.set(run.startId, { app, pending })
+    run.onAbort(() => {
+      this.members.delete(run.startId)
+      for (const settle of pending) settle(null)
+    })
+    return app
+  }
+
+  private async handle(batch: Exchange): Promise<HttpResponse | Problem> {
+    const body = await readJson(batch, BODY, BODY_BYTES_MAX)
+    if (!('reads' in body)) return body
+    const reads = Object.entries(body.reads)
+    const served = await Promise.all(reads.map(read => this.serve(batch, read)))
+    const now = performance.now()
+    const results: Record<string, HostReadResult> = {}
+    for (const [index, [run]] of reads.entries()) {
+      const one = served[index]
+      if (one) results[run] = { status: one.status, body: one.body, heldMs: now - one.at }
+    }
+    return jsonResponse({ results })
+  }
+
+  /** Resolves to null if the run does not serve here, or ends first. */
+  private serve(batch: Exchange, [run, target]: readonly [string, string]): Promise<Served | null> {
+    return new Promise(resolve => {
+      const member = this.members.get(run)
+      if (!member?.app.router || member.app.shared.isClosing) return resolve(null)
+      const settle: Settle = served => {
+        member.pending.delete(settle)
+        resolve(served)
+      }
+      member.pending.add(settle)
+      const read = new BatchedRead(member.app, batch, target, settle)
+      member.app.router.serve(read, member.app.router.find(read))
+    })
+  }
+}
+
+class BatchedRead extends Exchange {
+  protected readonly socketAddress: string
+  readonly connection: object | null
+  private readonly batch: Exchange
+  private readonly settle: Settle
+
+  constructor(app: HttpApp, batch: Exchange, target: string, settle: Settle) {
+    super(app.shared, 'GET', target)
+    this.socketAddress = batch.remoteAddress
+    this.connection = batch.connection
+    this.batch = batch
+    this.settle = settle
+  }
+
+  header(name: string): string | undefined {
+    return this.batch.header(name)
+  }
+
+  readBody(_bytesMax: number, done: (body: Buffer) => void): void {
+    done(EMPTY)
+  }
+
+  protected send(response: HttpResponse): void {
+    // Only a key's value is not text.
+    const body = typeof response.body === 'string' ? response.body : ''
+    this.end(response, 0)
+    this.settle({ status: response.status, body, at: performance.now() })
+  }
+}

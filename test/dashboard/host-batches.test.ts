@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { HostBatches } from '../../dashboard/model/host-batches.ts'
+import { HOST_READS_PATH } from '../../server/client/monitoring.ts'
+import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
+import { createHostedApp } from '../../server/runtime/hosted-app.ts'
+import { NodeRun } from '../../server/runtime/node-run.ts'
+import { AUTH_OPTIONS, KvNode, TOKENS } from '../support/http/kv-node.ts'
+
+const test = suite('batched reads from a host')
+const MONITOR = 'monitor-token-0123456789'
+const tokens = [...AUTH_OPTIONS.tokens, { name: 'm', role: 'monitor', hash: hashToken(MONITOR) }]
+
+/** Replicas a1 to a3 share a host, b1 and b2 another, and c1 is a lone node. */
+async function fixture() {
+  const hosts = { a: new NodeRun({}), b: new NodeRun({}) }
+  const [nodes, runs, failures] = [new Map(), new Map(), new Map()]
+  const clock = { now: 0 }
+  const open = new Set<string>()
+  const sent: string[] = []
+  const start = (name: string, moreRoutes = []): void => {
+    const run = new NodeRun({ host: hosts[name[0]] })
+    const options = {
+      status: () => ({ ...nodes.get(name).backend.status(), name }),
+      auth: createAuth({ ...AUTH_OPTIONS, tokens }),
+      moreRoutes,
+    }
+    createHostedApp(run, all => nodes.set(name, new KvNode(all)).get(name).app, options)
+    runs.set(name, run)
+    failures.delete(name)
+    run.onAbort(() => failures.set(name, 'unreachable'))
+  }
+  const exchange = async (url: string, { method, path, headers, body }) => {
+    sent.push(path === HOST_READS_PATH ? `${url}*` : url)
+    if (failures.has(url)) return { type: 'failed', reason: failures.get(url) }
+    open.add(url)
+    const response = await nodes.get(url).request(method, path, { headers, body })
+    const head = { status: response.status, headers: Object.fromEntries(response.headers) }
+    return { type: 'answer', ...head, body: Buffer.from(await response.text()) }
+  }
+  const pool = { exchange, closeIdle: (url: string) => open.delete(url) }
+  const batches = new HostBatches(pool, new Map(), () => clock.now)
+  const read = (path: string, token: string = TOKENS.reader) => {
+    const request = { method: 'GET', path, headers: { authorization: `Bearer ${token}` } }
+    sent.length = 0
+    return Promise.all([...nodes.keys()].map(url => batches.exchange(url, request, {})))
+  }
+  /** What each replica said, and where requests went. A star marks a batch. */
+  const poll = async (): Promise<string[]> => {
+    const said = (await read('/v1/status')).map(one => one.reason ?? JSON.parse(one.body).name)
+    return [said.join(' '), sent.sort().join(' ')]
+  }
+  for (const name of ALL.split(' ')) start(name)
+  assert.deepEqual(await poll(), [ALL, ALL])
+  return { nodes, runs, failures, clock, open, sent, start, read, poll }
+}
+
+const ALL = 'a1 a2 a3 b1 b2 c1'
+
+test('a poll takes one request and one connection per host', async () => {
+  const { poll, open, clock } = await fixture()
+  assert.deepEqual(await poll(), [ALL, 'a1* b1* c1'])
+  assert.deepEqual([...open].sort(), ['a1', 'b1', 'c1'])
+  clock.now += 60_000
+  assert.deepEqual(await poll(), [ALL, 'a2* b2* c1'])
+  assert.deepEqual([...open].sort(), ['a2', 'b2', 'c1'])
+})
+
+for (const [name, entry] of [
+  ['a2', 'a1'],
+  ['a1', 'a2'],
+]) {
+  test(`replica ${name} is asked directly while it is down, and rejoins afterwards`, async () => {
+    const { poll, runs, start } = await fixture()
+    await runs.get(name).abort()
+    assert.equal((await poll())[0], ALL.replace(name, 'unreachable'))
+    start(name)
+    assert.deepEqual(await poll(), [ALL, 'a1 a2 b1* c1'.replace(entry, `${entry}*`)])
+    assert.deepEqual(await poll(), [ALL, 'a1* b1* c1'])
+  })
+}
+
+test('a timeout is not waited for twice, and the next batch takes another port', async () => {
+  const { poll, failures } = await fixture()
+  failures.set('a1', 'timeout')
+  assert.deepEqual(await poll(), ['timeout timeout timeout b1 b2 c1', 'a1* b1* c1'])
+  assert.deepEqual(await poll(), ['timeout a2 a3 b1 b2 c1', 'a1 a2* b1* c1'])
+})
+
+test('a replica that fails during its read does not hold up the batch', async () => {
+  const { poll, read, runs, start } = await fixture()
+  const handle = (): null => {
+    void runs.get('a2').abort()
+    return null
+  }
+  await runs.get('a2').abort()
+  start('a2', [{ method: 'GET', path: '/v1/links', role: 'monitor', doc: {}, handle }])
+  await poll()
+  const outcomes = (await read('/v1/links')).map(one => one.status ?? one.reason)
+  assert.deepEqual(outcomes, [404, 'unreachable', 404, 404, 404, 404])
+})
+
+test('a probe in a batch needs the role reader, and returns no value', async () => {
+  const { read, nodes, sent } = await fixture()
+  await nodes.get('a2').request('PUT', '/v1/kv/k', { body: 'secret' })
+  const [absent, present] = await read('/v1/kv?key=k')
+  assert.match(`${absent.body}`, /no-such-key/)
+  assert.deepEqual([present.status, `${present.body}`], [200, ''])
+  for (const { status } of await read('/v1/kv?key=k', MONITOR)) assert.equal(status, 403)
+  assert.equal(sent.length, 3)
+  for (const { status } of await read('/v1/status', 'unknown')) assert.equal(status, 401)
+})
+
+test('a host refuses reads that could stream or wait', async () => {
+  const { nodes, runs } = await fixture()
+  const headers = { 'content-type': 'application/json' }
+  for (const target of [HOST_READS_PATH, '/v1/watch', '/v1/kv?key=k&wait=10', 7]) {
+    const body = JSON.stringify({ reads: { [runs.get('a2').startId]: target } })
+    const response = await nodes.get('a1').request('POST', HOST_READS_PATH, { headers, body })
+    assert.equal(response.status, 400, `${target}`)
+  }
+})
+
+test.run()
