@@ -113,7 +113,7 @@ async function start(): Promise<Host<ShardmasterRequest, Reply>> {
     log: wal,
     store,
     transport: { send: () => undefined, flush: () => undefined },
-    clock: { now: clockNow },
+    clock: { now: clockNow, micros: () => clockNow().micros },
     overloaded: { type: 'overloaded' },
     notLeader: leader => ({ type: 'notLeader', leader }),
     node: { kind: 'shardmaster', cluster: 'crash', version: '0' },

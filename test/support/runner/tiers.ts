@@ -152,6 +152,7 @@ export const CI: readonly string[] = [
   'test/server/storage/lmdb/image.test.ts',
   'test/server/storage/lmdb/runs.test.ts',
   'test/server/storage/lmdb/stretches.test.ts',
+  'test/server/storage/lmdb/writer-threads.test.ts',
   'test/server/telemetry/clients.test.ts',
   'test/server/telemetry/logs/node-lines.test.ts',
   'test/server/telemetry/metrics/metrics.test.ts',

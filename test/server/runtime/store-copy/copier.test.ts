@@ -103,6 +103,26 @@ test("a learner gets the leader's store, and a log with only the members and the
   assert.equal(told, [copied?.bytes])
 })
 
+test('a copy handles at most one piece per turn of the event loop', async () => {
+  await leaderWith()
+  let [copied, most, isDone] = [0, 0, false]
+  const onProgress = ({ bytes }) => {
+    copied = bytes
+  }
+  const copying = newcomer({ onProgress })
+    .copy()
+    .finally(() => {
+      isDone = true
+    })
+  while (!isDone) {
+    const before = copied
+    await new Promise(setImmediate)
+    most = Math.max(most, copied - before)
+  }
+  await copying
+  assert.is(most, COPY_PIECE_BYTES)
+})
+
 test('all of the file is synced before it gets the name of a store', async () => {
   await leaderWith()
   const node = newcomer()
