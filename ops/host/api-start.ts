@@ -1,10 +1,10 @@
 // Opens the machine's API port when a host learns that it is host 0, and keeps its targets current.
 
 import { assert } from '../../server/base/assert.ts'
-import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
 import { createAuth } from '../../server/http/gate/auth.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
+import { peerTokensOf } from '../../server/runtime/host-credentials.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
 import { FILES } from '../agent/folder.ts'
@@ -31,7 +31,7 @@ export class MachineApi {
     // The replica that serves a request checks its token.
     const auth = createAuth({
       tokens: [],
-      peerTokens: followPeerTokens(FILES.peerToken, run, run.signal),
+      peerTokens: peerTokensOf(run, FILES.peerToken),
     })
     this.open = ({ machine }) =>
       new ApiPort({

@@ -22,6 +22,11 @@ export function credentialsOf(run: NodeRun, files: Files): HostCredentials {
   return CREDENTIALS.of(run, host => new HostCredentials(files, host))
 }
 
+/** A part of its own, since a broken tokens file has the credentials created again and again. */
+export function peerTokensOf(run: NodeRun, file: string): FollowedPeerTokens {
+  return PEER_TOKENS.of(run, host => followPeerTokens(file, host, host.signal))
+}
+
 export class HostCredentials {
   readonly peerTokens: PeerTokens
   readonly tokens: AcceptedTokens
@@ -31,10 +36,7 @@ export class HostCredentials {
   private following: Following | null = null
 
   constructor({ tokensFile, peerTokenFile }: Files, host: NodeRun) {
-    // A part of its own, since a broken tokens file has this constructor run again and again.
-    const peerTokens = PEER_TOKENS.of(host, () =>
-      followPeerTokens(peerTokenFile, host, host.signal),
-    )
+    const peerTokens = peerTokensOf(host, peerTokenFile)
     this.log = host.log
     this.peerTokens = peerTokens
     this.tokens = new AcceptedTokens(tokensFile, peerTokens, host)
