@@ -127,7 +127,8 @@ export class PeerChannel {
   push(item: Outgoing): void {
     const dropped = this.queue.push(item)
     if (dropped.length > 0) this.handlers.onDropped(dropped, 'queueFull')
-    this.open()
+    this.idleSweeps = 0
+    if (this.link === null) this.open()
   }
 
   /** Dials unless the channel is connected, dialling or backing off. */
@@ -135,7 +136,7 @@ export class PeerChannel {
     this.idleSweeps = 0
     if (this.measuringDial?.isSlow) this.reportSilence()
     this.measuringDial = null
-    if (this.link === null && this.isIdle) this.dial()
+    if (this.isIdle) this.dial()
   }
 
   /**
@@ -222,7 +223,7 @@ export class PeerChannel {
   }
 
   /** Whether frames must stay queued until a pong or a new connection arrives. */
-  private get isSuspect(): boolean {
+  get isSuspect(): boolean {
     return this.suspicion !== null || this.cancelDial !== null
   }
 

@@ -107,14 +107,25 @@ export class PeerChannels<Request, Reply> {
     return this.outgoing(encodeFrame(this.schema, frame), frame.type, wire, call)
   }
 
-  /** Queues a frame for the peer. Returns false if there is no route to it. */
-  send(destination: Destination, item: Outgoing): boolean {
-    const route = this.routeTo(destination)
-    if (route === null) this.context.counters.failures.noRoute += 1
-    else if (BULK_TYPES.has(item.type) && route instanceof PeerChannel)
-      this.push(this.bulk.channelFor(item, route), item)
-    else this.push(route, item)
-    return route !== null
+  /** The usual route: an open channel to the peer's current URL, with nothing to check. */
+  readyTo(address: Address): PeerChannel | null {
+    const { resolve, leastRules } = this.context
+    const channel = this.dialled.get(addressKey(address))
+    if (!channel?.link || channel.isSuspect || channel.to.url !== resolve(address)) return null
+    const { versions, isReplaced } = channel.link.presence
+    return isReplaced || versions.rules.to < leastRules() ? null : channel
+  }
+
+  /** Queues a frame until the next flush, or counts that there is no route. */
+  send(route: Route | null, item: Outgoing): void {
+    if (route === null) {
+      this.context.counters.failures.noRoute += 1
+      return
+    }
+    const isBulk = BULK_TYPES.has(item.type) && route instanceof PeerChannel
+    const chosen = isBulk ? this.bulk.channelFor(item, route) : route
+    chosen.push(item)
+    this.context.network.outbox.addRoute(chosen)
   }
 
   /**
@@ -264,7 +275,8 @@ export class PeerChannels<Request, Reply> {
 
   private decode(bytes: Buffer, link: PeerLink): PeerFrame<Request, Reply> | null {
     const { calls, counters } = this.context
-    const onSkipped = skippingOf(counters, link.presence.versions)
+    link.onSkipped ??= skippingOf(counters, link.presence.versions)
+    const { onSkipped } = link
     const call = calls.form && decodeCallFrame(calls.form, bytes, onSkipped)
     return call ?? decodeFrame(this.schema, bytes, onSkipped)
   }
@@ -276,7 +288,7 @@ export class PeerChannels<Request, Reply> {
     return isRecord(request) && since4.includes(String(request.type))
   }
 
-  private routeTo({ address, url }: Destination): Route | null {
+  routeTo({ address, url }: Destination): Route | null {
     if (this.isClosed) return null
     const channel = url === null ? null : this.channelTo(address, url)
     if (address === null) return channel
@@ -320,7 +332,7 @@ export class PeerChannels<Request, Reply> {
     const frame = this.decode(bytes, link)
     if (frame === null) return
     countReceived(counters, frame.type, bytes.length)
-    this.dialled.get(addressKey(link.peer))?.onHeard(link, link.carrier.socket.heardAt)
+    this.dialled.get(link.key)?.onHeard(link, link.carrier.socket.heardAt)
     switch (frame.type) {
       case 'call':
         if (frame.request === null) this.reply(link, frame.id, null)
@@ -367,8 +379,11 @@ export class PeerChannels<Request, Reply> {
   }
 
   private push(route: Route, item: Outgoing): void {
+    const { outbox } = this.context.network
     route.push(item)
-    this.context.network.outbox.addRoute(route, item.call !== null)
+    outbox.addRoute(route)
+    if (item.call === null) outbox.flushAfterTick()
+    else outbox.flushAfterTurn()
   }
 
   /** `count` is the same for all replicas of the process. */

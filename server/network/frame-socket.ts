@@ -82,7 +82,7 @@ export class FrameSocket {
     this.unansweredBytes += addedBytes
     this.isLoaded ||= addedBytes > PEER_SUSPECT_BYTES
     if (added.length === 1) raw.write(added[0])
-    else if (addedBytes <= JOINED_BYTES_MAX) raw.write(Buffer.concat(added, addedBytes))
+    else if (addedBytes <= JOINED_BYTES_MAX) raw.write(join(added, addedBytes))
     else {
       raw.cork()
       for (const frame of added) raw.write(frame)
@@ -98,4 +98,15 @@ export class FrameSocket {
     const timer = setTimeout(() => raw.destroy(), graceMs)
     raw.once('close', () => clearTimeout(timer))
   }
+}
+
+/** Like Buffer.concat, without its checks of each part. */
+function join(frames: readonly Buffer[], bytes: number): Buffer {
+  const joined = Buffer.allocUnsafe(bytes)
+  let at = 0
+  for (const frame of frames) {
+    joined.set(frame, at)
+    at += frame.length
+  }
+  return joined
 }

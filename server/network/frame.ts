@@ -173,6 +173,7 @@ const FORMS = [
   ['heartbeat', ['decided', 'confirm', 'sentAt']],
   ['heartbeatReply', ['confirm', 'sentAt', 'decided', 'applied']],
 ] as const
+const COMPACT_TYPES: readonly string[] = FORMS.map(([type]) => type)
 
 type Compact = Extract<Message, { readonly type: (typeof FORMS)[number][0] }>
 
@@ -182,7 +183,7 @@ const INCARNATION = /^[0-9a-f]{0,64}$/
 
 /** Encodes a frame in the compact form. Returns null for a message that has none. */
 export function encodeCompact(message: { readonly type: string }): Buffer | null {
-  const index = FORMS.findIndex(([type]) => type === message.type)
+  const index = COMPACT_TYPES.indexOf(message.type)
   const form = FORMS[index]
   if (form === undefined || 'machine' in message) return null
   const compact = message as Compact

@@ -13,6 +13,8 @@ import {
 import { monotonicMicros } from '../process/clock.ts'
 import type { Carrier } from './carrier.ts'
 import type { PeerFailure } from './counters.ts'
+import type { OnSkipped } from './frame.ts'
+import { addressKey } from './identity.ts'
 import { PING, type Ping } from './messages.ts'
 import type { Presence } from './starts.ts'
 
@@ -63,6 +65,10 @@ type PendingPing = { readonly at: number; readonly isFirst: boolean; readonly pi
 export class PeerLink {
   /** The peer, as identified by the handshake. */
   readonly peer: Sender
+  /** The peer's `addressKey`. */
+  readonly key: number
+  /** Kept for the decoder of this link's frames. */
+  onSkipped: OnSkipped | null = null
   /** The peer's process, which all connections to it share (starts.ts). */
   readonly presence: Presence
   queue: PeerQueue<Outgoing>
@@ -100,6 +106,7 @@ export class PeerLink {
     handlers: LinkHandlers,
   ) {
     this.peer = presence.sender
+    this.key = addressKey(presence.sender)
     this.presence = presence
     this.carrier = carrier
     this.earlierBytes = carrier.socket.carriedBytes

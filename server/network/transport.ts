@@ -147,6 +147,8 @@ const ALL_POSTED_RULES = 5
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Live counters. Callers must only read them. */
   readonly counters = createPeerCounters()
+  /** Writes the queued frames of all replicas of the process. */
+  readonly flush: () => void
   private readonly context: TransportContext<Request, Reply>
   private readonly calls = new PeerCalls<Reply>()
   private readonly channels: PeerChannels<Request, Reply>
@@ -190,6 +192,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       reachability: new Reachability(onNote, onRules),
       requests: new SharedRequests(locator, { identity, tls, sessions }),
     }
+    this.flush = network.outbox.flush
     this.channels = new PeerChannels(this.context, this.calls)
     this.posts = new PeerPosts(this.context)
     this.receiver = new PostReceiver(this.context, this.calls)
@@ -205,31 +208,39 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
    * together, at its end or at `flush`.
    */
   send(to: readonly Address[], message: Message): void {
+    this.queue(to, message)
+    this.context.network.outbox.flushAfterTick()
+  }
+
+  /** Like `send`, for a caller that calls `flush` itself. */
+  readonly queue = (to: readonly Address[], message: Message): void => {
     if (this.isClosed) return
-    const { self, onMessage, resolve } = this.context
+    const { channels } = this
+    const { mode, resolve } = this.context
+    const mayPost = mode === 'post' || this.receiver.awaitingAnswer > 0
     let item: Outgoing | null | undefined
     for (const address of to) {
-      if (this.isSelf(address)) onMessage(self, message)
-      else if (this.dropIfTooOld(address) || !this.sendByPost(address, message)) {
-        if (item === undefined) item = this.channels.encode(message, null)
-        if (item !== null) this.channels.send({ address, url: resolve(address) }, item)
-      }
+      const ready = mayPost ? null : channels.readyTo(address)
+      if (ready === null && this.sendOtherwise(address, message)) continue
+      if (item === undefined) item = channels.encode(message, null)
+      if (item !== null)
+        channels.send(ready ?? channels.routeTo({ address, url: resolve(address) }), item)
     }
   }
 
-  /** Sends the message as a POST or as the response to one. Returns false if it needs a channel. */
-  private sendByPost(address: Address, message: Message): boolean {
-    const { mode, resolve } = this.context
+  /** Sends to this replica, by POST, or as the response to one. False if a channel is needed. */
+  private sendOtherwise(address: Address, message: Message): boolean {
+    const { self, mode, onMessage, resolve } = this.context
+    if (this.isSelf(address)) {
+      onMessage(self, message)
+      return true
+    }
+    if (this.dropIfTooOld(address)) return false
     if (this.receiver.answer(address, message)) return true
     // A peer without a known URL may still have a channel open to this process.
     const url = mode === 'post' && this.acceptsByPost(address, message) ? resolve(address) : null
     if (url !== null) this.posts.send(address, url, message)
     return url !== null
-  }
-
-  /** Writes the queued frames of all replicas of the process. */
-  flush(): void {
-    this.context.network.outbox.flush()
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import type { Clock } from '../process/clock.ts'
 import type { AdmissionPolicy } from './admission/admission.ts'
+import type { Turns } from './turns.ts'
 
 /** The part of the write-ahead log's writer that the host uses. */
 export type HostLog = {
@@ -43,6 +44,8 @@ export type HostOptions<Request, Reply> = {
   readonly store: HostStore
   readonly transport: Pick<Transport<Request, Reply>, 'send' | 'flush'>
   readonly clock: Clock
+  /** Shared by the replicas of one process; default its own. */
+  readonly turns?: Turns
   /** The reply to a request that is rejected because too many are pending. */
   readonly overloaded: Reply
   /** Without a policy, all requests enter the core at once. */

@@ -18,10 +18,10 @@ import {
 import { machineProblem } from '../base/machine-problem.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
-import { Alarm } from '../process/clock.ts'
 import { Admission, type AdmissionStats } from './admission/admission.ts'
 import type { HostOptions } from './host-options.ts'
 import { Succession } from './succession.ts'
+import { type Stepper, Turns } from './turns.ts'
 import { Waiters } from './waiters.ts'
 
 /** The host's counters, as plain numbers that are read when metrics are scraped. */
@@ -75,8 +75,16 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private lifecycle: Lifecycle = 'running'
   /** Whether the host has stopped or failed. */
   private isOver = false
-  /** The scheduled next step; null if there is none. */
-  private turn: NodeJS.Immediate | null = null
+  private readonly turns: Turns
+  private readonly stepper: Stepper = {
+    alarmAt: Number.POSITIVE_INFINITY,
+    onAlarm: () => this.onAlarm(),
+    step: isShared => this.stepIfDue(isShared),
+    write: () => this.guarded(() => this.writeHeld()),
+  }
+  private isStepDue = false
+  /** Set from a step that other replicas' steps follow or precede, until its writes (turns.ts). */
+  private held: { isAwaited: boolean } | null = null
   private isStepping = false
   private isDurableAwaited = true
 
@@ -92,7 +100,6 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private wakeAt = 0
   /** When the store is flushed next, in µs; Infinity if no flush is due. */
   private flushAt = Number.POSITIVE_INFINITY
-  private readonly alarm = new Alarm(() => this.onAlarm())
 
   private flushing: Promise<void> | null = null
   private trimmedBelow: Slot = 0
@@ -105,6 +112,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   constructor(options: HostOptions<Request, Reply>) {
     this.options = options
+    this.turns = options.turns ?? new Turns(options.clock)
+    this.turns.join(this.stepper)
     this.startedAt = options.clock.micros()
     this.admission = options.admission
       ? new Admission({
@@ -148,7 +157,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   private countRequest(): void {
     this.requestsSinceStep += 1
-    if (this.requestsSinceStep % REQUESTS_PER_STEP_MAX === 0) queueMicrotask(() => this.stepEarly())
+    if (this.requestsSinceStep % REQUESTS_PER_STEP_MAX === 0)
+      queueMicrotask(() => this.stepIfDue(false))
   }
 
   isRefused(request: Request): boolean {
@@ -287,12 +297,15 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   /** Schedules a step. A running step checks for more work itself when it ends. */
   private schedule(): void {
-    if (this.turn !== null || this.isStepping || this.isOver) return
-    this.turn = setImmediate(this.takeTurn)
+    if (this.isStepDue || this.isStepping || this.isOver) return
+    this.isStepDue = true
+    this.turns.schedule(this.stepper)
   }
 
-  private readonly takeTurn = (): void => {
-    this.turn = null
+  private stepIfDue(isShared: boolean): void {
+    if (!this.isStepDue) return
+    this.isStepDue = false
+    if (isShared) this.held = { isAwaited: false }
     try {
       this.step()
     } catch (error) {
@@ -300,11 +313,12 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     }
   }
 
-  /** Runs the scheduled step now. */
-  private stepEarly(): void {
-    if (this.turn === null) return
-    clearImmediate(this.turn)
-    this.takeTurn()
+  private writeHeld(): void {
+    const { held } = this
+    this.held = null
+    if (held === null || this.isOver) return
+    this.options.transport.flush()
+    this.writeLog(held.isAwaited)
   }
 
   /**
@@ -356,7 +370,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (progress === 'more') this.schedule()
     if (progress === 'paused') {
       const now = clock.micros()
-      this.alarm.set(now + STORE_POLL_MS * 1000, now)
+      this.turns.wakeAt(this.stepper, now + STORE_POLL_MS * 1000, now)
     }
     if (progress !== 'done') return false
     this.onReplayed?.()
@@ -403,7 +417,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     const { transport, log, onEvents } = this.options
     if (output.records.length > 0) this.append(output.records)
     for (const { to, message } of output.sends) transport.send(to, message)
-    transport.flush()
+    if (this.held === null) transport.flush()
     if (output.isAwaited) this.writeLog(true)
     // This precedes the replies, so that rejected requests can wait for the next leader.
     if (output.events.length > 0) this.succession.onEvents(output.events)
@@ -416,6 +430,10 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
 
   private writeLog(isAwaited: boolean): void {
     if (!this.isUnwritten) return
+    if (this.held !== null) {
+      this.held.isAwaited ||= isAwaited
+      return
+    }
     this.isUnwritten = false
     this.options.log?.flush(isAwaited)
   }
@@ -448,7 +466,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private arm(now: number): void {
     // No flush alarm is needed during a flush: its completion triggers a step.
     const flushAt = this.flushing === null ? this.flushAt : Number.POSITIVE_INFINITY
-    this.alarm.set(Math.min(this.wakeAt, this.admissionWakeAt, flushAt), now)
+    this.turns.wakeAt(this.stepper, Math.min(this.wakeAt, this.admissionWakeAt, flushAt), now)
   }
 
   private onAlarm(): void {
@@ -516,10 +534,9 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   }
 
   private halt(): void {
-    if (this.turn !== null) clearImmediate(this.turn)
-    this.turn = null
+    this.isStepDue = false
     this.onReplayed?.()
-    this.alarm.clear()
+    this.turns.leave(this.stepper)
     this.waiters.clear()
     this.inputs = []
   }

@@ -2,6 +2,7 @@
 // checking its own health. A leader steps down if no quorum responds (it may be partitioned), if no
 // quorum can connect to it (forwarded requests would be lost), or if its disk is too slow.
 
+import { nextMultiple } from '../base/cadence.ts'
 import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { isStoreStalled } from './apply-lag.ts'
@@ -101,12 +102,14 @@ function isDiskTooSlow({ now, settings }: PeerState, { ownVotes }: Leadership): 
 
 /**
  * When the next heartbeat is due, µs. A busy leader sends heartbeats more often, so that followers
- * detect its failure sooner.
+ * detect its failure sooner. The idle leaders of one process send theirs together.
  */
 function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): number {
   const { lastBroadcastAt, proposedAt } = leadership
   const isBusy = lastBroadcastAt - proposedAt < settings.busy
-  return lastBroadcastAt + (isBusy ? settings.heartbeatBusy : settings.heartbeat)
+  return isBusy
+    ? lastBroadcastAt + settings.heartbeatBusy
+    : nextMultiple(lastBroadcastAt, settings.heartbeat)
 }
 
 /**

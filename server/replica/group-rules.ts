@@ -10,6 +10,7 @@
 
 import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
+import { nextMultiple } from '../base/cadence.ts'
 import type { Address, Sender, Slot } from '../base/contract.ts'
 import type { MemberRules, RulesView } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
@@ -125,7 +126,9 @@ export class GroupRules implements RulesView {
       this.isUpgrading && this.holdsForAll(({ knows, marked }) => (knows ?? marked) >= rules)
     if (now >= this.wakeAt() || isSupportedByAll !== this.isMarking) {
       this.isMarking = isSupportedByAll
-      this.nextPollAt = now + (this.isUpgrading ? settings.fetchTimeout : settings.versionPoll)
+      this.nextPollAt = this.isUpgrading
+        ? now + settings.fetchTimeout
+        : nextMultiple(now, settings.versionPoll)
       effects.broadcast(others, { type: 'rules', mark: isSupportedByAll ? rules : 0 })
     }
     if (!isSupportedByAll || this.isProposed) return

@@ -13,6 +13,7 @@ import { leaderRoutes } from '../http/routes/leader-routes.ts'
 import { linksRoute } from '../http/routes/links-route.ts'
 import { Transport } from '../network/transport.ts'
 import { Host } from '../node/host.ts'
+import { Turns } from '../node/turns.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
 import { systemClock } from '../process/clock.ts'
@@ -36,11 +37,13 @@ import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
 import { networkOf } from './peer-network.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
+import { SharedPart } from './shared-part.ts'
 import type { Storage } from './storage.ts'
 import { Donor } from './store-copy/donor.ts'
 
 /** Time for the leadership transfer at shutdown. */
 const TRANSFER_MS = 1_500
+const TURNS = new SharedPart<Turns>()
 
 export class HostedReplica<Request, Reply> {
   readonly host: Host<Request, Reply | GroupReply>
@@ -252,8 +255,9 @@ export class HostedReplica<Request, Reply> {
           await store.close()
         },
       },
-      transport,
+      transport: { send: transport.queue, flush: transport.flush },
       clock: systemClock,
+      turns: TURNS.of(run, () => new Turns(systemClock)),
       overloaded,
       admission,
       observe: this.parts.observe,

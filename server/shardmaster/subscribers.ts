@@ -3,7 +3,7 @@
 // subscriber gets a response within CONFIG_POLL_MS.
 
 import type { Address, Message } from '../base/contract.ts'
-import { CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
+import { CONFIG_POLL_MS, CONFIG_POLLS_MAX, WATCHES_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { isSupersededBy } from '../paxos/forced-recovery.ts'
 import type { Config } from './config.ts'
@@ -78,7 +78,9 @@ export class Subscribers {
       else this.answerPolls([waiter], context)
       return
     }
-    const dropped = this.polls.add(key, waiter, context.now.micros)
+    // All polls of one interval end together, so the groups of a host poll again in one write.
+    const { micros } = context.now
+    const dropped = this.polls.add(key, waiter, micros - (micros % (CONFIG_POLL_MS * 1000)))
     if (dropped !== null) this.answerPolls([dropped], context)
   }
 

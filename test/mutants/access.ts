@@ -186,6 +186,23 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/network/transport.test.ts', test: 'a listener that is no replica' },
   },
   {
+    name: 'shared-connection-outlives-token',
+    file: 'server/network/shared/network.ts',
+    find: '!this.accepts(authorization)',
+    replace: 'false',
+    by: { file: 'test/server/network/shared-connections.test.ts', test: 'whose port is gone' },
+  },
+  {
+    name: 'stream-to-any-process',
+    file: 'server/network/shared/locator.ts',
+    find: 'old?.isSound ? old : this.connect(dialled, lane)',
+    replace: '[...this.connections.values()][0] ?? this.connect(dialled, lane)',
+    by: {
+      file: 'test/server/network/shared-connections.test.ts',
+      test: 'moves to another process',
+    },
+  },
+  {
     name: 'second-path-to-any-address',
     file: 'server/network/relay.ts',
     find: ' && this.isMember(url)',

@@ -433,6 +433,20 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: HOST_ORDER, test: 'in the documented order' },
   },
   {
+    name: 'accepts-behind-shared-sync',
+    file: 'server/node/host.ts',
+    find: 'this.options.transport.flush()',
+    replace: '',
+    by: { file: 'test/server/node/turns.test.ts', test: 'their logs come last' },
+  },
+  {
+    name: 'votes-behind-copies',
+    file: 'server/network/bulk.ts',
+    find: 'channel.hasFailed ? main : channel',
+    replace: 'main',
+    by: { file: 'test/server/network/shared-connections.test.ts', test: 'behind the copies' },
+  },
+  {
     name: 'own-records-as-if-awaited',
     file: 'server/node/host.ts',
     find: 'this.writeLog(false)',

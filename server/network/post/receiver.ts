@@ -42,6 +42,8 @@ export function refusal(status: number, detail: string): PostAnswer {
 }
 
 export class PostReceiver<Request, Reply> {
+  /** The POSTs that are still open for an answer. Callers must only read it. */
+  awaitingAnswer = 0
   private readonly context: TransportContext<Request, Reply>
   private readonly calls: PeerCalls<Reply>
   private readonly exchanges = new PeerExchanges()
@@ -99,8 +101,10 @@ export class PostReceiver<Request, Reply> {
     if (message.type !== type) throw new DecodeError(`a ${message.type} posted as ${type}`)
     countReceived(counters, type, text.length)
     const answered = this.exchanges.wait(hello.from, message.type)
+    this.awaitingAnswer += 1
     onMessage(hello.from, message)
     const answer = await answered
+    this.awaitingAnswer -= 1
     if (answer === null) return NO_CONTENT
     const body = encodeJson(postedAnswerSchema, { from: identity.self, message: answer })
     countSent(counters, answer.type, body.length)

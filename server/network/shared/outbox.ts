@@ -12,20 +12,18 @@ export class Outbox {
   private isTurnFlushDue = false
   private isFlushing = false
 
-  /** A call waits for the end of the turn, so that those from many client sockets share a write. */
-  addRoute(route: Flushable, isCall: boolean): void {
+  /** The caller must see to a flush. */
+  addRoute(route: Flushable): void {
     if (!route.isFlushDue) this.routes.push(route)
     route.isFlushDue = true
-    if (isCall) this.flushAfterTurn()
-    else if (!this.isTickFlushDue) this.flushAfterTick()
   }
 
   addConnection(connection: Writable): void {
     this.connections.push(connection)
-    if (!this.isFlushing && !this.isTickFlushDue) this.flushAfterTick()
+    if (!this.isFlushing) this.flushAfterTick()
   }
 
-  flush(): void {
+  readonly flush = (): void => {
     const { routes, connections } = this
     this.isFlushing = true
     for (let route = routes.shift(); route !== undefined; route = routes.shift()) {
@@ -36,12 +34,13 @@ export class Outbox {
     while (connections.length > 0) connections.shift()?.write()
   }
 
-  private flushAfterTick(): void {
+  flushAfterTick(): void {
+    if (!this.isTickFlushDue) process.nextTick(this.onTickEnd)
     this.isTickFlushDue = true
-    process.nextTick(this.onTickEnd)
   }
 
-  private flushAfterTurn(): void {
+  /** For calls, so that those from many client sockets share a write. */
+  flushAfterTurn(): void {
     if (!this.isTurnFlushDue) setImmediate(this.onTurnEnd)
     this.isTurnFlushDue = true
   }

@@ -1,6 +1,7 @@
 // Reports to the shardmasters which cluster versions a group's members support. Runs on the group's
 // leader. The response names the version that the group must adopt (shardmaster/upgrade.ts).
 
+import { nextMultiple } from '../../base/cadence.ts'
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { GroupState } from '../state.ts'
@@ -34,7 +35,7 @@ export class VersionReporter {
   tick({ now, rules, self, send }: MachineContext<ShardkvReply>): number {
     if (now.micros < this.reportAt) return this.reportAt
     const groups = Object.keys(this.state.config?.groups ?? {}).length
-    this.reportAt = now.micros + (this.state.settings.versionReportMs + groups) * 1000
+    this.reportAt = nextMultiple(now.micros, (this.state.settings.versionReportMs + groups) * 1000)
     const report = { gid: self.gid, rules: rules.current.number, members: rules.members() }
     send([this.responsive ?? this.shardmasters.next()], { type: 'groupRules', ...report })
     this.responsive = null

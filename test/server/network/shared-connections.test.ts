@@ -62,7 +62,7 @@ async function startHosts({ groups: count = 3, hosts = 2, isMeasured = false, ..
   open.push(proxy)
   const [near, far] = nodes
   const reachAll = () => Promise.all(near.map((node, index) => reach(node, far[index])))
-  return { proxy, groups, near, far, start, reachAll }
+  return { proxy, near, far, start, reachAll }
 }
 
 /** Resends as the core does. */
@@ -256,10 +256,12 @@ test('a stream needs the token although its connection had it', async () => {
 })
 
 test('an invalid message closes its stream, and an invalid control frame its connection', async () => {
-  const { groups, near, far, reachAll } = await startHosts()
+  const { near, far, reachAll } = await startHosts()
   await reachAll()
   const item = { frame: rawFrame('no JSON'), size: 15, type: 'hello', wire: 3, call: null }
-  near[0].transport.channels.send({ address: far[0].self, url: groups[1][1] }, item)
+  const { channels, flush } = near[0].transport
+  channels.send(channels.readyTo(far[0].self), item)
+  flush()
   await until(() => far[0].transport.counters.failures.invalid === 1, 'the invalid frame')
   await reachAll()
   assert.equal(near.map(dialsOf), [2, 1, 1])

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
-  BUSY_MS,
+  BUSY_MS, 
   ELECTION_SOON_MAX_MS,
   ELECTION_TIMEOUT_MIN_MS,
   HEARTBEAT_BUSY_MS,
@@ -82,6 +82,15 @@ test('a leader that sends only heartbeats gets the full timeout', () => {
   work(group, STEADY_MS + 100)
   group.pass(BUSY_MS + 1_000)
   assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
+})
+
+test('idle heartbeats are due at multiples of their interval, whenever the last write was', () => {
+  const group = led()
+  for (const ms of [30, 70]) {
+    work(group, ms)
+    group.pass(BUSY_MS + 1_000)
+    assert.is(group.step(0, { type: 'tick' }).wakeAt % (HEARTBEAT_MS * 1000), 0)
+  }
 })
 
 test('a follower that was cut off itself does not call its leader late', () => {

@@ -138,23 +138,25 @@ test('a poll that is answered takes the place of one that was kept open', () => 
   assert.is(group.first.machine.status().polls, 0)
 })
 
-test('a poll that is made again waits its full time, and holds up no other', () => {
+test('the polls of one interval end together, and a repeated one is answered once', () => {
   const group = new Group().begin()
   const poll = (gid: number) =>
     group.first.receive({ gid, replica: 0 }, { type: 'configPoll', after: 0, sizes: [] })
   const answered = () => group.first.sends.splice(0).flatMap(send => send.to.map(({ gid }) => gid))
   const step = CONFIG_POLL_MS / 5
+  poll(3)
+  while (answered().length === 0) group.pass(1)
   poll(1)
   group.pass(step)
   poll(2)
   group.pass(step)
   poll(1)
-  group.pass(CONFIG_POLL_MS - step - 1)
+  group.pass(CONFIG_POLL_MS - 2 * step - 1)
   assert.equal(answered(), [])
   group.pass(1)
-  assert.equal(answered(), [2])
-  group.pass(step)
-  assert.equal(answered(), [1])
+  assert.equal(answered(), [2, 1])
+  group.pass(CONFIG_POLL_MS)
+  assert.equal(answered(), [])
 })
 
 test('sizes that groups report to any replica count at the leader, for plans and last leaves', () => {

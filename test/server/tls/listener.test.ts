@@ -1,4 +1,5 @@
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
+import { startHttpServer } from '../../../server/http/server.ts'
 import '../../support/steady-clock.ts'
 import { rejects } from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -154,6 +155,34 @@ test('the peer token counts only with a certificate of the cluster', async () =>
     }
     assert.match((await exchange(port, head('POST /peer/hello', 'wrong'), own)).text, ' 401 ')
   })
+})
+
+test('a shared connection outlives its port, but not its CA', async () => {
+  for (const graceMs of [0, 60_000]) {
+    const { files, tls } = await context()
+    const trust = text => {
+      writeFileSync(files.options.tlsCa, text)
+      return tls.reload()
+    }
+    await trust(ca.cert + otherCa.cert)
+    const onUpgrade = (_request, socket, _head, keep) => {
+      keep()
+      socket.pipe(socket).write('open')
+    }
+    const [host, { app }] = ['127.0.0.1', new KvNode()]
+    const { port, close } = await startHttpServer({ app, host, port: 0, tls, onUpgrade })
+    const socket = connect({ host, port, ca: ca.cert, ...foreign })
+    const received = socket.setEncoding('utf8')[Symbol.asyncIterator]()
+    socket.write(
+      head('GET /peer/connection', TOKENS.peer, 'Connection: Upgrade\r\nUpgrade: shardglass-peer'),
+    )
+    assert.is((await received.next()).value, 'open')
+    await close({ graceMs })
+    socket.write('echo')
+    assert.is((await received.next()).value, 'echo')
+    await trust(ca.cert)
+    assert.ok((await received.next()).done)
+  }
 })
 
 test('resuming a session does not replace a certificate', async () => {

@@ -40,6 +40,9 @@ export type Rig = {
 
 type RigOptions = {
   readonly replay?: Replica<string, Reply>['replay']
+  /** These two are for rigs that share a process. */
+  readonly turns?: HostOptions<string, Reply>['turns']
+  readonly effects?: string[]
   readonly isMemory?: boolean
   readonly recordBytes?: number
   readonly flushLog?: (rig: Rig, isAwaited: boolean) => void
@@ -48,7 +51,7 @@ type RigOptions = {
 export function createRig(options: RigOptions = {}): Rig {
   const record = Buffer.alloc(options.recordBytes ?? 6)
   const steps: Step[] = []
-  const effects: string[] = []
+  const { effects = [] } = options
   const fatal: unknown[] = []
   const replica: Replica<string, Reply> = {
     step(now, inputs) {
@@ -70,6 +73,7 @@ export function createRig(options: RigOptions = {}): Rig {
     store: createStore(effects, () => rig.flushStore()),
     transport: createTransport(effects),
     clock: systemClock,
+    turns: options.turns,
     overloaded: OVERLOADED,
     notLeader: leader => ({ type: 'notLeader', leader }),
     node: { kind: 'shardkv', cluster: 'c', version: '1' },
