@@ -98,13 +98,7 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
   const shared = newShared(options)
   const isOwnHost = ownHost(options.ownHosts ?? [])
   const matchers = matchersOf(routes)
-  const find: Router['find'] = ({ method, path }) => {
-    const routeMethod = method === 'HEAD' ? 'GET' : method
-    for (const matcher of matchers) {
-      if (matcher.route.method === routeMethod && routesTo(matcher, path)) return matcher.route
-    }
-    return null
-  }
+  const find = finderOf(matchers)
   const serve: Router['serve'] = (exchange, route) => {
     exchange.begin(route)
     try {
@@ -176,6 +170,19 @@ function matchersOf(routes: readonly Route[]): readonly Matcher[] {
     return { route, start: isPrefix ? route.path.slice(0, brace) : route.path, isPrefix }
   })
   return matchers.sort((one, other) => Number(one.isPrefix) - Number(other.isPrefix))
+}
+
+/** Looks exact paths up, so that a request for a key is not compared with each of them. */
+function finderOf(matchers: readonly Matcher[]): Router['find'] {
+  const prefixes = matchers.filter(({ isPrefix }) => isPrefix)
+  const exact = new Set(matchers.flatMap(({ start }) => [start, start.replace(/\/$/, '')]))
+  return ({ method, path }) => {
+    const routeMethod = method === 'HEAD' ? 'GET' : method
+    for (const matcher of exact.has(path) ? matchers : prefixes) {
+      if (matcher.route.method === routeMethod && routesTo(matcher, path)) return matcher.route
+    }
+    return null
+  }
 }
 
 /**

@@ -9,6 +9,7 @@
 // Reads and writes have separate windows and queues, so that a slow disk delays no read. There is
 // no timer or I/O here: the host drives admission in real time, and the simulation in virtual time.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { Requester } from '../../base/backend.ts'
 import type { Backlog } from '../../base/contract.ts'
 import { RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN } from '../../base/limits.ts'
@@ -70,6 +71,8 @@ export class Admission<Request, Reply> {
   private readonly transactions = new TransactionShares()
   private readonly refusals = new Refusals<Waiting<Request, Reply>, Reply>()
   private readonly refused = { predicted: 0, expired: 0, full: 0 }
+  /** False only if nothing is queued, which spares each step a look at the queues. */
+  private mayHaveQueued = false
   private waitedMicros = 0
   private sweepAt = 0
   private stepStartedAt = 0
@@ -95,7 +98,8 @@ export class Admission<Request, Reply> {
 
   /** When the next step is needed, µs: 0 for at once, Infinity for never. */
   get wakeAt(): number {
-    if (this.queued === 0) return Number.POSITIVE_INFINITY
+    if (isStrict) assert(this.mayHaveQueued || this.queued === 0, 'no request is queued unnoticed')
+    if (!this.mayHaveQueued || this.queued === 0) return Number.POSITIVE_INFINITY
     const hasWork = this.refusals.length > 0 || canStart(this.reads) || canStart(this.writes)
     return hasWork ? 0 : this.sweepAt
   }
@@ -116,6 +120,7 @@ export class Admission<Request, Reply> {
       stage.window.add(cost)
       return start(request, done, requester.tokenName)
     }
+    this.mayHaveQueued = true
     const { tokenName, timeoutMs } = requester
     const keys = policy.keysOf(request)
     const timeout = timeoutMs * 1000
@@ -130,7 +135,8 @@ export class Admission<Request, Reply> {
    */
   beforeStep(now: number, workMicros = this.lastStepMicros): void {
     this.refusingMicros = 0
-    if (this.queued > 0) {
+    this.mayHaveQueued &&= this.queued > 0
+    if (this.mayHaveQueued) {
       this.refuseOverdue(now)
       this.refusals.sendSome(workMicros, this.options.nowMicros)
       this.refusingMicros = this.options.nowMicros() - now
