@@ -13,6 +13,8 @@ import {
   resultsIn,
 } from './atomic-form.ts'
 import type { Clerk } from './clerk.ts'
+import { CommitTurns } from './commit-turns.ts'
+import { type Commit, Committer, type Rejected } from './committer.ts'
 import { type Conflict, conflictPauseMs } from './conflict-backoff.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Numbering, type Numbers, sessionHeaders } from './numbering.ts'
@@ -224,6 +226,7 @@ export async function transact<T>(
   work: (transaction: Transaction) => Promise<T>,
   options: CallOptions,
   defaultMs: number,
+  turns: CommitTurns = new CommitTurns(),
 ): Promise<T> {
   checkOptions(options, CALL_OPTIONS)
   const { timeoutMs, signal } = options
@@ -231,10 +234,12 @@ export async function transact<T>(
   const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
   const timeLeft = () => (timeoutMs === undefined ? options : remaining(time))
   let commitSentAt = performance.now()
-  const commit: Commit = (checks, operations) => {
+  const send = (checks: readonly Check[], operations: readonly AtomicOperation[]) => {
+    if (!time.hasTime()) throw notSent(time)
     commitSentAt = performance.now()
     return clerk.atomic(checks, operations, timeLeft())
   }
+  const committer = new Committer({ turns, send, time, retryUntil })
   const reads = new Set<Promise<unknown>>()
   const get = (key: string) => {
     const read = clerk.get(key, timeLeft())
@@ -242,7 +247,7 @@ export async function transact<T>(
     return read.finally(() => reads.delete(read))
   }
   const readSet = new ReadSet(async keys => {
-    const result = await commit(
+    const result = await send(
       [],
       keys.map(key => ({ op: 'get', key })),
     )
@@ -257,7 +262,7 @@ export async function transact<T>(
     throw notSent(time)
   }
   try {
-    for (let tries = 0; time.hasTime(); tries++) {
+    for (let tries = 0; time.hasTime(); ) {
       const prefetched = await readSet.prefetch()
       const transaction = new Transaction({
         get: async key => (prefetched.has(key) ? (prefetched.get(key) ?? null) : get(key)),
@@ -265,16 +270,20 @@ export async function transact<T>(
       const result = await attemptOnce(
         transaction,
         workInTime,
-        unlessPrefetched(commit, prefetched),
+        unlessPrefetched(committer.commit, prefetched),
       )
       if (result.isDone) return result.value
       readSet.onConflict(transaction)
+      if (committer.hasTurn) continue
+      committer.endTurn()
       const now = performance.now()
       const conflict = { tries, commitMs: now - commitSentAt, leftMs: retryUntil - now }
       await backOff(result.key, conflict, time)
+      tries += 1
     }
     throw notSent(time)
   } finally {
+    committer.endTurn()
     time.close()
   }
 }
@@ -289,11 +298,6 @@ async function backOff(key: string, conflict: Conflict, time: CallTime): Promise
   await time.during(sleep(pauseMs))
 }
 
-type Commit = (
-  checks: readonly Check[],
-  operations: readonly AtomicOperation[],
-) => Promise<AtomicResult>
-
 /** Skips the commit of a run that wrote nothing, and read all its keys at one instant. */
 function unlessPrefetched(commit: Commit, prefetched: Prefetched): Commit {
   return async (checks, operations) => {
@@ -307,9 +311,7 @@ async function attemptOnce<T>(
   transaction: Transaction,
   work: (transaction: Transaction) => Promise<T>,
   commit: Commit,
-): Promise<
-  { readonly isDone: true; readonly value: T } | Extract<AtomicResult, { isDone: false }>
-> {
+): Promise<{ readonly isDone: true; readonly value: T } | Rejected> {
   let value: T
   try {
     value = await work(transaction)

@@ -24,6 +24,7 @@ import {
 import { Attempts } from './attempts.ts'
 import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
 import { type AccessOptions, accessOf } from './client-access.ts'
+import { CommitTurns } from './commit-turns.ts'
 import type { ConfigView } from './config-decode.ts'
 import { Connections } from './connections.ts'
 import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
@@ -157,6 +158,7 @@ export class Clerk {
       this.run(() => operationOf({ op: 'delete', key }, options), options, keyExisted, 'lock'),
   }
   private readonly numbering = new Numbering()
+  private readonly turns = new CommitTurns()
   private readonly shardmasters: ShardmasterClient | null
   private readonly router: Router
   private readonly endRefresh: () => void
@@ -263,7 +265,7 @@ export class Clerk {
     work: (transaction: Transaction) => Promise<T>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<T> {
-    return transact(this, work, options, this.options.timeoutMs ?? REQUEST_TIMEOUT_MS)
+    return transact(this, work, options, this.options.timeoutMs ?? REQUEST_TIMEOUT_MS, this.turns)
   }
 
   /**
