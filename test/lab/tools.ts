@@ -11,7 +11,12 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',
-    '[--cycles 200] [--control-cycles 10] [--load-ms 300]',
+    '[--cycles 200] [--control-cycles 10] [--load-ms 300] [--groups 1]',
+  ],
+  neighbours: [
+    'chaos/run-neighbours.ts',
+    'a busy or failing replica must cost the others of its host no election',
+    '[--keys 1000000] [--megabytes 200]',
   ],
   crashpoints: [
     'chaos/run-crashpoints.ts',

@@ -9,9 +9,11 @@ import { RULES } from '../../server/base/rules.ts'
 import { ROOT } from '../support/cluster/child.ts'
 import { until } from '../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../support/cluster/managed.ts'
+import { Writers } from '../support/cluster/writers.ts'
 import { CLUSTER_VERSION, releaseRoot, releasesSince } from '../support/releases/releases.ts'
 
 const test = suite('machine folders of earlier releases')
+const GIDS = [1, 2]
 const MACHINES = [1, 2, 3]
 
 for (const release of releasesSince(4)) {
@@ -19,10 +21,11 @@ for (const release of releasesSince(4)) {
   let cluster: ManagedCluster
   let clerk: ReturnType<ManagedCluster['clerk']>
   let before: unknown
+  let writers: Writers
   let writes = 0
   let hasFailed = false
 
-  test.after(() => cluster?.stop())
+  test.after(() => Promise.allSettled([writers?.stop(), cluster?.stop()]))
 
   /** Each builds on those before it. */
   const step = (name: string, work: () => Promise<void>) =>
@@ -36,7 +39,7 @@ for (const release of releasesSince(4)) {
 
   /** What would differ if a machine were admitted anew, or a replica moved or rebuilt. */
   async function placement() {
-    const { machines } = await cluster.fullStrength()
+    const { machines } = await cluster.fullStrength(GIDS)
     return machines.map(({ id, name, replicas, services, last }) => ({
       ...{ id, name, services },
       seats: replicas.map(({ gid, replica, since }) => [gid, replica, since]),
@@ -60,14 +63,14 @@ for (const release of releasesSince(4)) {
         one => cluster.numberOf(one) === number && one.last?.version.startsWith(version),
       ),
     )
-    await cluster.fullStrength()
+    await cluster.fullStrength(GIDS)
   }
 
   step('it writes the folders and runs them', async () => {
     cluster = await ManagedCluster.empty()
     cluster.root = old
     const hosts = MACHINES.map(number => cluster.host(number)).join()
-    const shape = `--groups 1 --shards 4 --base-port ${cluster.basePort}`.split(' ')
+    const shape = `--groups ${GIDS.length} --shards 6 --base-port ${cluster.basePort}`.split(' ')
     await cluster.shardglass('init', '--machines', hosts, ...shape)
     for (const number of MACHINES) cluster.start(number)
     before = await placement()
@@ -80,9 +83,28 @@ for (const release of releasesSince(4)) {
     )
   })
 
-  step('a machine is upgraded and rolled back', async () => {
+  step('all machines are upgraded and rolled back under load', async () => {
+    writers = new Writers(cluster.clerk(), 2)
     await restartFrom(ROOT, 1)
-    await restartFrom(old, 1)
+    await until(
+      'a shardmaster of that release confirms a token at every replica',
+      async () => {
+        const body = JSON.stringify({ name: `token${Date.now()}`, role: 'reader' })
+        const headers = {
+          authorization: `Bearer ${cluster.token}`,
+          'content-type': 'application/json',
+        }
+        const answer = await cluster.request(cluster.url(2, 0), '/v1/tokens', {
+          method: 'POST',
+          headers,
+          body,
+        })
+        return answer.status === 200 && JSON.parse(answer.body).unconfirmed.length === 0
+      },
+      PATIENCE_MS,
+    )
+    for (const number of MACHINES.slice(1)) await restartFrom(ROOT, number)
+    for (const number of MACHINES) await restartFrom(old, number)
   })
 
   step('all are upgraded, and keep their ids, replicas and directories', async () => {
@@ -99,6 +121,8 @@ for (const release of releasesSince(4)) {
     )
     await write()
     assert.equal(await placement(), before)
+    await writers.stop()
+    assert.equal([writers.unknown, writers.refused, await writers.check()], [0, 0, []])
   })
 
   step('its admin folder renews the certificates and adds a machine', async () => {

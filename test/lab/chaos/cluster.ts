@@ -18,7 +18,7 @@ import { commandOf } from '../launcher.ts'
 import { eventually } from './command.ts'
 import { Disk } from './disk.ts'
 import type { Room } from './isolation.ts'
-import { type Ending, Member } from './member.ts'
+import { type Ending, Member, type SharedHost } from './member.ts'
 import { hubAddress, Network } from './network.ts'
 
 /** What a kind of fault needs of its cluster, beside the network. */
@@ -26,6 +26,8 @@ export type Layout = {
   readonly disks?: boolean
   readonly doors?: boolean
   readonly clocks?: boolean
+  /** The shardkv replicas with the same id share a process and a network address. */
+  readonly hosts?: boolean
 }
 
 export type ClusterPlan = Pick<ClusterOptions, 'joining' | 'root' | 'shardmasterFlags'> & {
@@ -53,6 +55,8 @@ export class ChaosCluster extends TestCluster {
   archiveUrl = ''
   network: Network | null = null
   private readonly wanted: ClusterPlan
+  /** By replica id. */
+  private readonly hosts: SharedHost[] = []
   private newcomers = 0
 
   private constructor(plan: ClusterPlan) {
@@ -154,6 +158,10 @@ export class ChaosCluster extends TestCluster {
     const names = nodesOf(sizes).map(({ name }) => name)
     const network = this.room.isOwn ? await Network.create(names) : null
     this.network = network
+    const hosted = nodesOf(sizes).filter(({ gid }) => layout.hosts && gid > 1)
+    for (const { name, replica } of hosted) network?.share(name, nodeName(1, replica))
+    const portOf = (name: string): number =>
+      PORT + (hosted.find(one => one.name === name)?.gid ?? 0)
     const hub = network === null ? '127.0.0.1' : hubAddress
     const hostOf = (name: string): string => network?.address(name) ?? hub
     const freePort = async () => (await freePorts(1, { host: hub }))[0]
@@ -166,7 +174,7 @@ export class ChaosCluster extends TestCluster {
     if (archive !== null) this.archiveUrl = `http://${archive}`
     await super.plan({
       ...options,
-      ...(network !== null && { listen: name => `${hostOf(name)}:${PORT}` }),
+      ...(network !== null && { listen: name => `${hostOf(name)}:${portOf(name)}` }),
       ...(layout.doors && { proxy }),
       flags: [
         ...['--join-hosts', layout.doors ? hub : [...new Set(names.map(hostOf))].join()],
@@ -181,12 +189,14 @@ export class ChaosCluster extends TestCluster {
   }
 
   protected override async newMember(fields: MemberFields): Promise<Member> {
-    const { name } = fields
+    const { name, gid, replica } = fields
+    this.hosts[replica] ??= { members: [] }
     const { layout, env } = this.wanted
     const [image, folder] = [join(this.folder, 'images', name), join(this.folder, name)]
     const own = {
       disk: layout.disks ? await Disk.create({ image, folder, megabytes: DISK_MEGABYTES }) : null,
       env: { ...env, ...(layout.clocks && this.clockEnvironment(name)) },
+      ...(layout.hosts && gid > 0 && { host: this.hosts[replica] }),
       prefix: this.network?.enter(name) ?? [],
     }
     return new Member({ ...fields, ...own }, this.noteEnding)

@@ -6,6 +6,7 @@ import type { Arena } from './arena.ts'
 import { fakeClockLibrary, type Layout } from './cluster.ts'
 import { hasProgram } from './command.ts'
 import { DISK_FAULTS } from './faults-disk.ts'
+import { HOST_FAULTS } from './faults-hosts.ts'
 import { MEMBER_FAULTS } from './faults-members.ts'
 import { MOVE_FAULTS } from './faults-moves.ts'
 import { NETWORK_FAULTS } from './faults-network.ts'
@@ -33,6 +34,7 @@ export type Fault = {
 
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
+  ...HOST_FAULTS,
   ...MEMBER_FAULTS,
   ...MOVE_FAULTS,
   ...NETWORK_FAULTS,

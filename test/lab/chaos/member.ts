@@ -12,8 +12,12 @@ import { nodeProgram } from '../../support/cluster/topology.ts'
 import { commandOf } from '../launcher.ts'
 import type { Disk } from './disk.ts'
 
+export type SharedHost = { readonly members: Member[]; child?: Child }
+
 export type MemberFields = ClusterFields & {
   readonly disk: Disk | null
+  /** Its process, if it shares that with other replicas. */
+  readonly host?: SharedHost
   /** What its command begins with: a network to run in. */
   readonly prefix: readonly string[]
   readonly env: Readonly<Record<string, string>>
@@ -34,6 +38,7 @@ export class Member extends ClusterMember {
   constructor(fields: MemberFields, onEnding: (ending: Ending) => void) {
     super(fields)
     this.onEnding = onEnding
+    fields.host?.members.push(this)
   }
 
   /** Throws while it does not run. */
@@ -60,19 +65,42 @@ export class Member extends ClusterMember {
     return Number(/^Max open files +(\d+)/m.exec(text)?.[1])
   }
 
+  /** The replicas of its process, including itself. */
+  get neighbours(): readonly Member[] {
+    return this.fields.host?.members ?? [this]
+  }
+
   override kill(signal?: NodeJS.Signals): Promise<void> {
-    this.isEndExpected = true
+    for (const member of this.neighbours) member.isEndExpected = true
     return super.kill(signal)
   }
 
-  protected override run(more: readonly string[]): Child {
-    const { name, gid, prefix, args, env, disk } = this.fields
+  override start(flags: readonly string[] = []): void {
+    if (this.fields.host !== undefined && this.isRunning) return
+    super.start(flags)
+    for (const member of this.neighbours) if (!member.isRunning) member.start()
+  }
+
+  private get flags(): readonly string[] {
+    const { args, disk } = this.fields
     // With a disk, the node's folder is the mount point.
-    const data = disk === null ? this.folder : join(this.folder, 'data')
-    const command = [...prefix, ...this.under, ...commandOf(nodeProgram(gid), this.root)]
-    const child = new Child(name, OUTPUT_CHARACTERS_MAX)
+    return [...args, '--data', disk === null ? this.folder : join(this.folder, 'data')]
+  }
+
+  private command(more: readonly string[]): readonly string[] {
+    if (this.fields.host === undefined)
+      return [...commandOf(nodeProgram(this.gid), this.root), ...this.flags, ...more]
+    const replicas = this.neighbours.map(({ gid, flags }) => ({ gid, flags, peers: [] }))
+    return [...commandOf(join(import.meta.dirname, 'host.mjs')), JSON.stringify({ replicas })]
+  }
+
+  protected override run(more: readonly string[]): Child {
+    const { name, prefix, env, host } = this.fields
     this.isEndExpected = false
-    child.run([...command, ...args, '--data', data, ...more], env)
+    if (host?.child?.isRunning) return host.child
+    const child = new Child(name, OUTPUT_CHARACTERS_MAX)
+    child.run([...prefix, ...this.under, ...this.command(more)], env)
+    if (host !== undefined) host.child = child
     void child.gone().then(() => {
       if (this.isEndExpected) return
       this.onEnding({ name, how: child.ended, lastWords: child.output.slice(-2_000) })

@@ -23,6 +23,8 @@ export function noCutReason(): string | null {
 
 export class Network {
   private readonly addresses = new Map<string, string>()
+  /** A node → the one in whose namespace it runs. */
+  private readonly shared = new Map<string, string>()
   private readonly ruled = new Set<string>()
   private readonly names: string[] = []
   private readonly links: string[] = []
@@ -43,15 +45,19 @@ export class Network {
     }
   }
 
+  share(name: string, owner: string): void {
+    this.shared.set(name, owner)
+  }
+
   address(name: string): string {
-    const address = this.addresses.get(name)
+    const address = this.addresses.get(this.shared.get(name) ?? name)
     if (address === undefined) throw new Error(`no network for ${name}`)
     return address
   }
 
   /** What a command begins with that is to run in there. */
   enter(name: string): readonly string[] {
-    return ['nsenter', `--net=/run/netns/${name}`]
+    return ['nsenter', `--net=/run/netns/${this.shared.get(name) ?? name}`]
   }
 
   /**

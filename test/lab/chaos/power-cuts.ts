@@ -34,9 +34,15 @@ export class PowerCuts {
     this.member = cluster.member('kv1-0')
   }
 
-  static async start(room: Room, options: { readonly lies: boolean }): Promise<PowerCuts> {
-    const layout = { disks: true }
-    const cluster = await ChaosCluster.start({ room, layout, sizes: [1, 1], joining: [1] })
+  /** Several groups share a host, and their disks lose power together. */
+  static async start(
+    room: Room,
+    options: { readonly lies: boolean; readonly groups?: number },
+  ): Promise<PowerCuts> {
+    const joining = Array.from({ length: options.groups ?? 1 }, (_, at) => at + 1)
+    const layout = { disks: true, hosts: joining.length > 1 }
+    const sizes = [1, ...joining.map(() => 1)]
+    const cluster = await ChaosCluster.start({ room, layout, sizes, joining })
     const cuts = new PowerCuts(cluster, options.lies)
     await cuts.comeBack()
     return cuts
@@ -45,16 +51,18 @@ export class PowerCuts {
   /** Writes for a while, cuts the power, starts again, and reads everything. */
   async cycle(loadMs: number): Promise<Cycle> {
     const startedAt = performance.now()
-    const { disk } = this.member.fields
+    const disks = this.member.neighbours.map(({ fields }) => fields.disk)
     const before = this.answered()
     const writing = Array.from({ length: WRITERS }, (_, writer) => this.write(writer, loadMs))
     await pause(loadMs)
     this.member.isEndExpected = true
-    await disk?.cutPower()
+    await Promise.all(disks.map(disk => disk.cutPower()))
     await this.member.kill()
     await Promise.all(writing)
-    await disk?.unmount()
-    await disk?.mount()
+    for (const disk of disks) {
+      await disk.unmount()
+      await disk.mount()
+    }
     const answered = this.answered() - before
     this.member.under = this.lies ? straced(LIE) : []
     this.member.start()

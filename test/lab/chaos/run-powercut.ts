@@ -1,5 +1,6 @@
-// npm run powercut -- --cycles 200 [--control-cycles 10] [--load-ms 300]: power cuts under load, and
-// the control. Exit code 1 when an answered write was lost, or when the control lost none.
+// npm run powercut -- --cycles 200 [--control-cycles 10] [--load-ms 300] [--groups 1]: power cuts
+// under load, and the control. Exit code 1 when an answered write was lost, or when the
+// control lost none.
 
 import { parseArgs } from 'node:util'
 import { missingFor } from './faults.ts'
@@ -10,13 +11,14 @@ const { values } = parseArgs({
   options: {
     cycles: { type: 'string', default: '200' },
     'control-cycles': { type: 'string', default: '10' },
+    groups: { type: 'string', default: '1' },
     'load-ms': { type: 'string', default: '300' },
   },
 })
 
 /** How many answered writes, and how many of them were lost in which cycle. */
 async function cut(room: Room, options: { lies: boolean; cycles: number }): Promise<boolean> {
-  const cuts = await PowerCuts.start(room, options)
+  const cuts = await PowerCuts.start(room, { ...options, groups: Number(values.groups) })
   const loadMs = Number(values['load-ms'])
   let answered = 0
   let ms = 0
