@@ -48,7 +48,7 @@ type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
  */
 const REQUESTS_PER_STEP_MAX = 512
 
-/** Starts the replica on construction. The first step runs in the next event-loop turn. */
+/** Starts the replica on construction. Its replay and its steps run in later turns. */
 export class Host<Request, Reply> implements Backend<Request, Reply> {
   readonly counters: HostCounters = {
     steps: 0,
@@ -123,7 +123,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
         })
       : null
     this.replayed = new Promise(resolve => {
-      this.onReplayed = resolve
+      if (options.replica.replay === undefined) resolve()
+      else this.onReplayed = resolve
     })
     this.schedule()
   }
@@ -339,7 +340,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
    * the same turn.
    */
   private step(): void {
-    if (this.onReplayed !== null && !this.replaySlice()) return
+    if (this.onReplayed !== null) return this.replaySlice()
     const { clock, replica } = this.options
     const now = clock.now()
     this.isStepping = true
@@ -363,19 +364,21 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (this.onQuiet !== null) this.considerQuiet()
   }
 
-  /** Replays one slice of the log per event-loop turn. Returns true after the last. */
-  private replaySlice(): boolean {
+  /**
+   * Replays one slice of the log. The first step gets a turn of its own, so that whoever awaits
+   * `replayed` can still refuse the start before anything is logged or sent.
+   */
+  private replaySlice(): void {
     const { replica, clock } = this.options
-    const progress = replica.replay?.() ?? 'done'
-    if (progress === 'more') this.schedule()
+    const progress = replica.replay?.()
     if (progress === 'paused') {
       const now = clock.micros()
-      this.turns.wakeAt(this.stepper, now + STORE_POLL_MS * 1000, now)
+      return this.turns.wakeAt(this.stepper, now + STORE_POLL_MS * 1000, now)
     }
-    if (progress !== 'done') return false
+    this.schedule()
+    if (progress === 'more') return
     this.onReplayed?.()
     this.onReplayed = null
-    return true
   }
 
   private get admissionWakeAt(): number {

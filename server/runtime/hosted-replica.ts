@@ -86,6 +86,7 @@ export class HostedReplica<Request, Reply> {
       isLearner: options.learner && !('beginEmpty' in options && options.beginEmpty),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
+      defersReplay: true,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
       ...{ store, records, machine, isForcedRecovery, copied },

@@ -63,6 +63,8 @@ export async function startNode<Request, Reply>(
   ])
   run.signal.throwIfAborted()
   replica = new HostedReplica(parts, process, storage, copied)
+  await replica.host.replayed
+  run.signal.throwIfAborted()
   const flagConflict = parts.flagConflict?.() ?? null
   if (flagConflict !== null) throw new Refusal(flagConflict)
   const port = await process.listen(replica.service())
@@ -120,7 +122,7 @@ async function copyIfNew<Request, Reply>(
   { auth, peerTokens, run }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
-  dropPart(directory)
+  await dropPart(directory)
   if (found === null && !options.learner && options.machineId === undefined) return null
   const { identity } = directory
   const { log, signal } = run

@@ -21,8 +21,8 @@ const PART = 'copy.part'
 const SEGMENT_BYTES = 64 * 1024
 
 /** Removes the file of an unfinished copy. */
-export function dropPart({ storeDir }: Folders): void {
-  fs.rmSync(join(storeDir, PART), { force: true })
+export function dropPart({ storeDir }: Folders): Promise<void> {
+  return fs.promises.rm(join(storeDir, PART), { force: true })
 }
 
 /** Whether the replica has never stored anything here, and so has promised and accepted nothing. */
@@ -74,7 +74,7 @@ export class PartFile {
   /** Removes the file unless it was installed. */
   async close(): Promise<void> {
     await this.file.close()
-    dropPart(this.folders)
+    await dropPart(this.folders)
   }
 }
 

@@ -39,7 +39,9 @@ test('a host applies one slice per turn, and takes its first step after the last
     await nextTurn()
   }
   await rig.host.replayed
-  assert.equal([core.applied, rig.steps.length], [SLOTS, 1])
+  assert.equal([core.applied, rig.steps.length], [SLOTS, 0])
+  await nextTurn()
+  assert.is(rig.steps.length, 1)
 })
 
 test('a replay waits for a backlogged store', async () => {
