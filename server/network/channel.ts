@@ -256,7 +256,10 @@ export class PeerChannel {
     const now = performance.now()
     if (now - this.reportedAt < PEER_SILENT_MS) return
     this.reportedAt = now
-    this.paths.onSilent(this.to.url)
+    const { paths, to, link } = this
+    const { scouts } = this.context.network
+    const isKnown = link !== null || paths.relayOf(to.url) !== null
+    if (isKnown || scouts.maySearch(to.url, this.context)) paths.onSilent(to.url)
   }
 
   private replaceAfter(ms: number): void {

@@ -225,6 +225,7 @@ export class PeerChannels<Request, Reply> {
         void this.relay.probe(peer, relay).then(isReached => this.isClosed || done(isReached)),
       isUsed: peer => this.channelsAt(peer).length > 0,
       onChange: (url, relay) => {
+        if (relay !== null) this.context.network.scouts.onRelayFound(url)
         counters.relayedPeers = this.paths.relayedCount
         onNote({ type: 'peerPath', url, relay })
         for (const channel of this.channelsAt(url)) channel.onPathChanged()
@@ -395,7 +396,6 @@ export class PeerChannels<Request, Reply> {
     }
     for (const links of this.accepted.values()) for (const link of links) link.probe(true)
     this.bulk.sweep()
-    this.relay.sweep()
     this.monitor.sweep(count)
   }
 }

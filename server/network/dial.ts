@@ -119,6 +119,7 @@ class Dialling {
   private deadline: NodeJS.Timeout | undefined
   private retryTimer: NodeJS.Timeout | undefined
   private isConnected = false
+  private isAwaitingHandshake = false
   private isOver = false
 
   constructor(
@@ -146,8 +147,17 @@ class Dialling {
 
   private startTimers(): void {
     if (this.isOver) return
-    this.deadline ??= setTimeout(() => this.fail('timeout'), PEER_CONNECT_MS)
-    this.retryTimer ??= setInterval(() => this.attempt(), PEER_CONNECT_AGAIN_MS)
+    // Read the sockets first: the connection may have opened during a stall of this process.
+    const unlessOpen = (act: () => void) => (): void =>
+      void setImmediate(() => this.isOver || this.isAwaitingHandshake || act())
+    this.deadline ??= setTimeout(
+      unlessOpen(() => this.fail('timeout')),
+      PEER_CONNECT_MS,
+    )
+    this.retryTimer ??= setInterval(
+      unlessOpen(() => this.attempt()),
+      PEER_CONNECT_AGAIN_MS,
+    )
   }
 
   private onConnect(socket: Duplex): void {
@@ -164,6 +174,7 @@ class Dialling {
    */
   private awaitHandshake(timeoutMs: number): void {
     if (this.isOver) return
+    this.isAwaitingHandshake = true
     clearInterval(this.retryTimer)
     clearTimeout(this.deadline)
     this.deadline = setTimeout(() => this.fail('timeout'), timeoutMs)

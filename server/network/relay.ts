@@ -32,8 +32,8 @@ export const RELAYED_MAX = 256
 const LINGER_MS = 10_000
 /** Probes in flight to one node. */
 const PROBES_MAX = 16
-/** Shorter than the time after which a node closes an idle connection. */
-const PROBE_KEEP_ALIVE_MS = 55_000
+/** Outlasts the pause between two searches. Most probes use a shared connection instead. */
+const PROBE_KEEP_ALIVE_MS = 10_000
 
 type Context = Pick<
   LinkContext,
@@ -47,8 +47,6 @@ export class Relay {
   private readonly peers = new Set<Duplex>()
   /** Kept open, since peers are probed when they are slow, and a handshake would slow them more. */
   private readonly probes: Connections
-  /** The URLs to which `probes` may have a connection. */
-  private readonly probed = new Set<string>()
   private servedProbes = 0
 
   constructor(context: Context, isMember: (url: string) => boolean) {
@@ -77,15 +75,6 @@ export class Relay {
   onDialFailed(url: string): void {
     this.probes.closeIdle(url)
     this.context.network.locator.forget(url)
-  }
-
-  /** Closes the connections of probes that can use a shared one from now on. */
-  sweep(): void {
-    for (const node of this.probed) {
-      if (!this.context.network.locator.find(node, 'main')?.connection.isSound) continue
-      this.probes.closeIdle(node)
-      this.probed.delete(node)
-    }
   }
 
   /** Responds to another node's probe with 200 if this one reaches the peer. Never rejects. */
@@ -186,10 +175,7 @@ export class Relay {
 
   private async exchange(url: string, request: SingleRequest): Promise<Answer> {
     const shared = await this.context.requests.exchange(url, request, PROBE_MS)
-    if (shared !== null) return shared
-    const answer = await this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
-    if (answer.type === 'answer') this.probed.add(url)
-    return answer
+    return shared ?? this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
   }
 }
 

@@ -17,6 +17,7 @@ import { type ConnectionOptions, SharedConnection } from './connection.ts'
 import { NO_ENDPOINT_STATUS, type StreamRequest } from './control.ts'
 import { Locator } from './locator.ts'
 import { Outbox } from './outbox.ts'
+import { Scouts } from './scouts.ts'
 import type { Stream } from './stream.ts'
 
 /** A transport, as its process's network sees it. */
@@ -39,6 +40,7 @@ const NO_BYTES = Buffer.alloc(0)
 export class PeerNetwork {
   readonly outbox = new Outbox()
   readonly locator = new Locator((dialled, lane) => this.connect(dialled, lane))
+  readonly scouts = new Scouts()
   readonly sessions = new TlsSessions()
   readonly patience = new Patience()
   readonly readDelay = new ReadDelay()
@@ -109,6 +111,7 @@ export class PeerNetwork {
       if (!connection.isOpen) this.connections.delete(connection)
     }
     this.locator.sweep()
+    this.scouts.sweep()
   }
 
   private accepts(authorization: string): boolean {

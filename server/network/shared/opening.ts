@@ -71,7 +71,8 @@ export class Opening {
       this.fail('timeout')
     }
     this.timer = setTimeout(giveUp, HANDSHAKE_TIMEOUT_MS)
-    if (connection.socket.isLoaded) return
+    // The request may wait behind data, which a replacement would lose.
+    if (connection.socket.isLoaded || connection.lane === 'bulk') return
     connection.doubt()
     this.locate()
   }

@@ -188,6 +188,17 @@ test('all groups get around a cut between two hosts, and return to one connectio
   assert.equal(far[0].received.at(-1).from, near[0].self)
 })
 
+test('one replica searches for a relay to a host that was never reached, and the others follow', async () => {
+  const { proxy, near, reachAll } = await startHosts({ hosts: 3 })
+  proxy.blocksDial = (from, to) => from.endsWith('-0') && to.endsWith('-1')
+  const reached = reachAll()
+  const relayed = () => near.filter(node => node.transport.counters.relayedPeers > 0)
+  await until(() => relayed().length > 0, 'the first relay')
+  await sleep(100)
+  assert.is(relayed().length, 1)
+  await reached
+})
+
 test('a vote does not wait behind the copies, which share a second connection', async () => {
   const { proxy, near, far, reachAll } = await startHosts()
   await reachAll()

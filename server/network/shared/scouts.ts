@@ -1,0 +1,33 @@
+// Limits the searches for a relay (paths.ts) by channels that have no connection. Their probes
+// need handshakes, and a machine that is starting or down would get them from every replica at once.
+// So one replica at a time searches for each machine. If it finds a relay, all others may search.
+
+import { hostnameOf } from '../links/report.ts'
+import { PROBE_MS } from '../paths.ts'
+
+/** Covers the longest dial, after which every channel asks again. */
+const OPEN_MS = 10_000
+
+/** `scout` is null while every replica may search. `until` is in ms of `performance.now`. */
+type Turn = { readonly scout: object | null; readonly until: number }
+
+export class Scouts {
+  /** By host name. */
+  private readonly turns = new Map<string, Turn>()
+
+  maySearch(url: string, replica: object): boolean {
+    const machine = hostnameOf(url)
+    const turn = this.turns.get(machine) ?? { scout: replica, until: performance.now() + PROBE_MS }
+    this.turns.set(machine, turn)
+    return turn.scout === null || turn.scout === replica
+  }
+
+  onRelayFound(url: string): void {
+    this.turns.set(hostnameOf(url), { scout: null, until: performance.now() + OPEN_MS })
+  }
+
+  sweep(): void {
+    for (const [machine, { until }] of this.turns)
+      if (performance.now() >= until) this.turns.delete(machine)
+  }
+}
