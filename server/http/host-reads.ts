@@ -24,6 +24,8 @@ type Member = { readonly app: HttpApp; readonly pending: Set<Settle> }
 
 /** Enough for a thousand replicas. A batch names each at most once, which bounds its response. */
 const BODY_BYTES_MAX = 128 * 1024
+/** A slower read of a key is left out, so that a group without quorum fails no neighbour's probe. */
+const PROBE_MS_MAX = 500
 const TARGETS = '/v1/status, /v1/links, /metrics or /v1/kv?key=KEY'
 const BODY = z.strictObject({
   reads: z.record(z.string(), z.string().refine(isHostRead, `must be ${TARGETS}`)),
@@ -87,15 +89,17 @@ export class HostReads {
     return jsonResponse({ results })
   }
 
-  /** Resolves to null if the run does not serve here, or ends first. */
+  /** Resolves to null if the run does not serve here, ends first, or is too slow. */
   private serve(batch: Exchange, [run, target]: readonly [string, string]): Promise<Served | null> {
     return new Promise(resolve => {
       const member = this.members.get(run)
       if (!member?.app.router || member.app.shared.isClosing) return resolve(null)
       const settle: Settle = served => {
+        clearTimeout(timer)
         member.pending.delete(settle)
         resolve(served)
       }
+      const timer = target.startsWith('/v1/kv') ? setTimeout(settle, PROBE_MS_MAX, null) : undefined
       member.pending.add(settle)
       const read = new BatchedRead(member.app, batch, target, settle)
       member.app.router.serve(read, member.app.router.find(read))

@@ -1,3 +1,4 @@
+import '../support/steady-clock.ts'
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { HostBatches } from '../../dashboard/model/host-batches.ts'
@@ -109,6 +110,17 @@ test('a probe in a batch needs the role reader, and returns no value', async () 
   for (const { status } of await read('/v1/kv?key=k', MONITOR)) assert.equal(status, 403)
   assert.equal(sent.length, 3)
   for (const { status } of await read('/v1/status', 'unknown')) assert.equal(status, 401)
+})
+
+test('a slow probe is left out of its batch, and repeated directly', async () => {
+  const { read, nodes, sent } = await fixture()
+  const { router } = nodes.get('a2').app
+  const { serve } = router
+  router.serve = () => Object.assign(router, { serve })
+  const answers = await read('/v1/kv?key=k')
+  for (const { status } of answers) assert.equal(status, 404)
+  assert.deepEqual(sent.sort(), ['a1*', 'a2', 'b1*', 'c1'])
+  assert.ok(answers[0].heldMs > 400)
 })
 
 test('a host refuses reads that could stream or wait', async () => {
