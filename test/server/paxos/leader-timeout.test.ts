@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
-  BUSY_MS, 
+  BUSY_MS,
   ELECTION_SOON_MAX_MS,
   ELECTION_TIMEOUT_MIN_MS,
   HEARTBEAT_BUSY_MS,
