@@ -49,7 +49,7 @@ export class ApiReplicas implements Router {
   /** Serves by the node until its run is aborted. Await the result before an orderly stop. */
   add(gid: number, node: Pick<ShardkvNode, 'app' | 'groupOf'>, run: NodeRun): () => Promise<void> {
     const { app, groupOf } = node
-    const isReady = cachedFor(READINESS_MS, () => isRunReady(run))
+    const isReady = cachedFor(READINESS_MS, () => run.guard(() => run.status?.().isReady) === true)
     const replica: LocalReplica = { app, groupOf, run, isReady, responses: new Set() }
     this.replicas.set(gid, replica)
     for (const route of app.routes)
@@ -139,15 +139,5 @@ export class ApiReplicas implements Router {
     for (const response of replica.responses) if (!response.writableEnded) response.destroy()
     // An idle connection must not keep the ended run in memory.
     for (const latest of this.latest.values()) if (latest.replica === replica) latest.forget()
-  }
-}
-
-/** A status that breaks an invariant ends that run, and not the host. */
-function isRunReady(run: NodeRun): boolean {
-  try {
-    return run.status?.().isReady === true
-  } catch (error) {
-    run.onFatal(error)
-    return false
   }
 }

@@ -16,6 +16,7 @@ import { Host } from '../node/host.ts'
 import { Turns } from '../node/turns.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
+import { every } from '../process/aligned-timer.ts'
 import { systemClock } from '../process/clock.ts'
 import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
@@ -55,7 +56,7 @@ export class HostedReplica<Request, Reply> {
   /** Serves copies of the store file to new replicas; null with storage in memory. */
   private readonly donor: Donor | null
   private readonly placement: LeaderPlacement
-  private readonly placementTimer: NodeJS.Timeout
+  private readonly stopPlacement: () => void
   private readonly disk: ReplicaDisk | null
   private readonly deadlines = new DeadlineList()
   private isQuarantined = false
@@ -96,11 +97,10 @@ export class HostedReplica<Request, Reply> {
     this.transport = this.createTransport()
     this.host = this.createHost()
     this.disk?.monitor.start()
-    process.tracing?.reportOwnership(() => core.attest())
+    process.tracing?.reportOwnership(() => process.run.guard(() => core.attest()))
     this.placement = this.createPlacement()
-    this.placementTimer = setInterval(
-      () => this.placement.check(performance.now()),
-      PLACEMENT_CHECK_MS,
+    this.stopPlacement = every(PLACEMENT_CHECK_MS, () =>
+      process.run.guard(() => this.placement.check(performance.now())),
     )
     this.donor =
       onDisk === null ? null : new Donor({ cluster, store: onDisk, core, host: this.host })
@@ -144,7 +144,7 @@ export class HostedReplica<Request, Reply> {
   }
 
   private stopTimers(): void {
-    clearInterval(this.placementTimer)
+    this.stopPlacement()
     this.disk?.monitor.stop()
   }
 

@@ -80,12 +80,8 @@ export class NodeKeeper<Node extends Running> implements Running {
 
   /** Null while there is none. A status that breaks an invariant ends the run. */
   status(): ReplicaStatus | null {
-    try {
-      return this.hasRun ? (this.run.status?.() ?? null) : null
-    } catch (error) {
-      this.run.onFatal(error)
-      return null
-    }
+    const { run } = this
+    return this.hasRun && run.status !== null ? run.guard(run.status) : null
   }
 
   /** Passes on SIGHUP. An operator may have fixed a file, so a pending restart happens at once. */

@@ -68,6 +68,19 @@ export class NodeRun implements Lifecycle {
     this.process.onReload(() => this.signal.aborted || read())
   }
 
+  /**
+   * Calls into the replica from outside its steps, as a timer does. An error then ends only this
+   * run, and yields null. Uncaught, it would end the host.
+   */
+  guard<Result>(work: () => Result): Result | null {
+    try {
+      return work()
+    } catch (error) {
+      this.onFatal(error)
+      return null
+    }
+  }
+
   /** Registers a part of the abort's first phase. Runs it at once if that is over. */
   onAbort(silence: () => void): void {
     if (this.signal.aborted) silence()

@@ -38,7 +38,8 @@ export function startAddressPolling(
   run: NodeRun,
   { caller, ...replica }: PolledReplica & { readonly caller: Caller },
 ): BackgroundTask {
-  return POLLER.of(run, host => startPoller(caller, host)).add(replica)
+  const status = () => run.guard(replica.status) ?? { isReady: false }
+  return POLLER.of(run, host => startPoller(caller, host)).add({ ...replica, status })
 }
 
 function startPoller(caller: Caller, host: NodeRun): AddressPoller {

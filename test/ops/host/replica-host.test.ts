@@ -81,7 +81,7 @@ test('a failed assertion, in a step or a status, restarts and counts only its re
     node.host.options.replica[method] = () => {
       throw new InvariantError('planted')
     }
-    plan([1, 2, 3])
+    // The failure comes from whichever timer calls the replica first.
     await until('it has failed', () => failures().length > at)
     await until('it runs again', () => keeperOf(2).node !== null)
   }
