@@ -94,6 +94,8 @@ export class PeerLink {
   private isPingWaiting = false
   /** A frame other than a ping or pong was written since the last ping. */
   private isUsed = false
+  /** A frame has arrived on this very link since the last `probe`. */
+  private hasReceived = false
   private isDestroyed = false
   private readonly earlierBytes: number
   private readonly handlers: LinkHandlers
@@ -135,6 +137,7 @@ export class PeerLink {
 
   private readonly onFrame = (frame: Buffer): void => {
     if (this.isDestroyed) return
+    this.hasReceived = true
     try {
       this.handlers.onFrame(frame, this)
     } catch (error) {
@@ -192,6 +195,10 @@ export class PeerLink {
    * the peer. `mayWrite` is false while the queue is held for a replacement connection.
    */
   probe(mayWrite: boolean): void {
+    // A stream that gets responses, as to configuration polls, needs no further proof of life.
+    const isProven = this.hasReceived && this.carrier.lane !== null && this.roundTripMicros !== null
+    this.hasReceived = false
+    if (isProven) return
     if (this.isPingWaiting) {
       // No frame was written since the ping was queued, so write the ping alone.
       this.isPingWaiting = false

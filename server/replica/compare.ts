@@ -7,6 +7,7 @@
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
+import { nextMultiple } from '../base/cadence.ts'
 import type { Sender, Slot } from '../base/contract.ts'
 import type { Machine } from '../base/machine.ts'
 import type { StoreTransaction } from '../base/store.ts'
@@ -76,7 +77,7 @@ export class Comparison {
     if (now < this.nextAt && (isIdle || this.nextAt - now <= passPause)) return
     this.endRound()
     const pause = slot === this.slot ? settings.compareQuiet : settings.compare
-    if (isIdle) this.nextAt = now + settings.compareIdle
+    if (isIdle) this.nextAt = nextMultiple(now, settings.compareIdle)
     else this.nextAt = now + (this.isPassComplete ? passPause : pause)
     this.slot = slot
     if (slot === 0 || others.length === 0) return

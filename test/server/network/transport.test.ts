@@ -1,4 +1,5 @@
 import '../../support/steady-clock.ts'
+import dns from 'node:dns'
 import type { Duplex } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -372,6 +373,11 @@ test('a message for a peer without a route is counted', async () => {
 })
 
 test('a malformed URL does no harm', async () => {
+  // A real lookup would race with virtual time.
+  const { lookup } = dns
+  open.push({ close: async () => void Object.assign(dns, { lookup }) })
+  dns.lookup = (host, ...rest) =>
+    host.endsWith('.invalid') ? rest.at(-1)(new Error('no such host')) : lookup(host, ...rest)
   for (const mode of ['channel', 'post'] as const) {
     const a = await start({ replica: 0, mode })
     for (const [index, url] of [
