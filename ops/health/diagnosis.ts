@@ -21,6 +21,11 @@ const ENDED = 'This was not seen in the last minute; its alert clears later.'
 const SYMPTOMS_LISTED = 3
 /** Above this count, the causes of one alert are one finding, as when a zone is lost. */
 const CAUSES_LISTED = 5
+/**
+ * The replicas of a host read its figures moments apart. Values within this ratio count as equal, so
+ * that a finding names the same replica at every scrape.
+ */
+const SAME_READING = 0.05
 
 export function diagnose(conditions: readonly Condition[], observation: Observation): Diagnosis {
   const ranked = conditions.toSorted((one, other) => byRank(rankOf(one.alert), rankOf(other.alert)))
@@ -141,11 +146,14 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
   const worst = group.reduce((one, other) =>
     sign * other.series.value > sign * one.series.value ? other : one,
   )
-  const first = findingOf(worst, observation)
+  const machines = new Set(group.map(one => machineIn(one, observation)))
+  const isOneMachine = machines.size === 1 && !machines.has(null)
+  const isAsBad = ({ series }: Condition): boolean =>
+    isOneMachine && Math.abs(series.value / worst.series.value - 1) < SAME_READING
+  const first = findingOf(group.find(isAsBad) ?? worst, observation)
   if (group.length === 1) return first
   const all = group.map(one => findingOf(one, observation))
-  const machines = new Set(group.map(one => machineIn(one, observation)))
-  const where = machines.size === 1 && !machines.has(null) ? 'on the same machine' : 'like it'
+  const where = isOneMachine ? 'on the same machine' : 'like it'
   const isSame = all.every(({ text }) => text === first.text)
   return {
     ...first,

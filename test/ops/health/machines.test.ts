@@ -107,13 +107,14 @@ for (const groups of [2, 16]) {
     const it = deployment(3, groups)
     const more = `(and ${groups - 1} more on the same machine)`
     it.set(/shardmaster-m1/, fleetGauges(fleetOf(3)))
-    it.set(/kv\d+-m3/, { event_loop_utilization_ratio: 1 })
+    it.set(/kv\d+-m3/, { event_loop_utilization_ratio: 0.99 })
+    it.set(/kv2-m3/, { event_loop_utilization_ratio: 1 })
     const { findings, headline } = it.watch(new HealthMonitor()).at(-1)!
     assert.deepEqual(
       findings.map(({ text }) => text.includes(more)),
       [true],
     )
-    assert.match(headline, /m3 has idle cores, raise SHARDGLASS_HOSTS/)
+    assert.match(headline, /^Group 1: .* m3 has idle cores, raise SHARDGLASS_HOSTS/)
     it.fail(/kv\d+-m3/)
     const down = it.causes().filter(text => text.includes('does not respond'))
     assert.deepEqual(
