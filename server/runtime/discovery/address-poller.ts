@@ -99,7 +99,7 @@ export class AddressPoller {
       this.start = randomStart()
       return await this.fetchFromMany(nowMs)
     }
-    if (nowMs >= this.fetchManyAt) return await this.fetchFromMany(nowMs)
+    if (nowMs >= this.fetchManyAt) return await this.fetchRoutinely(nowMs)
     if (mayBeLost) return await this.fetchFromOne()
     const needsNews = (one: PolledReplica) => one.hasMoves?.() || one.addresses.mayLackIdentity
     if (![...this.replicas.keys()].some(needsNews)) return null
@@ -111,9 +111,21 @@ export class AddressPoller {
    * still responds, but with old addresses.
    */
   private fetchFromOne(): Promise<MemberAddresses | null> {
-    const masters = distinctUrls(this.books.flatMap(addresses => addresses.of(0) ?? []))
+    const masters = shardmastersIn(this.books)
     const next = this.turn++ % masters.length
     return this.fetch(masters.slice(next, next + 1))
+  }
+
+  /** Each polled node keeps a connection, so one beside the shardmasters does while all respond. */
+  private async fetchRoutinely(nowMs: number): Promise<MemberAddresses | null> {
+    const urls = urlsToPoll(this.books, this.start++).slice(
+      0,
+      shardmastersIn(this.books).length + 1,
+    )
+    const failures = new Map<string, string>()
+    this.fetchManyAt = nowMs + jittered(REFRESH_MS)
+    const members = await this.fetch(urls, failures)
+    return failures.size === 0 ? members : await this.fetchFromMany(nowMs)
   }
 
   private fetchFromMany(nowMs: number): Promise<MemberAddresses | null> {
@@ -122,9 +134,12 @@ export class AddressPoller {
     return this.fetch(urlsToPoll(this.books, this.start++))
   }
 
-  private fetch(urls: readonly string[]): Promise<MemberAddresses | null> {
+  private fetch(
+    urls: readonly string[],
+    failures?: Map<string, string>,
+  ): Promise<MemberAddresses | null> {
     const knownConfig = Math.min(...this.books.map(addresses => addresses.knownConfig))
-    return fetchMembers(urls, { ...this.caller, knownConfig })
+    return fetchMembers(urls, { ...this.caller, knownConfig }, failures)
   }
 }
 
@@ -143,7 +158,11 @@ function urlsToPoll(books: readonly Addresses[], position: number): readonly str
   )
   const start = position % others.length
   const inTurn = [...others.slice(start), ...others.slice(0, start)]
-  return distinctUrls([...books.flatMap(addresses => addresses.of(0) ?? []), ...inTurn])
+  return distinctUrls([...shardmastersIn(books), ...inTurn])
+}
+
+function shardmastersIn(books: readonly Addresses[]): readonly string[] {
+  return distinctUrls(books.flatMap(addresses => addresses.of(0) ?? []))
 }
 
 function distinctUrls(urls: readonly string[]): readonly string[] {

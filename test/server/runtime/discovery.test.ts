@@ -90,13 +90,17 @@ test('routine polls reach every node in time, but only one new node each', async
   const { poller } = nodeThat({})
   const reached = () => questions().filter(Boolean).length
   await poller.poll(40_000)
-  assert.is(reached(), 8)
+  assert.is(reached(), 4)
   for (let count = 2; count <= nodes.length; count++) {
     const before = reached()
     await poller.poll(count * 40_000)
     assert.ok(reached() <= before + 1)
   }
   assert.is(reached(), nodes.length)
+  for (const node of nodes) node.got.length = 0
+  nodes[0].answer = () => 'reset'
+  await poller.poll(1_000_000)
+  assert.ok(reached() >= 8, 'after a failure it asks eight')
 })
 
 test('a node that has nothing but its flags asks until somebody knows more', async () => {
