@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
 import { decodeOrNull } from '../../server/client/config-decode.ts'
 import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
+import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { type NamedMachine, Names } from '../views/names.ts'
 import { HealthMonitor } from './monitor.ts'
@@ -92,7 +93,8 @@ async function registeredMachines(
   replicas: readonly Target[],
   token: string,
 ): Promise<readonly NamedMachine[]> {
-  const call = { path: '/v1/machines?history=0&stale=true', token, timeoutMs: REGISTRY_MS }
+  const headers = { [GROUP_IDS_HEADER]: 'all' }
+  const call = { path: '/v1/machines?history=0&stale=true', headers, token, timeoutMs: REGISTRY_MS }
   return new Promise(resolve => {
     const reads = replicas
       .filter(({ gid }) => gid === 0)

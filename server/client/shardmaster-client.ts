@@ -6,7 +6,7 @@ import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
 import { FLEET_HISTORY_DEFAULT } from '../shardmaster/fleet/limits.ts'
 import { actionResult, fleetView } from '../shardmaster/fleet/schema.ts'
 import type { ActionResult, FleetAction } from '../shardmaster/fleet/step.ts'
-import type { FleetView } from '../shardmaster/fleet/view.ts'
+import { type FleetView, GROUP_IDS_HEADER } from '../shardmaster/fleet/view.ts'
 import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { Change } from '../shardmaster/operation.ts'
 import {
@@ -258,8 +258,10 @@ export class ShardmasterClient {
     checkArgument('historyLimit', historyLimit, isCount)
     checkOptions(options, MACHINES_OPTIONS)
     const path = `${MACHINES_PATH}?history=${historyLimit}${options.isStale ? '&stale=true' : ''}`
-    return this.call({ method: 'GET', path, headers: {} }, options, value =>
-      decodeOrNull(fleetView, value),
+    return this.call(
+      { method: 'GET', path, headers: { [GROUP_IDS_HEADER]: 'all' } },
+      options,
+      value => decodeOrNull(fleetView, value),
     )
   }
 

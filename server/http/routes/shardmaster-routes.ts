@@ -14,6 +14,7 @@ import type { Numbering } from '../../client/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'
+import { GROUP_IDS_HEADER, withHighGroupsApart } from '../../shardmaster/fleet/view.ts'
 import type {
   AnyChange,
   ShardmasterReply,
@@ -377,8 +378,10 @@ function responseOf(
       return jsonResponse(upgradeJson(reply.upgrade), trace)
     case 'orders':
       return jsonResponse(reply.orders, trace)
-    case 'fleet':
-      return jsonResponse(reply.view, trace)
+    case 'fleet': {
+      const takesAll = exchange.header(GROUP_IDS_HEADER) === 'all'
+      return jsonResponse(takesAll ? reply.view : withHighGroupsApart(reply.view), trace)
+    }
     case 'actionResult':
       return jsonResponse(reply.result, trace)
     default:

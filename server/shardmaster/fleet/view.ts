@@ -1,5 +1,6 @@
 // The fleet as `GET /v1/machines` shows it, for shardctl, the dashboard and the metrics.
 
+import { GROUP_PORTS } from './ports.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import type { MachineReport } from './report.ts'
 import type { HistoryEntry, Purpose } from './step.ts'
@@ -65,6 +66,22 @@ export type FleetView = ControllerStatus & {
   readonly history: readonly HistoryEntry[]
   /** The machines that join again only after `admit`. Absent if there are none. */
   readonly barred?: readonly Bar[]
+}
+
+/** A header rather than a query parameter, which shardmasters of release 0.4.0 would reject. */
+export const GROUP_IDS_HEADER = 'shardglass-group-ids'
+
+/** For a request without that header: the clients of release 0.4.0 reject a group id above 99. */
+export function withHighGroupsApart(view: FleetView): FleetView {
+  const apart = <Holder extends { readonly replicas: readonly { readonly gid: number }[] }>(
+    holder: Holder,
+  ): Holder => {
+    const replicas = holder.replicas.filter(({ gid }) => gid <= GROUP_PORTS)
+    const replicasAbove99 = holder.replicas.filter(({ gid }) => gid > GROUP_PORTS)
+    return replicasAbove99.length === 0 ? holder : { ...holder, replicas, replicasAbove99 }
+  }
+  const machines = view.machines.map(one => ({ ...apart(one), last: one.last && apart(one.last) }))
+  return { ...view, machines }
 }
 
 export function isSilent({ silentMs }: MachineView): boolean {

@@ -10,6 +10,7 @@ import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.
 import { managedSteps } from '../../support/cluster/managed-steps.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
+import { importRelease } from '../../support/releases/releases.ts'
 
 const steps = managedSteps('the API port and group 150', {})
 const [BUSY, SPARE] = [2, 4]
@@ -118,6 +119,10 @@ steps.add('group 150 joins, and its replica is drained, moved and forwarded', as
   await shardctl('repair', 'pause')
   assert.match(await shardctl('group', 'add', '150'), 'base port + 149')
   await cluster.settled([1, 150])
+  const { ShardmasterClient } = await importRelease('5b299278')
+  const { token, ca } = cluster
+  const earlier = new ShardmasterClient({ shardmasters: [cluster.url(1, 0)], token, ca })
+  assert.is((await earlier.machines().finally(() => earlier.close())).lastGid, 150)
   assert.match(await shardctl('members'), `kv150-${cluster.host(SPARE)}`)
   await cluster.shardglass('refresh')
   await cluster.shardglass('renew')
