@@ -17,8 +17,9 @@ export const systemClock: Clock = {
 
 /** Whole µs since some fixed time before this process began. */
 export function monotonicMicros(): number {
-  const [seconds, nanos] = process.hrtime()
-  return seconds * 1_000_000 + Math.floor(nanos / 1000)
+  // Destructuring would allocate an iterator until the function is optimized.
+  const time = process.hrtime()
+  return time[0] * 1_000_000 + Math.floor(time[1] / 1000)
 }
 
 const DELAY_MS_MAX = 2 ** 31 - 1
