@@ -41,7 +41,7 @@ const COUNTS = { calls: 'function calls', bytes: 'bytes allocated', syscalls: 'r
 type Workload = {
   readonly name: string
   readonly operations: number
-  run(index: number): Promise<unknown>
+  run(index: number, leader: ClusterNode): Promise<unknown>
 }
 
 /** The keys of `COUNTS`, `ms`, and each `file function` → the sum over the replicas. */
@@ -67,11 +67,10 @@ async function takeWork(cluster: TestCluster): Promise<Work> {
 async function workloads(cluster: TestCluster, connections: Connections): Promise<Workload[]> {
   const clerk = cluster.clerk()
   await clerk.put('ready', 'yes')
-  const leader = await cluster.leader(1)
-  const follower = cluster.group(1).find(node => node !== leader)
-  const http = (name: string, { url }: ClusterNode, request: object): Workload => ({
+  const http = (name: string, role: 'leader' | 'follower', request: object): Workload => ({
     ...{ name, operations: 1 },
-    run: async index => {
+    run: async (index, leader) => {
+      const { url } = role === 'leader' ? leader : cluster.group(1).find(node => node !== leader)
       const common = {
         path: `/v1/kv/key-${index % BATCH}`,
         headers: { authorization: `Bearer ${TOKEN}` },
@@ -89,31 +88,39 @@ async function workloads(cluster: TestCluster, connections: Connections): Promis
     run: () => Promise.all(Array.from({ length: BATCH }, (_, at) => call(`key-${at}`))),
   })
   return [
-    http('put at the leader', leader, { method: 'PUT', body: VALUE }),
-    http('put at a follower', follower, { method: 'PUT', body: VALUE }),
+    http('put at the leader', 'leader', { method: 'PUT', body: VALUE }),
+    http('put at a follower', 'follower', { method: 'PUT', body: VALUE }),
     together('put', key => clerk.put(key, VALUE)),
-    http('get at the leader', leader, { method: 'GET' }),
-    http('get at a follower', follower, { method: 'GET' }),
+    http('get at the leader', 'leader', { method: 'GET' }),
+    http('get at a follower', 'follower', { method: 'GET' }),
     together('get', key => clerk.get(key)),
   ]
 }
 
-async function repeat({ run }: Workload, times: number): Promise<void> {
-  for (let index = 0; index < times; index++) await run(index)
+async function repeat({ run }: Workload, times: number, leader: ClusterNode): Promise<void> {
+  for (let index = 0; index < times; index++) await run(index, leader)
 }
 
 /** The work of one operation of each workload, then that of an idle second. */
 async function measure(cluster: TestCluster, all: readonly Workload[]): Promise<[string, Work][]> {
-  for (const workload of all) await repeat(workload, REQUESTS / 10)
+  let leader = await cluster.leader(1)
+  for (const workload of all) await repeat(workload, REQUESTS / 10, leader)
+  leader = await cluster.leader(1)
   await pause(TAIL_MS)
   await takeWork(cluster)
   const turns = []
   for (const workload of all) {
     await pause(IDLE_MS)
     const idle = await takeWork(cluster)
-    await repeat(workload, REQUESTS)
+    await repeat(workload, REQUESTS, leader)
     await pause(TAIL_MS)
-    turns.push({ workload, idle, work: await takeWork(cluster) })
+    const work = await takeWork(cluster)
+    const before = leader
+    leader = await cluster.leader(1)
+    const name =
+      leader === before ? workload.name : `${workload.name} (invalid: the leader changed)`
+    turns.push({ workload: { ...workload, name }, idle, work })
+    await takeWork(cluster) // asking for the leader is no idle work
   }
   // The median, because a background job can multiply the work of one idle period.
   const idlePerMs = (name: string) =>
