@@ -335,6 +335,18 @@ groups:
           action: "Find that program with ss -ltnp on machine {{ $labels.machine }}, and stop it."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassporttaken"
+      - alert: ShardglassApiPortClosed
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_api_port_is_closed unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machine {{ $labels.machine }} cannot open its API port"
+          description: "Its replicas serve on their own ports, and it tries again every second."
+          action: "Find the program on the base port + 100 with ss -ltnp on that machine, and stop it."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassapiportclosed"
       - alert: ShardglassProcessCrashing
         expr: |
           max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) ((shardglass_machine_unclean_exits_total unless on (cluster, role, group, replica, instance) up == 0) >= 3), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))

@@ -27,8 +27,10 @@ async function start(run: NodeRun): Promise<Running> {
   const files = ['--tls-cert', FILES.tlsCert, '--tls-key', FILES.tlsKey, '--tls-ca', FILES.tlsCa]
   const tls = { ...parseFlags('start-host', TLS_FLAGS, files), peers: [urlAt(machine, 'agent')] }
   await startTls(tls, { isPeer: true, host: machine.host }, run)
-  const host = new ReplicaHost(run, send)
   const api = new MachineApi(run)
+  const host = new ReplicaHost(run, message =>
+    send(message.type === 'report' ? { ...message, isApiPortClosed: api.isClosed } : message),
+  )
   process.on('message', (order: HostOrder) => {
     if (order.plan !== undefined) api.follow(order.plan)
     host.obey(order)

@@ -135,7 +135,11 @@ export class Children {
   }
 
   /** Each status is reported once. */
-  takeReport(): { processes: ReplicaProcess[]; services: ReportedService[] } {
+  takeReport(): {
+    processes: ReplicaProcess[]
+    services: ReportedService[]
+    isApiPortClosed?: boolean
+  } {
     const processes = [...this.replicas.values()].map(running => {
       const { gid, replica, since } = running.planned
       const { isRunning, uncleanExits, obstacle } = running.exits
@@ -155,7 +159,7 @@ export class Children {
       const { isRunning, uncleanExits, obstacle } = exits
       return { service, isRunning, uncleanExits, ...(obstacle && { obstacle }) }
     })
-    return { processes, services }
+    return { processes, services, ...(this.hosts.isApiPortClosed && { isApiPortClosed: true }) }
   }
 
   reload(): void {

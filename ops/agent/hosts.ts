@@ -33,6 +33,8 @@ type HostProcess = {
 const SPLIT_AFTER_CRASHES = 3
 
 export class Hosts {
+  /** As host 0 has last reported it. */
+  isApiPortClosed = false
   private readonly options: HostsOptions
   /** By index. */
   private readonly hosts = new Map<number, HostProcess>()
@@ -119,12 +121,13 @@ export class Hosts {
     return { ...surroundings, index, replicas: hosted }
   }
 
-  private onMessage({ replicas }: HostProcess, message: HostMessage): void {
+  private onMessage({ index, replicas }: HostProcess, message: HostMessage): void {
     if (message.type === 'failure') {
       replicas.get(message.gid)?.exits.onExit({ isClean: false, obstacle: message.obstacle })
       this.options.onExit()
     }
     if (message.type !== 'report') return
+    if (index === 0) this.isApiPortClosed = message.isApiPortClosed === true
     for (const { gid, isRunning, observed, epoch } of message.replicas) {
       const replica = replicas.get(gid)
       if (replica === undefined) continue

@@ -56,6 +56,11 @@ export class ApiPort {
     this.opening = this.open()
   }
 
+  /** Whether the last attempt to listen has failed. */
+  get isClosed(): boolean {
+    return this.lastError !== ''
+  }
+
   async stop(): Promise<void> {
     const server = await this.opening
     clearTimeout(this.retry)
@@ -79,6 +84,7 @@ export class ApiPort {
         onUpgrade: (_, socket) => socket.destroy(),
       })
       log('info', 'serving the API', { port: address.port })
+      this.lastError = ''
       return server
     } catch (cause) {
       const error = describe(cause)

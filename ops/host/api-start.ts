@@ -41,6 +41,10 @@ export class MachineApi {
       })
   }
 
+  get isClosed(): boolean {
+    return this.port?.isClosed === true
+  }
+
   follow(plan: HostPlan): void {
     if (plan.index !== 0) return
     this.targets = apiTargetsOf(plan)

@@ -50,6 +50,7 @@ export type HostMessage =
       readonly type: 'report'
       readonly sequence: number
       readonly replicas: readonly HostedReport[]
+      readonly isApiPortClosed?: boolean
     }
   /** A replica has failed or refused to start, and will be started again. */
   | { readonly type: 'failure'; readonly gid: number; readonly obstacle: Obstacle | null }

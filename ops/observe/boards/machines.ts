@@ -78,7 +78,12 @@ export const MACHINES: Row = {
       {
         title: 'Unclean exits',
         question: 'Which process keeps crashing?',
-        alerts: ['ShardglassProcessCrashing', 'ShardglassDiskFailed', 'ShardglassPortTaken'],
+        alerts: [
+          'ShardglassProcessCrashing',
+          'ShardglassDiskFailed',
+          'ShardglassPortTaken',
+          'ShardglassApiPortClosed',
+        ],
         description: 'Exits in the last five minutes, and processes that should run and do not.',
         unit: 'count',
       },
@@ -86,6 +91,7 @@ export const MACHINES: Row = {
         `${maxBy('machine, process', `increase(${inCluster('machine_unclean_exits_total')}[5m])`)} > 0`,
         '{{machine}} {{process}} exits',
       ],
+      [maxBy('machine', inCluster('machine_api_port_is_closed')), '{{machine}} API port closed'],
       [
         `count by (machine) (${inCluster('machine_process_is_up')} == 0)`,
         '{{machine}} processes down',

@@ -245,8 +245,9 @@ export class Fleet {
     const { replicas, services, freeBytes, totalBytes, certificateEnd, version } = contact.report
     const clockOffsetMs = Math.round(contact.report.wallMs - (now.wallMs - silentMs))
     const last = { replicas, services, freeBytes, totalBytes, certificateEnd, version }
-    const { keptDirectories = 0 } = contact.report
-    return { ...record, silentMs, last: { ...last, keptDirectories, clockOffsetMs } }
+    const { keptDirectories = 0, isApiPortClosed } = contact.report
+    const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
+    return { ...record, silentMs, last: { ...last, ...more } }
   }
 }
 

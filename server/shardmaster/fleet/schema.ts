@@ -170,6 +170,7 @@ const conditionFields = {
   freeBytes: measured,
   totalBytes: measured,
   keptDirectories: optional(uint),
+  isApiPortClosed: optional(flag),
   certificateEnd: measured,
   version: text(100),
 }

@@ -20,6 +20,7 @@ export type MachineView = MachineRecord & {
         | 'freeBytes'
         | 'totalBytes'
         | 'keptDirectories'
+        | 'isApiPortClosed'
         | 'certificateEnd'
         | 'version'
       > & {

@@ -55,7 +55,10 @@ export const PROCESS_FAMILIES = {
     ROUND_TRIP,
     'Round-trip time of pings and calls to a peer',
   ),
-  transport_dials_total: counter(NODES, 'Connections opened to other nodes'),
+  transport_dials_total: counter(
+    NODES,
+    'Channels opened to other nodes, which may share a connection',
+  ),
   transport_relayed_peers: gauge(
     NODES,
     'Peers reached through another node, because the direct link is broken',

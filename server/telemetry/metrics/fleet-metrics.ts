@@ -72,6 +72,9 @@ export function fleetSources(
     machine_applicants: of(applicantsOf),
     machine_free_bytes: byMachine(({ last }) => last?.freeBytes ?? null),
     machine_kept_directories: byMachine(({ last }) => last?.keptDirectories || null),
+    machine_api_port_is_closed: byMachine(one =>
+      one.last?.isApiPortClosed && !isSilent(one) ? 1 : null,
+    ),
     machine_certificate_expiry_timestamp_seconds: byMachine(({ last }) =>
       last?.certificateEnd ? last.certificateEnd / 1000 : null,
     ),

@@ -53,7 +53,10 @@ steps.add('a machine opens the port once another program has left it', async clu
   await cluster.shardglass('add', '--machines', cluster.host(SPARE))
   const agent = cluster.start(SPARE)
   await until('the log line', () => agent.output.includes('cannot open the API port'), PATIENCE_MS)
+  const isReported = ({ machines }) => machines.some(({ last }) => last?.isApiPortClosed)
+  await cluster.untilFleet('the closed port is reported', isReported)
   holder.close()
+  await cluster.untilFleet('the port is open', view => !isReported(view))
   await served(cluster, cluster.url(SPARE, 'api'), '/readyz')
 })
 

@@ -10,6 +10,7 @@ const PROCESS = 'machine="m2", process="shardkv-1-2"'
 const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
 const ARCHIVE = leader('service_is_running', 'service="archive"')
+const CLOSED = leader('machine_api_port_is_closed', 'machine="m2"')
 const KEPT = leader('machine_kept_directories', 'machine="m2"')
 const PAUSED = leader('controller_is_paused')
 const STANDSTILL = leader('controller_is_at_standstill')
@@ -131,6 +132,11 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassPortTaken',
     fires: { what: 'another program listens', series: blocked('port'), at: '1m' },
     spares: { what: 'the disk fails', series: blocked('io'), at: '1m' },
+  },
+  {
+    alert: 'ShardglassApiPortClosed',
+    fires: { what: 'another program has it', series: { [CLOSED]: '1x100' }, at: '2m' },
+    spares: { what: 'that program has ended', series: { [CLOSED]: '1x15 stale' }, at: '2m' },
   },
   {
     alert: 'ShardglassProcessCrashing',
