@@ -11,6 +11,7 @@ import type { MessagePort } from 'node:worker_threads'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
 import { type ByteString, writeByteString } from '../../base/bytes.ts'
+import { isRecord } from '../../base/json.ts'
 import { copyOf } from './block.ts'
 import type { IndexParts } from './run-index.ts'
 import { decodeRuns, encodeRuns, NO_RUNS, type RunList } from './runs.ts'
@@ -153,6 +154,7 @@ export function openLmdbFile(
     readOnly: options.isReadOnly === true,
     ...(options.pageBytes === undefined ? {} : { pageSize: options.pageBytes }),
   })
+  refuseIfTruncated(root, join(options.dir, DATA_FILE))
   const tree = (name: string): Tree => root.openDB<Buffer, ByteString>(name, encoding)
   const copying = { ...encoding, encoder: VALUES }
   const state = (name: string): Tree => root.openDB<Buffer, ByteString>(name, copying)
@@ -163,6 +165,19 @@ export function openLmdbFile(
     states: [state('state-0'), state('state-1')],
     runs: [tree('runs-0'), tree('runs-1')],
   }
+}
+
+/**
+ * Reading a mapped page beyond the file's end kills the process, and every replica in it. LMDB may
+ * leave its last free pages unwritten, so only a file that lacks most of its pages is refused.
+ */
+function refuseIfTruncated(root: LmdbFile['root'], path: string): void {
+  const stats: unknown = root.getStats()
+  const expected = isRecord(stats) ? (Number(stats.lastPageNumber) + 1) * Number(stats.pageSize) : 0
+  const { size } = fs.statSync(path)
+  if (!(size < expected / 2)) return
+  void root.close()
+  throw new Error(`${path} is truncated: it has ${size} of ${expected} bytes`)
 }
 
 /** Opens a read transaction that keeps seeing the file as it is now, until `release` is called. */

@@ -99,6 +99,20 @@ test('a store outgrows its map while it is read', async () => {
   await store.close()
 })
 
+test('a truncated file is refused by name, and its neighbours go on', async () => {
+  const store = await open('truncated')
+  put(
+    store,
+    Array.from({ length: 100 }, (_, at) => [`key${at}`, 'v'.repeat(1_000)]),
+  )
+  await store.flush()
+  await store.close()
+  fs.truncateSync(path.join(folder, 'truncated/data.mdb'), 32 * 1024)
+  const { message } = await open('truncated').catch(error => error)
+  assert.match(message, /data\.mdb is truncated/)
+  await assertAllFlush(neighbours, 'beside a truncated file')
+})
+
 test('a large file gets a map of at least four times its size', () => {
   fs.writeFileSync(path.join(folder, 'data.mdb'), '')
   fs.truncateSync(path.join(folder, 'data.mdb'), 20 * 2 ** 30)
