@@ -31,6 +31,12 @@ const hosts = listKind(
   parseHostInZone,
   items => areDistinct(items.map(({ host }) => host)),
 )
+const ALIASES_MAX = 32
+const aliases = listKind(
+  `a list of up to ${ALIASES_MAX} host names or IP addresses, without ports`,
+  parseHost,
+  items => items.length <= ALIASES_MAX,
+)
 const gids = listKind(
   'a list of different group ids',
   item => (/^\d+$/.test(item) ? Number(item) : null),
@@ -146,6 +152,14 @@ export type ReplaceOptions = OptionsOf<typeof REPLACE_FLAGS>
 // Only the command line can ask for a secret to be replaced.
 export const RENEW_FLAGS = {
   out,
+  aliases: repeated(
+    'all',
+    flag(
+      '<list>',
+      "further names or addresses in all certificates, such as a load balancer's; or none",
+      aliases.optional(),
+    ),
+  ),
   days: flag('<n>', 'validity of the certificates (default: as before)', days.optional()),
   newKeys: { ...toggle("replace the machines' private keys too"), hasVariable: false },
   filesOnly: {

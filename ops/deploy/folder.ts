@@ -127,7 +127,7 @@ export class DeploymentFolder {
     const credentials = machinesOf(plan).flatMap(one =>
       below(
         one.name,
-        this.credentials(one, plan.days, renewal, newMachines?.firstStarts.has(one.name) === true),
+        this.credentials(one, plan, renewal, newMachines?.firstStarts.has(one.name) === true),
       ),
     )
     const [before, after] = [derivedFiles(previous), derivedFiles(plan)]
@@ -173,7 +173,7 @@ export class DeploymentFolder {
 
   private credentials(
     machine: Machine,
-    days: number,
+    { days, aliases }: Pick<Plan, 'days' | 'aliases'>,
     renewal: Renewal,
     isNew: boolean,
   ): Record<string, string> {
@@ -196,7 +196,7 @@ export class DeploymentFolder {
     }
     // A CA is replaced to shut out the keys that it has certified, so the next one certifies none.
     const keptKey = isIssuedBy(stored('tls/node.crt'), ca.cert) ? key : undefined
-    const issued = issueCertificate(ca, machine.host, { days, key: keptKey })
+    const issued = issueCertificate(ca, machine.host, { days, key: keptKey }, aliases)
     return { ...files, 'tls/node.key': issued.key, 'tls/node.crt': issued.cert }
   }
 

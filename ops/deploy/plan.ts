@@ -25,6 +25,8 @@ const settings = {
   shards: z.int(),
   /** Validity of new certificates. */
   days: z.int(),
+  /** Further names in every new certificate. Absent without any, for earlier releases. */
+  aliases: z.array(host).optional(),
   bind: z.string().nullable(),
   /** Group ids are not used twice. */
   lastGid: z.int(),

@@ -1,13 +1,14 @@
 // `shardglass rebuild-admin`: makes a lost admin folder again, from an admin token and a running
 // machine. Without the CA's key, the folder can change the cluster only after a new CA.
 
+import { X509Certificate } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { parseKey, readCertificates, toPem } from '../../server/tls/certificates.ts'
-import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
+import { SETTINGS, SETTINGS_PATH, TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import type { MachineFile } from '../agent/folder.ts'
 import { callAgent } from './agents.ts'
 import { askCluster } from './cluster.ts'
@@ -15,7 +16,7 @@ import { DAYS, REBUILD_ADMIN_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
 import { quoted } from './machine-env.ts'
-import type { ManagedPlan } from './plan.ts'
+import { type ManagedPlan, parseHost } from './plan.ts'
 
 export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
@@ -39,7 +40,15 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
     ...(caKey !== undefined && { 'admin/ca.key': `${readSecret(caKey)}\n` }),
   })
   try {
-    const { plan } = await askCluster(folder, emptyPlan(settings.machine), settings.shardmasters)
+    const { cert } = await callAgent({ host, basePort }, access, {
+      path: TLS_PATH,
+      schema: TLS_STATE,
+    })
+    const { plan } = await askCluster(
+      folder,
+      emptyPlan(settings.machine, cert),
+      settings.shardmasters,
+    )
     folder.update(plan, plan)
   } catch (error) {
     // Leave nothing that would refuse the next attempt.
@@ -66,7 +75,21 @@ function checkKey(keyFile: string, caFile: string): void {
   throw new Refusal(`${keyFile} matches no certificate in ${caFile}`)
 }
 
-function emptyPlan({ cluster, basePort, shards, bind }: MachineFile): ManagedPlan {
-  const settings = { cluster, basePort, shards, bind, days: DAYS }
+function emptyPlan(
+  { cluster, basePort, shards, bind, host }: MachineFile,
+  cert: string,
+): ManagedPlan {
+  const names = new X509Certificate(cert).subjectAltName?.split(', ') ?? []
+  const aliases = names
+    .flatMap(name => parseHost(name.replace(/^(DNS|IP Address):/, '')) ?? [])
+    .filter(name => name !== host)
+  const settings = {
+    cluster,
+    basePort,
+    shards,
+    bind,
+    days: DAYS,
+    ...(aliases.length > 0 && { aliases }),
+  }
   return { format: 2, ...settings, lastGid: 0, revision: 0, machines: [] }
 }

@@ -45,12 +45,12 @@ const REMEDY = 'Start or decommission those machines, and run'
 
 export async function renew(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass renew', RENEW_FLAGS, argv)
-  const { out, days, newKeys, ca, filesOnly } = flags
+  const { out, days, aliases, newKeys, ca, filesOnly } = flags
   const folder = new DeploymentFolder(out)
   const previous = folder.readPlan()
   refuseDuringEviction(folder)
   if (flags.peerToken) {
-    if (days === undefined && ca === undefined && !newKeys && !filesOnly)
+    if (days === undefined && ca === undefined && !aliases && !newKeys && !filesOnly)
       return renewPeerToken(folder, previous)
     throw new Refusal('--peer-token renews no certificate: give it no other flag than --out')
   }
@@ -65,9 +65,10 @@ export async function renew(argv: Lines): Promise<Lines> {
   if (ca === 'switch') switchToNextCa(folder.admin)
   const certificates = machinesOf(plan).map(({ name }) => join(out, name, FILES.tlsCert))
   if (ca === 'drop') dropOldCas(folder.admin, certificates)
-  const isIssued = newKeys || ca === undefined || ca === 'switch'
+  const isIssued = newKeys || aliases !== undefined || ca === undefined || ca === 'switch'
   const renewal = newKeys ? 'keys' : isIssued ? 'certificates' : 'nothing'
-  folder.update(previous, { ...plan, days: days ?? plan.days }, { renewal })
+  const names = aliases?.join() === 'none' ? undefined : aliases ? [...aliases] : plan.aliases
+  folder.update(previous, { ...plan, days: days ?? plan.days, aliases: names }, { renewal })
   if (isIssued && (days ?? plan.days) < SHORT_DAYS) {
     folder.warnings.add(
       `the certificates last only ${plural(days ?? plan.days, 'day')}, as will later ones until you pass another --days`,

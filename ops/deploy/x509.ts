@@ -77,12 +77,13 @@ export function issueCertificate(
   ca: Issued,
   host: string,
   options: Pick<SigningRequest, 'days' | 'key'>,
+  aliases: readonly string[] = [],
 ): Issued {
   const extensions = [
     basicConstraints(false),
     keyUsage('digitalSignature'),
     extendedKeyUsage('serverAuth', 'clientAuth'),
-    subjectAltName(host),
+    subjectAltName(...new Set([host, ...aliases])),
   ]
   return sign(ca, { ...options, name: host, extensions })
 }
@@ -155,12 +156,14 @@ export function extendedKeyUsage(
   return extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(ids))
 }
 
-export function subjectAltName(host: string): X509.Extension {
+export function subjectAltName(...hosts: readonly string[]): X509.Extension {
   const { GeneralName, SubjectAlternativeName, id_ce_subjectAltName } = asn1()
-  // The library cannot read an IPv6 address that ends in dotted decimal; a URL's host never does.
-  const iPAddress = isIPv6(host) ? new URL(`https://[${host}]`).hostname.slice(1, -1) : host
-  const name = new GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress })
-  return extension(id_ce_subjectAltName, new SubjectAlternativeName([name]))
+  const names = hosts.map(host => {
+    // The library cannot read an IPv6 address that ends in dotted decimal; a URL's never does.
+    const iPAddress = isIPv6(host) ? new URL(`https://[${host}]`).hostname.slice(1, -1) : host
+    return new GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress })
+  })
+  return extension(id_ce_subjectAltName, new SubjectAlternativeName(names))
 }
 
 /** The authority's identifier is copied from the CA, which may have derived it in another way. */

@@ -85,6 +85,7 @@ test('an agent refuses files that would lock it out, and keeps its own', async (
 })
 
 test("a lost admin folder is rebuilt, with the CA's key or without", async () => {
+  await cluster.shardglass('renew', '--aliases', 'kv.example.com')
   cpSync(cluster.admin, outside('lost'), { recursive: true })
   const flags = [
     ...['rebuild-admin', '--from', cluster.host(2), '--base-port', `${cluster.basePort}`],
@@ -102,6 +103,8 @@ test("a lost admin folder is rebuilt, with the CA's key or without", async () =>
     'matches no certificate',
   )
   await cluster.shardglass(...flags, '--ca-key', outside('lost/ca.key'))
+  const { aliases } = JSON.parse(readFileSync(join(cluster.admin, 'cluster.json'), 'utf8'))
+  assert.equal(aliases, ['kv.example.com'])
   assert.match(await cluster.shardglass('renew'), `${cluster.host(3)} serves a certificate`)
   rmSync(cluster.out, { recursive: true })
   assert.match(await cluster.shardglass(...flags), 'renew --ca add')

@@ -249,6 +249,17 @@ test('renew replaces keys only on request', async () => {
   for (const host of HOSTS) await assertUsable(host)
 })
 
+test('aliases stay in every later certificate, until they are removed', async () => {
+  const namesAfter = async flags => {
+    await shardglass(`renew --out prod${flags}`)
+    return readCertificates(at('localhost/tls/node.crt'))[0].subjectAltName
+  }
+  const all = 'DNS:localhost, DNS:kv.example.com, IP Address:127.0.0.9'
+  assert.is(await namesAfter(' --aliases KV.example.com,127.0.0.9'), all)
+  assert.is(await namesAfter(''), all)
+  assert.is(await namesAfter(' --aliases none'), 'DNS:localhost')
+})
+
 test('renew warns of a short validity for as long as that is kept', async () => {
   for (const line of ['renew --out prod --days 2', 'renew --out prod'])
     assert.match(await shardglass(line), 'last only 2 days')
