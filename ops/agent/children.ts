@@ -92,6 +92,11 @@ export class Children {
     const ending = [...this.replicas].filter(
       ([, { planned }]) => !replicas.some(one => isSameReplica(one, planned) && !one.isNew),
     )
+    for (const [gid, { planned }] of ending) {
+      if (!replicas.some(one => isSameReplica(one, planned))) continue
+      const text = "a replica's directory has gone: restarting it empty"
+      this.options.log('warn', text, { replica: replicaName(gid) })
+    }
     const moved = [...this.services].filter(([service]) => !services.includes(service))
     await Promise.all([
       ...ending.map(([gid, replica]) => replica.stop().then(() => this.replicas.delete(gid))),

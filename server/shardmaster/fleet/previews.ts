@@ -104,7 +104,7 @@ export function planGroup(
   let gid = wanted.gid ?? lastGid + 1
   while (wanted.gid === null && used.includes(gid)) gid += 1
   if (gid <= lastGid || used.includes(gid))
-    return { type: 'refused', reason: `group id ${gid} has been used` }
+    return { type: 'refused', reason: `group id ${gid} has been used or skipped: ids only rise` }
   if (gid > GID_MAX) {
     return {
       type: 'refused',

@@ -58,8 +58,14 @@ export class PaxosLines {
         return this.onRecovered(event)
       case 'ready':
         return info('ready to serve requests')
-      case 'formed':
-        return info('bootstrapped the group', { members: event.formation.members.length })
+      case 'formed': {
+        const { members } = event.formation
+        const isFounder = members.some(one => one.incarnation === this.self.incarnation)
+        const text = isFounder
+          ? 'bootstrapped the group'
+          : 'found the group, and follows as a learner'
+        return info(text, { members: members.length })
+      }
       case 'outdated':
         return OUTDATED
       case 'learnerRefused':
