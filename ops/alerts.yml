@@ -342,9 +342,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Machine {{ $labels.machine }} cannot open its API port"
-          description: "Its replicas serve on their own ports, and it tries again every second."
-          action: "Find the program on the base port + 100 with ss -ltnp on that machine, and stop it."
+          summary: "Machine {{ $labels.machine }} does not serve its API port"
+          description: "Another program has the port, or the process host0 is frozen or cannot start."
+          action: "Read its log, and stop the program that ss -ltnp shows on the base port + 100."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassapiportclosed"
       - alert: ShardglassProcessCrashing

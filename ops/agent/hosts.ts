@@ -31,16 +31,25 @@ type HostProcess = {
 
 /** The same number of crashes in a row raises the alert. */
 const SPLIT_AFTER_CRASHES = 3
+/** About 10 s, which is longer than a start. */
+const SILENT_POLLS = 10
 
 export class Hosts {
-  /** As host 0 has last reported it. */
-  isApiPortClosed = false
+  /** Both are about host 0. */
+  private unansweredPolls = 0
+  private isListenFailing = false
   private readonly options: HostsOptions
   /** By index. */
   private readonly hosts = new Map<number, HostProcess>()
 
   constructor(options: HostsOptions) {
     this.options = options
+  }
+
+  /** A silent host 0 counts only without replicas, whose own findings would otherwise say more. */
+  get isApiPortClosed(): boolean {
+    const isSilent = this.unansweredPolls > SILENT_POLLS && this.hosts.get(0)?.replicas.size === 0
+    return this.isListenFailing || isSilent
   }
 
   /** Starts host 0, unless it runs. */
@@ -61,6 +70,7 @@ export class Hosts {
   }
 
   async poll(): Promise<void> {
+    if (this.hosts.has(0)) this.unansweredPolls += 1
     await Promise.all([...this.hosts.values()].map(({ link }) => link.poll()))
   }
 
@@ -127,7 +137,10 @@ export class Hosts {
       this.options.onExit()
     }
     if (message.type !== 'report') return
-    if (index === 0) this.isApiPortClosed = message.isApiPortClosed === true
+    if (index === 0) {
+      this.unansweredPolls = 0
+      this.isListenFailing = message.isApiPortClosed === true
+    }
     for (const { gid, isRunning, observed, epoch } of message.replicas) {
       const replica = replicas.get(gid)
       if (replica === undefined) continue

@@ -81,7 +81,7 @@ export type MachineReport = MachineAddress & {
   readonly totalBytes: number
   /** The directories in `data/kept/`, which only an operator deletes. Absent means none. */
   readonly keptDirectories?: number
-  /** The machine cannot listen on its API port. Absent means that it can. */
+  /** The machine does not serve its API port. Absent means that it does. */
   readonly isApiPortClosed?: boolean
   readonly wallMs: number
   /** When its certificate expires, in ms since 1970. */

@@ -49,7 +49,7 @@ export const FLEET_FAMILIES = {
   machine_kept_directories: gauge(MASTERS, 'Directories in data/kept, for a machine that has any', {
     machine,
   }),
-  machine_api_port_is_closed: gauge(MASTERS, '1 for a machine that cannot listen on its API port', {
+  machine_api_port_is_closed: gauge(MASTERS, '1 for a machine that does not serve its API port', {
     machine,
   }),
   machine_certificate_expiry_timestamp_seconds: gauge(

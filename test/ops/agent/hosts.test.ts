@@ -94,6 +94,17 @@ test('a silent host gets one poll, and one of another release gets none', () => 
   assert.equal(processes.get('host1').orders, [])
 })
 
+test('the API port counts as closed while an empty host 0 is silent, or cannot listen', () => {
+  const { hosts, processes } = hostsOf(1, [])
+  hosts.open()
+  for (let poll = 0; poll < 11; poll++) void hosts.poll()
+  assert.ok(hosts.isApiPortClosed)
+  for (const isApiPortClosed of [false, true]) {
+    processes.get('host0').onMessage({ type: 'report', replicas: [], isApiPortClosed })
+    assert.is(hosts.isApiPortClosed, isApiPortClosed)
+  }
+})
+
 test('the number of hosts is half of the cores, unless it is set', () => {
   assert.equal(
     [0.5, 1, 3, 4, 17].map(cores => hostCount(undefined, cores)),
