@@ -126,7 +126,7 @@ test('with 100 machines the page shows those with problems, and works in a brows
   const lossy = between(['m8', 'm9'], { state: 'lossy', lossRatio: 0.48 })
   await begin(
     { ...AHEAD, link: (from, to) => cut(from, to) || lossy(from, to) },
-    { machines: 100, groups: 100 },
+    { machines: 100, groups: 99 },
   )
   const html = await (await get('/network')).text()
   assert.match(html, /<th scope="col">m71<.*relayed.*10 min ahead ± 2 ms/s)
