@@ -26,7 +26,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   recovery: [
     'chaos/run-recovery.ts',
     'measure failover time',
-    '[--fault kill,pause,partition,slow-disk,repartition] [--times 20] [--results FILE]',
+    '[--fault kill,pause,partition,slow-disk,repartition] [--times 20] [--groups 1] [--results FILE]',
   ],
   soak: [
     'chaos/run-soak.ts',

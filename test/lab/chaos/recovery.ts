@@ -90,9 +90,10 @@ export class RecoveryRig {
     this.clerks = new SteadyLoad({ cluster, random, ...shape, writers: 6, isByClerk: true })
   }
 
-  static async start(room: Room): Promise<RecoveryRig> {
-    const sizes = [3, 3]
-    return new RecoveryRig(await ChaosCluster.start({ room, layout: {}, sizes, joining: [1] }))
+  /** Further groups are idle, and share the hosts of the first. */
+  static async start(room: Room, groups = 1): Promise<RecoveryRig> {
+    const [sizes, layout] = [Array(groups + 1).fill(3), { hosts: groups > 1 }]
+    return new RecoveryRig(await ChaosCluster.start({ room, layout, sizes, joining: [1] }))
   }
 
   async stop(): Promise<void> {

@@ -25,6 +25,7 @@ const { values } = parseArgs({
   options: {
     fault: { type: 'string', default: 'kill,pause,partition,slow-disk,repartition' },
     times: { type: 'string', default: '20' },
+    groups: { type: 'string', default: '1' },
     results: { type: 'string' },
   },
 })
@@ -85,7 +86,7 @@ async function main(room: Room): Promise<number> {
   const { results } = values
   const lines = [...known(results)]
   let skipped = 0
-  const rig = await RecoveryRig.start(room)
+  const rig = await RecoveryRig.start(room, Number(values.groups))
   try {
     for (const name of values.fault.split(',')) {
       const reason = missing(name)
