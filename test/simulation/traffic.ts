@@ -86,8 +86,15 @@ async function trafficOf(
       bytes: sum.bytes + bytes / units,
     })
   }
+  // A follower copies each poll to the shardmasters' leader. Which of them the groups poll is chance,
+  // and changes with a configuration, so the polls that needed no copy are charged for one.
+  const uncopied = { ...NOTHING }
   cluster.onTransmit = (from, to, message) => {
     const { length } = encodeFrame(message)
+    if (message.type === 'configPoll') {
+      uncopied.messages += from.gid === 0 ? -1 : 1
+      uncopied.bytes += from.gid === 0 ? -length : length
+    }
     add(ALL, 1, length)
     const isEmpty = message.type === 'configs' && (message.deltas ?? message.configs).length === 0
     add(isEmpty ? 'configs, empty' : message.type, 1, length)
@@ -96,6 +103,9 @@ async function trafficOf(
   const startedAt = cluster.world.now
   await work()
   cluster.onTransmit = null
+  if (uncopied.messages > 0)
+    for (const name of [ALL, SHARDMASTERS, 'configPoll'])
+      add(name, uncopied.messages, uncopied.bytes)
   const seconds = (cluster.world.now - startedAt) / 1e6
   for (const [name, { messages, bytes }] of idle) add(name, -messages * seconds, -bytes * seconds)
   return traffic
