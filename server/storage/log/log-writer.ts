@@ -5,7 +5,7 @@
 
 import { writeInPlace } from '../in-place.ts'
 import { isOutOfRoom, nodeWalFiles, type WalFiles, writeFully, writeFullyNow } from './files.ts'
-import { WritePace } from './pace.ts'
+import type { WritePace } from './pace.ts'
 import { type OpenSegment, SegmentPool } from './pool.ts'
 import { recover } from './recovery.ts'
 import {
@@ -84,7 +84,8 @@ const SMALL_SEGMENT_BYTES = 1024 * 1024
 const RETRY_MS = 1000
 /**
  * A write of at least this size is synced in the background if nothing waits for it, since a leader
- * under such load has other work. For smaller writes the thread pool costs more than it saves.
+ * under such load has other work, and always beside other logs. For smaller writes the thread pool
+ * costs more than it saves.
  */
 const BACKGROUND_SYNC_BYTES = 12 * 1024
 /** The most bytes in one write, which bounds how long it blocks. A single record may exceed it. */
@@ -125,7 +126,7 @@ export class Wal {
   private readonly options: ResolvedOptions
   private readonly pool: SegmentPool
   private readonly turns: SyncTurns
-  private readonly pace = new WritePace()
+  private readonly pace: WritePace
   /** The sequence number and predecessor's checksum that the next record must carry. */
   private link: Link
   private waiting: NewRecord[] = []
@@ -149,6 +150,7 @@ export class Wal {
     this.pool = pool
     this.turns = options.turns ?? new SyncTurns()
     this.turns.logs += 1
+    this.pace = this.turns.pace
     this.link = link
   }
 
@@ -240,8 +242,8 @@ export class Wal {
         const batch = this.takeBatch()
         if (batch === null) break
         const isLarge = batch.bytes.length >= BACKGROUND_SYNC_BYTES
-        const isBackgroundSync =
-          this.pace.isBlocking && ((!isAwaited && isLarge) || !this.turns.claim(this))
+        const mayBlock = !isLarge || (isAwaited && this.turns.logs === 1)
+        const isBackgroundSync = this.pace.isBlocking && (!mayBlock || !this.turns.claim(this))
         if (isBackgroundSync || !this.pace.blocksNext) {
           this.writing = this.writeLater(batch, isBackgroundSync)
           return
@@ -284,7 +286,8 @@ export class Wal {
       else await writeFully(files, fd, batch.bytes, position)
       await files.sync(fd).catch(error => this.fail(syncError(error)))
       const ms = performance.now() - start
-      if (!isBackgroundSync) this.pace.note(ms)
+      // Another log may have made a probe due meanwhile, which this write was not.
+      if (!isBackgroundSync && !this.pace.blocksNext) this.pace.note(ms)
       if (this.failure === null) this.onWritten(batch, ms)
     } catch (error) {
       this.onWriteError(error)

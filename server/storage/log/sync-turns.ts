@@ -2,7 +2,11 @@
 // (pace.ts), but several would wait for one another. So a log blocks only if no other is syncing,
 // and none has blocked in this turn of the event loop.
 
+import { WritePace } from './pace.ts'
+
 export class SyncTurns {
+  /** The logs share a disk. Each would otherwise stall the host to learn that it is slow. */
+  readonly pace = new WritePace()
   /** The number of open logs. */
   logs = 0
   /** The number of logs whose sync runs in the thread pool. */

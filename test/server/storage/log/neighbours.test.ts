@@ -20,7 +20,7 @@ test.after(() => fs.rmSync(folder, { recursive: true }))
 test('one log per turn syncs on the thread, and none while others sync in parallel', async () => {
   const turns = new SyncTurns()
   const files = [newFiles(), newFiles(), newFiles()]
-  const runs = await Promise.all(files.map(each => runWal(each, { turns, segmentBytes: 4096 })))
+  const runs = await Promise.all(files.map(each => runWal(each, { turns, segmentBytes: 65_536 })))
   for (const run of runs) await run.write('first')
   const isInline = ({ wal, durable }) => {
     const number = wal.append(Buffer.from('x'), 0)
@@ -36,6 +36,14 @@ test('one log per turn syncs on the thread, and none while others sync in parall
     await nextTurn()
     assert.ok(isInline(run))
   }
+  await nextTurn()
+  runs[0].wal.append(Buffer.alloc(16 * 1024), 0)
+  assert.not(isInline(runs[0]), 'a large write never blocks beside other logs')
+  turns.pace.note(1_000)
+  assert.not(
+    runs.some(({ wal }) => wal.stats().isBlocking),
+    'one slow sync warns all',
+  )
   for (const { wal } of runs) await wal.close()
 })
 
