@@ -1,9 +1,7 @@
-// What a deployment costs at rest, by kind of process. Needs Linux, ss and strace.
+// What a deployment costs at rest, by kind of process. Needs Linux and ss.
 
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { costOf } from '../../support/cluster/process-cost.ts'
 import { pause } from '../chaos/command.ts'
 import type { Deployed } from './deployed.ts'
@@ -17,21 +15,28 @@ export const IDLE_HEADS: readonly string[] = [
 
 const KINDS = /start-(host|shardkv|shardmaster|archive)|\/(dashboard)\/start/
 
-/** One row per kind, and a total. Takes twice `seconds`, since strace would distort the CPU time. */
+/** One row per kind, and a total. */
 export async function idleRows(system: Deployed, seconds: number): Promise<string[][]> {
   const { pids, machines } = system
   const counters = (pid: number): number[] => [wakeUpsOf(pid), costOf(pid).ticks]
   const [before, startedAt] = [pids.map(counters), performance.now()]
   const elapsed = (): number => (performance.now() - startedAt) / 1000
   const dialers: (readonly number[])[] = []
+  const [first, last] = [segmentsSent(), new Map()]
   while (elapsed() < seconds) {
     dialers.push(dialersBetween(machines))
     await pause(1_000)
+    for (const [socket, count] of segmentsSent()) last.set(socket, count)
   }
   const rates = pids.map((pid, at) =>
     counters(pid).map((now, one) => (now - before[at][one]) / elapsed()),
   )
-  const writes = await Promise.all(pids.map(pid => writeRate(pid, seconds, system.cluster.folder)))
+  const writes = pids.map(pid => {
+    const own = [...last].filter(([socket]) => socket.startsWith(`${pid} `))
+    return (
+      own.reduce((sum, [socket, count]) => sum + count - (first.get(socket) ?? 0), 0) / elapsed()
+    )
+  })
   if (system.pids.join() !== pids.join())
     throw new Error('a process restarted while it was measured')
   const processes = pids.map((pid, at) => {
@@ -70,15 +75,17 @@ function dialersBetween(machines: readonly (readonly number[])[]): readonly numb
     .map(({ pid }) => pid)
 }
 
-/** System calls per second that write to any socket, also within the machine. */
-async function writeRate(pid: number, seconds: number, folder: string): Promise<number> {
-  const file = join(folder, `writes-${pid}`)
-  const calls = 'trace=write,writev,sendto,sendmsg,sendmmsg'
-  const strace = spawn('strace', ['-fyq', '-s0', '-e', calls, '-o', file, '-p', `${pid}`], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-    timeout: seconds * 1000,
+/**
+ * `PID LOCAL PEER` → the TCP segments with data that the socket has sent. On loopback, a write of up
+ * to 64 KiB is one. Under strace, processes would slow down, suspect their links and ping more.
+ */
+function segmentsSent(): ReadonlyMap<string, number> {
+  const text = execFileSync('ss', ['-HOtnpi', 'state', 'established'], {
+    encoding: 'utf8',
+    maxBuffer: 2 ** 26,
   })
-  await once(strace, 'exit')
-  if (!strace.killed) throw new Error(`strace could not follow process ${pid}`)
-  return (readFileSync(file, 'latin1').match(/\(\d+<socket:/g)?.length ?? 0) / seconds
+  const sockets = text.matchAll(/^\d+ +\d+ +(\S+) +(\S+) .*pid=(\d+).* data_segs_out:(\d+)/gm)
+  return new Map(
+    [...sockets].map(([, local, peer, pid, count]) => [`${pid} ${local} ${peer}`, Number(count)]),
+  )
 }

@@ -15,8 +15,8 @@ const USAGE = `npm run lab -- scale-out [--groups 1,2,4,8] [--rate 50] [--second
 A Clerk offers --rate puts per second. Choose a rate that the most groups sustain on this machine.
 The idle figures are taken after the load.
 
-  --idle        no load: rest for --warmup seconds, then measure each kind of process; needs ss and
-                strace. A connection between machines counts for the process that dialled it
+  --idle        no load: rest for --warmup seconds, then measure each kind of process; needs ss.
+                A connection between machines counts for the process that dialled it
   --build DIR   run another built checkout`
 
 const options = {
