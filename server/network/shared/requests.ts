@@ -2,6 +2,7 @@
 // no handshake, and leave no idle socket behind.
 
 import type { Answer, Exchange } from '../../client/connections.ts'
+import type { Lane } from '../carrier.ts'
 import { CONNECTION_PATH, type Dialler } from '../dial.ts'
 import { NO_ENDPOINT_STATUS } from './control.ts'
 import type { Located, Locator } from './locator.ts'
@@ -20,8 +21,8 @@ export class SharedRequests {
   }
 
   /** Tries to get a connection to the URL. An earlier release declines without opening a channel. */
-  connect(url: string, timeoutMs: number): Promise<void> {
-    const target = { address: null, url, lane: 'main', path: CONNECTION_PATH } as const
+  connect(url: string, timeoutMs: number, lane: Lane = 'main'): Promise<void> {
+    const target = { address: null, url, lane, path: CONNECTION_PATH } as const
     return this.within<void>(
       timeoutMs,
       () => undefined,
@@ -35,10 +36,17 @@ export class SharedRequests {
 
   /** Resolves to null if the request was not run, and needs a connection of its own. */
   async exchange(url: string, request: SingleRequest, timeoutMs: number): Promise<Answer | null> {
-    const located = this.locator.find(url, 'main')
-    // Behind much data, a probe would take a slow link for a broken one.
+    const endsAt = performance.now() + timeoutMs
+    let located = this.locator.find(url, 'main')
+    // Behind much data, a probe would take a slow link for a broken one. The bulk connection costs
+    // one handshake, where the probes of all replicas would slow a busy peer with one each.
+    if (located?.connection.socket.isLoaded) {
+      await this.connect(url, timeoutMs, 'bulk')
+      located = this.locator.find(url, 'bulk')
+      if (endsAt - performance.now() < 1) return unanswered('timeout')
+    }
     if (located === null || located.connection.socket.isLoaded) return null
-    const answer = await this.send(located, request, timeoutMs)
+    const answer = await this.send(located, request, Math.ceil(endsAt - performance.now()))
     if (answer.type === 'failed') return answer
     if (answer.status !== NO_ENDPOINT_STATUS) return answer
     this.locator.forget(url)
