@@ -87,6 +87,7 @@ export const CI: readonly string[] = [
   'test/ops/health/promql.test.ts',
   'test/ops/health/rules.test.ts',
   'test/ops/health/verdict.test.ts',
+  'test/ops/host/replica-host.test.ts',
   'test/ops/local/supervise.test.ts',
   'test/ops/observe/alertmanager.test.ts',
   'test/ops/observe/every-rule.test.ts',
