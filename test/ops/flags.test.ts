@@ -26,7 +26,12 @@ const TABLES = {
   SHARDKV_FLAGS,
   SHARDMASTER_FLAGS,
 }
-const ADDING_UP = ['--machines <list>', '--extend <gids>', '--keep-tokens <list>']
+const ADDING_UP = [
+  '--machines <list>',
+  '--extend <gids>',
+  '--keep-tokens <list>',
+  '--aliases <list>',
+]
 const NOT_PATHS = ['', '~/x', '$HOME/x']
 
 /** Of the programs that have a table. */
