@@ -5,6 +5,7 @@
 import type { ByteReader } from './bytes.ts'
 import type { Address, Event, Message, Messages, Now, Sender, Slot, Voucher } from './contract.ts'
 import type { Ownership } from './ownership.ts'
+import type { Pacer } from './pacer.ts'
 import type { Part, PartAsked } from './part.ts'
 import type { Rules } from './rules.ts'
 import type { Store, StoreReader, StoreTransaction } from './store.ts'
@@ -81,6 +82,8 @@ export interface MachineContext<Reply> {
    * `apply` must not depend on it.
    */
   readonly space: Space
+  /** The host's pacer of bulk work. It is not replicated, so `apply` must not depend on it. */
+  readonly pacer: Pacer
   readonly store: Store
   readonly rules: RulesView
   /**

@@ -5,6 +5,7 @@
 import { assert, unreachable } from '../base/assert.ts'
 import type { CopiedFrom, Sender } from '../base/contract.ts'
 import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
+import { Pacer } from '../base/pacer.ts'
 import type { Store } from '../base/store.ts'
 import { onAccept, onPrepare } from './acceptor.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
@@ -65,6 +66,8 @@ export type PeerOptions = {
   readonly isLearner?: boolean | undefined
   readonly settings: Settings
   readonly random: () => number
+  /** Shared by the replicas of one host; default its own. */
+  readonly pacer?: Pacer
   readonly store: Store
   /** The records of the write-ahead log, oldest first, or the state recovered from them. */
   readonly records: readonly LogRecord[] | Recovered
@@ -98,6 +101,7 @@ export function createPeer(options: PeerOptions): PeerState {
     others: peers.filter(replica => replica !== self.replica),
     settings,
     random,
+    pacer: options.pacer ?? new Pacer(),
     store,
     log,
     effects: new Effects(gid),

@@ -4,6 +4,7 @@
 
 import { assert, isStrict } from '../base/assert.ts'
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
+import type { Pacer } from '../base/pacer.ts'
 import type { Store } from '../base/store.ts'
 import type { ApplyLag } from './apply-lag.ts'
 import type { Ballot } from './ballot.ts'
@@ -71,6 +72,7 @@ export type PeerState = {
   readonly settings: Settings
   /** Returns a number in [0, 1). Seeded by the host. */
   readonly random: () => number
+  readonly pacer: Pacer
   readonly store: Store
   readonly log: Log
   readonly effects: Effects

@@ -24,6 +24,7 @@ export function createContext<Reply>(
   return {
     self,
     rules,
+    pacer: peer.pacer,
     propose: (command, waiter, isUrgent) => gate.propose(command, waiter, isUrgent),
     pauseProposals: isPaused => (isPaused ? gate.pause() : gate.resume()),
     read,

@@ -4,6 +4,7 @@ import { followArchive } from '../credentials/services-file.ts'
 import { ResponseBudget } from '../http/responses/budget.ts'
 import { Traffic } from '../http/traffic.ts'
 import type { PeerTokens } from '../network/transport.ts'
+import { HostPacer } from '../node/host-pacer.ts'
 import { recentCrashes } from '../process/crash-streak.ts'
 import { version } from '../process/version.ts'
 import { historyConnections } from '../telemetry/history/archive-link.ts'
@@ -21,6 +22,11 @@ const ARCHIVE = new SharedPart<ArchiveAccess>()
 const RESPONSES = new SharedPart<ResponseBudget>()
 const TRAFFICS = new SharedPart<Set<Traffic>>()
 const PROCESS_METRICS = new SharedPart<NodeNumbers['process']>()
+const PACER = new SharedPart<HostPacer>()
+
+export function pacerOf(run: NodeRun): HostPacer {
+  return PACER.of(run, () => new HostPacer())
+}
 
 export function processMetricsOf(run: NodeRun): NodeNumbers['process'] {
   const shared = PROCESS_METRICS.of(run, host => {

@@ -33,6 +33,7 @@ import { StrayLearners } from './discovery/stray-learners.ts'
 import { defragRoute } from './disk/defrag.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
 import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
+import { pacerOf } from './host-parts.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
@@ -87,6 +88,7 @@ export class HostedReplica<Request, Reply> {
       isLearner: options.learner && !('beginEmpty' in options && options.beginEmpty),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
+      pacer: pacerOf(process.run).core,
       defersReplay: true,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
@@ -327,6 +329,7 @@ export class HostedReplica<Request, Reply> {
       }),
       version,
       backend: host,
+      pacer: pacerOf(this.process.run),
       traffic: telemetry.traffic,
       counted: telemetry,
       trace: tracing?.requests,

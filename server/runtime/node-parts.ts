@@ -11,6 +11,7 @@ import type { Route } from '../http/route.ts'
 import type { StatusRoutesOptions } from '../http/routes/status-routes.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
 import type { RequestObserver } from '../node/host-options.ts'
+import type { HostPacer } from '../node/host-pacer.ts'
 import type { WriteObserver } from '../shardkv/kv/write-feed.ts'
 import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
@@ -25,6 +26,7 @@ export type AppParts<Request, Reply> = AppOptions &
   StatusRoutesOptions & {
     readonly gatewayOptions: GatewayOptions<Request, Reply>
     readonly backend: Backend<Request, Reply>
+    readonly pacer: HostPacer
     /** The node's counters, for routes that report them. */
     readonly counted: Counted
     readonly trace: RequestTrace | undefined

@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import { ByteWriter, fnv1a, fnv1aBytes } from '../../../server/base/bytes.ts'
 import { FETCH_TIMEOUT_MS } from '../../../server/base/limits.ts'
 import type { MachineContext } from '../../../server/base/machine.ts'
+import { Pacer } from '../../../server/base/pacer.ts'
 import { readApplied } from '../../../server/replica/store-meta.ts'
 import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
@@ -25,6 +26,7 @@ const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {
   life: null,
   leaderSilentMicros: 0,
   hasStraggler: false,
+  pacer: new Pacer(),
   space: 'free',
   answerMicros: 0,
   rules: fixedRules(),

@@ -4,6 +4,7 @@
 import { ByteReader } from '../../../server/base/bytes.ts'
 import type { Address, Event, Message, Send } from '../../../server/base/contract.ts'
 import type { MachineContext, RulesView, Taken } from '../../../server/base/machine.ts'
+import { Pacer } from '../../../server/base/pacer.ts'
 import type { Config, Partitioner } from '../../../server/shardmaster/config.ts'
 import {
   createShardmasterMachine,
@@ -199,6 +200,7 @@ export class Member {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      pacer: new Pacer(),
       space: 'free',
       answerMicros: 0,
       rules: group.rules,

@@ -3,6 +3,7 @@
 import { ByteReader } from '../../../server/base/bytes.ts'
 import type { Event, Message } from '../../../server/base/contract.ts'
 import type { GroupReply, MachineContext } from '../../../server/base/machine.ts'
+import { Pacer } from '../../../server/base/pacer.ts'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
 import { SHARDS } from '../../../server/shardkv/keyspace.ts'
 import type { Write } from '../../../server/shardkv/kv/operation.ts'
@@ -115,6 +116,7 @@ export class LoneLeader {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      pacer: new Pacer(),
       space: 'free',
       answerMicros: 0,
       rules: fixedRules(this.rules),

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { ByteReader, type ByteString } from '../../../server/base/bytes.ts'
 import type { Address, Message, Now, Sender } from '../../../server/base/contract.ts'
 import type { Machine, MachineContext } from '../../../server/base/machine.ts'
+import { Pacer } from '../../../server/base/pacer.ts'
 import type { Rules } from '../../../server/base/rules.ts'
 import type { StoreEntry, StoreTransaction } from '../../../server/base/store.ts'
 import type { MemoryStore } from '../../../server/storage/memory.ts'
@@ -194,6 +195,7 @@ export class TwinGroup<Request, Reply> {
         life: null,
       },
       hasStraggler: false,
+      pacer: new Pacer(),
       space: 'free',
       answerMicros: 0,
       propose: command => {

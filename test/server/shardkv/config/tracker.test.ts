@@ -9,6 +9,7 @@ import {
   CONFIG_POLL_TIMEOUT_MS,
 } from '../../../../server/base/limits.ts'
 import type { MachineContext } from '../../../../server/base/machine.ts'
+import { Pacer } from '../../../../server/base/pacer.ts'
 import { RULES } from '../../../../server/base/rules.ts'
 import { ConfigTracker } from '../../../../server/shardkv/config/tracker.ts'
 import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
@@ -55,6 +56,7 @@ class Leader {
       life: null,
       leaderSilentMicros: 0,
       hasStraggler: false,
+      pacer: new Pacer(),
       space: 'free',
       answerMicros: 0,
       rules: fixedRules(),

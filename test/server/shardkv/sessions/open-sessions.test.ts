@@ -10,6 +10,7 @@ import {
   OPEN_SESSIONS_CHANGED_MAX,
 } from '../../../../server/base/limits.ts'
 import type { MachineContext } from '../../../../server/base/machine.ts'
+import { Pacer } from '../../../../server/base/pacer.ts'
 import { RULES } from '../../../../server/base/rules.ts'
 import type { StoreValue } from '../../../../server/base/store.ts'
 import type { WriteRequest } from '../../../../server/shardkv/kv/operation.ts'
@@ -68,6 +69,7 @@ const CONTEXT: Omit<MachineContext<ShardkvReply>, 'store'> = {
   life: null,
   leaderSilentMicros: 0,
   hasStraggler: false,
+  pacer: new Pacer(),
   space: 'free',
   answerMicros: 0,
   rules: fixedRules(),
