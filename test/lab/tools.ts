@@ -7,7 +7,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
-  heal: ['run-heal.ts', 'time from the death of a machine to full strength', '[--megabytes 200]'],
+  size: ['size/run-size.ts', 'load, heal, move, back up and delete gigabytes on four machines'],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',
