@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe } from '../../server/process/lifecycle.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
@@ -44,7 +45,8 @@ async function untilServed(machine: Machine, fingerprint: string): Promise<void>
   const deadline = performance.now() + RELOAD_WAIT_MS
   for (const listener of ['agent' as const, ...portIndexesOn(machine), ...machine.services]) {
     while (![fingerprint, 'closed'].includes(await servedAt(machine, listener))) {
-      const name = typeof listener === 'string' ? listener : `replica of group ${listener}`
+      const name =
+        typeof listener === 'string' ? listener : `replica at ${urlAt(machine, listener)}`
       if (performance.now() >= deadline)
         throw new Error(`its ${name} does not serve the new certificate`)
       await sleep(POLL_MS)
