@@ -4,7 +4,6 @@
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { brotliDecompressSync } from 'node:zlib'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import {
   integer,
@@ -19,6 +18,7 @@ import {
 } from '../../server/base/schema.ts'
 import { identitySchema } from '../../server/shardmaster/identity.ts'
 import { plural } from '../views/format.ts'
+import { decompressed } from './compression.ts'
 import { decrypted, payloadOf } from './encryption/decrypt.ts'
 import {
   AGE_SIGNATURE,
@@ -249,8 +249,7 @@ function decode(
   damaged: (reason: string) => Error,
 ): FrameContent {
   try {
-    const options = { chunkSize: 64 * 1024, maxOutputLength: PAYLOAD_BYTES_MAX }
-    return contentOf(frame.kind, brotliDecompressSync(frame.payload, options), header)
+    return contentOf(frame.kind, decompressed(frame.payload), header)
   } catch (error) {
     throw damaged(error instanceof Error ? error.message : String(error))
   }

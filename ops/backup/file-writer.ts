@@ -3,9 +3,8 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Writable } from 'node:stream'
-import { promisify } from 'node:util'
-import { brotliCompress, constants } from 'node:zlib'
 import { ByteWriter } from '../../server/base/bytes.ts'
+import { Compressor } from './compression.ts'
 import { Encryption } from './encryption/encrypt.ts'
 import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
 import { type BackupRecord, type Cut, type Origin, writeRecord } from './records.ts'
@@ -13,9 +12,8 @@ import { type Sink, sinkAt, streamSink } from './sink.ts'
 
 /** A block is closed once it has this many bytes. */
 const BLOCK_BYTES = 256 * 1024
-/** A low quality keeps compression from limiting the speed of a backup. */
-const BROTLI = { chunkSize: 64 * 1024, params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
-const compress = promisify(brotliCompress)
+/** The room that a block has for its last record, before its buffer must grow. */
+const SPARE_BYTES = 32 * 1024
 
 export type Written = {
   readonly bytes: number
@@ -36,6 +34,9 @@ export class BackupWriter {
   private readonly sink: Sink
   private readonly header: Header
   private readonly encryption: Encryption | null
+  private readonly compressor = new Compressor()
+  /** Settles when all frames so far are compressed, which runs ahead of their writing. */
+  private compressed: Promise<unknown> = Promise.resolve()
   private block = new ByteWriter()
   private checksum: Buffer = FIRST_LINE
   private bytes = FIRST_LINE.length
@@ -102,15 +103,18 @@ export class BackupWriter {
 
   private closeBlock(): void {
     this.enqueue(FRAME.records, this.block.done())
-    this.block = new ByteWriter()
+    this.block = new ByteWriter(BLOCK_BYTES + SPARE_BYTES)
   }
 
   private enqueue(kind: number, content: Uint8Array): void {
+    const compressing = this.compressed.then(() => this.compressor.payloadOf(content))
+    this.compressed = compressing.catch(() => undefined) // `written` reports it
     this.written = this.written.then(async () => {
-      const payload = await compress(content, BROTLI)
-      const head = headOf(kind, payload.length)
-      this.checksum = checksumOf(this.checksum, head, payload)
-      const frame = Buffer.concat([head, payload, this.checksum])
+      const payload = await compressing
+      const length = payload.reduce((sum, piece) => sum + piece.length, 0)
+      const head = headOf(kind, length)
+      this.checksum = checksumOf(this.checksum, head, ...payload)
+      const frame = Buffer.concat([head, ...payload, this.checksum])
       this.bytes += frame.length
       await (this.encryption ?? this.sink).write(frame)
     })

@@ -56,6 +56,12 @@ export function headOf(kind: number, length: number): Buffer {
 }
 
 /** A frame's checksum. `before` is the previous frame's checksum, or the file's first line. */
-export function checksumOf(before: Uint8Array, head: Uint8Array, payload: Uint8Array): Buffer {
-  return createHash('sha256').update(before).update(head).update(payload).digest()
+export function checksumOf(
+  before: Uint8Array,
+  head: Uint8Array,
+  ...payload: readonly Uint8Array[]
+): Buffer {
+  const hash = createHash('sha256').update(before).update(head)
+  for (const piece of payload) hash.update(piece)
+  return hash.digest()
 }

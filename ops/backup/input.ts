@@ -24,7 +24,8 @@ export class Input {
   async upTo(length: number): Promise<Buffer> {
     const pieces: Uint8Array[] = []
     for await (const piece of this.pieces(length)) pieces.push(piece)
-    return Buffer.concat(pieces)
+    const [first] = pieces
+    return pieces.length === 1 && Buffer.isBuffer(first) ? first : Buffer.concat(pieces)
   }
 
   /** Like `upTo`, but does not consume the bytes. */

@@ -59,7 +59,8 @@ type Index = {
 type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
 type Read = (files: readonly BackupFile[]) => Promise<Verified>
 
-const READ_BYTES = 256 * 1024
+/** Several frames, since one that lies within a single read needs no copy. */
+const READ_BYTES = 1024 * 1024
 
 type Opening = Partial<Wanted> & { readonly onRead?: OnRead; readonly reading?: Reading }
 

@@ -6,6 +6,7 @@ import { Connections, type Exchange, failure } from '../../server/client/connect
 import { PROBE_AFTER_MS } from '../../server/client/liveness.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
 import { type Attempt, CallTime, untilDone } from '../../server/client/retry.ts'
+import { BATCHES_MAX } from './batch-window.ts'
 
 export type Post = Omit<Exchange, 'method'> & { readonly isWrite: boolean }
 
@@ -27,7 +28,7 @@ export function jsonPost(path: string, body: object, headers: Post['headers'] = 
 
 export class AdminCalls {
   private readonly credentials: Credentials
-  private readonly connections = new Connections({ perNode: 2 })
+  private readonly connections = new Connections({ perNode: BATCHES_MAX })
   private readonly closing = new AbortController()
   /** The URL of the replica that responded last in each group. */
   private readonly preferred = new Set<string>()
@@ -47,7 +48,7 @@ export class AdminCalls {
     const urls = replicas.filter(Boolean)
     let turn = Math.max(
       0,
-      urls.findIndex(url => this.preferred.delete(url)),
+      urls.findIndex(url => this.preferred.has(url)),
     )
     const time = new CallTime(TIMEOUTS * this.credentials.timeoutMs, this.closing.signal)
     const first = turn
@@ -79,6 +80,7 @@ export class AdminCalls {
       { timeoutMs, probeMs },
     )
     this.silent[answer.type === 'failed' ? 'add' : 'delete'](url)
+    this.preferred.delete(url)
     if (answer.type === 'failed') return { type: 'again', error: failure(answer, isWrite, url) }
     const { status, body } = answer
     if (status !== 200) {

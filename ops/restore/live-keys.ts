@@ -18,7 +18,9 @@ export type Applied = { written: number; deleted: number; skipped: number }
 
 /** Batches are small, because other clients wait behind each one. */
 const BATCH_KEYS = 500
-const BATCH_BYTES = 512 * 1024
+const BATCH_BYTES = 256 * 1024
+/** The most batches in flight. Each key is in one batch, so their order does not matter. */
+const IN_FLIGHT_MAX = 3
 
 /** The write that resolves a difference; null if the key stays as it is. */
 export function operationFor(
@@ -46,25 +48,42 @@ export async function applyDifferences(
 ): Promise<Readonly<Applied>> {
   const applied: Applied = { written: 0, deleted: 0, skipped: 0 }
   const batch: Difference[] = []
+  const inFlight: Promise<void>[] = []
   let bytes = 0
   const flush = async (): Promise<void> => {
+    if (inFlight.length === IN_FLIGHT_MAX) await inFlight.shift()
     await options.throttle?.(bytes)
     bytes = 0
     // Build the operations after the throttle's wait, so that the wait counts against the TTLs.
     const operations = batch
       .splice(0)
       .flatMap(one => operationFor(one, options, options.now()) ?? [])
-    for (const [index, result] of (await clerk.batch(operations)).entries()) {
-      if (result.type === 'failed') throw result.error
-      if (result.type !== 'written') applied.skipped += 1
-      else applied[operations[index]?.op === 'delete' ? 'deleted' : 'written'] += 1
+    const sending = send(clerk, operations, applied)
+    sending.catch(() => undefined) // a later flush reports it
+    inFlight.push(sending)
+  }
+  try {
+    for await (const difference of differences) {
+      if (operationFor(difference, options, options.now()) === null) continue
+      bytes += difference.key.length + ('saved' in difference ? difference.saved.value.length : 0)
+      if (batch.push(difference) >= BATCH_KEYS || bytes >= BATCH_BYTES) await flush()
     }
+    await flush()
+    await Promise.all(inFlight)
+  } finally {
+    await Promise.allSettled(inFlight)
   }
-  for await (const difference of differences) {
-    if (operationFor(difference, options, options.now()) === null) continue
-    bytes += difference.key.length + ('saved' in difference ? difference.saved.value.length : 0)
-    if (batch.push(difference) >= BATCH_KEYS || bytes >= BATCH_BYTES) await flush()
-  }
-  await flush()
   return applied
+}
+
+async function send(
+  clerk: Pick<Clerk, 'batch'>,
+  operations: readonly Operation[],
+  applied: Applied,
+): Promise<void> {
+  for (const [index, result] of (await clerk.batch(operations)).entries()) {
+    if (result.type === 'failed') throw result.error
+    if (result.type !== 'written') applied.skipped += 1
+    else applied[operations[index]?.op === 'delete' ? 'deleted' : 'written'] += 1
+  }
 }

@@ -1,5 +1,5 @@
-// Sends the records of a backup to the groups that own their keys now. Each group has one batch in
-// flight while its next one is filled, so memory does not depend on the size of the backup. A
+// Sends the records of a backup to the groups that own their keys now. Each group has a few batches
+// in flight while its next one is filled, so memory does not depend on the size of the backup. A
 // group's position is a counter of the records it has loaded, by which it orders batches.
 
 import { ByteWriter } from '../../server/base/bytes.ts'
@@ -17,7 +17,8 @@ import {
 import { shardOf } from '../../server/shardmaster/config.ts'
 import type { Cut, KeyRecord } from '../backup/records.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
-import { byGroup, RestoreError, type Target } from './target.ts'
+import { BatchWindow } from './batch-window.ts'
+import { byGroup, displaced, RestoreError, type Target } from './target.ts'
 
 export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes'>
 
@@ -45,7 +46,10 @@ type Plan = Pace & {
 
 /** The limit for all groups' unsent batches together. */
 const BUFFERED_BYTES = 16 * 1024 * 1024
-const STRAGGLER_PAUSE_MS = 100
+/** A batch for lost shards has this share of the full size, because clients wait behind it. */
+const LIVE_SHARE = 1 / 4
+/** A batch's buffer has this much room for its last entry, as a share of its size. */
+const SPARE_SHARE = 1 / 8
 
 /** Sends the backup's records. Returns each group's final position, by gid. */
 export async function replay(
@@ -98,8 +102,7 @@ export async function sendInOrder(
 ): Promise<RestoreStatus> {
   const status = await target.send(gid, batch)
   if (status.position === batch().upTo) return status
-  const causes = 'the restore was abandoned or runs twice, or the group or its shards have changed'
-  throw new RestoreError('conflict', `group ${gid} is not where this restore left it: ${causes}`)
+  throw displaced(gid)
 }
 
 /** Converts a record to a restore entry. A key that had expired at the cut becomes a deletion. */
@@ -118,29 +121,31 @@ function hasExpired(record: KeyRecord, cut: Cut, elapsedMs: number): boolean {
 
 class GroupSender {
   private readonly target: Target
-  private readonly gid: number
+  private readonly window: BatchWindow
   private readonly cut: Cut
   private readonly plan: Plan
   private readonly bytesMax: number
+  private readonly entriesMax: number
   private entries = new ByteWriter()
   /** The position after the batches that were sent. */
   private sent: number
   /** The position after the records that were added. */
   private added: number
-  private inFlight: Promise<void> = Promise.resolve()
 
   constructor(target: Target, gid: number, cut: Cut, plan: Plan) {
     this.target = target
-    this.gid = gid
+    this.window = new BatchWindow(target, gid)
     this.cut = cut
     this.plan = plan
-    this.bytesMax = Math.min(BATCH_BYTES, BUFFERED_BYTES / plan.positions.size)
+    const share = plan.shards === undefined ? 1 : LIVE_SHARE
+    this.entriesMax = share * BATCH_ENTRIES_MAX
+    this.bytesMax = Math.min(share * BATCH_BYTES, BUFFERED_BYTES / plan.positions.size)
     this.sent = plan.positions.get(gid) ?? 0
     this.added = plan.shards === undefined ? 0 : this.sent
   }
 
   get isFull(): boolean {
-    return this.entries.size >= this.bytesMax || this.added - this.sent >= BATCH_ENTRIES_MAX
+    return this.entries.size >= this.bytesMax || this.added - this.sent >= this.entriesMax
   }
 
   add(record: KeyRecord): void {
@@ -151,24 +156,16 @@ class GroupSender {
   async flush(): Promise<void> {
     const entries = this.entries.done()
     const batch = { ...probe(this.plan.since), after: this.sent, upTo: this.added, entries }
-    this.entries = new ByteWriter()
+    this.entries = new ByteWriter(Math.ceil((1 + SPARE_SHARE) * this.bytesMax))
     this.sent = this.added
     await this.plan.throttle?.(entries.length)
-    await this.inFlight
-    this.inFlight = this.send(batch)
-    this.inFlight.catch(() => undefined) // the next flush reports it
+    const { target, cut } = this
+    await this.window.add(() => ({ ...batch, elapsedMs: Math.max(0, target.now() - cut.at) }))
   }
 
   async end(): Promise<number> {
     if (this.added > this.sent) await this.flush()
-    await this.inFlight
+    await this.window.end()
     return this.added
-  }
-
-  private async send(batch: RestoreBatch): Promise<void> {
-    const { target, gid, cut } = this
-    const timed = () => ({ ...batch, elapsedMs: Math.max(0, target.now() - cut.at) })
-    const { hasStraggler } = await sendInOrder(target, gid, timed)
-    if (hasStraggler) await target.sleep(STRAGGLER_PAUSE_MS)
   }
 }

@@ -14,7 +14,8 @@ type Entries = AsyncGenerator<RestoreEntry, void>
 const RUN_BYTES = 16 * 1024 * 1024
 /** The memory that an entry takes in addition to its key and value. */
 const ENTRY_BYTES = 200
-const BLOCK_BYTES = 32 * 1024
+const BLOCK_BYTES = 96 * 1024
+const BLOCK_CAPACITY = 128 * 1024
 const MERGED_RUNS_MAX = 32
 
 export class SortedEntries {
@@ -64,17 +65,18 @@ export class SortedEntries {
 
   private async write(entries: Entries): Promise<Run> {
     const start = this.file.size
-    let block = new ByteWriter()
+    let block = new ByteWriter(BLOCK_CAPACITY).u32(0)
     const flush = (): Promise<void> => {
-      const framed = new ByteWriter().u32(block.size).raw(block.done()).done()
-      block = new ByteWriter()
+      const framed = block.done()
+      framed.writeUInt32LE(framed.length - 4)
+      block = new ByteWriter(BLOCK_CAPACITY).u32(0)
       return this.file.append(framed)
     }
     for await (const entry of entries) {
       writeEntry(block, entry)
       if (block.size >= BLOCK_BYTES) await flush()
     }
-    if (block.size > 0) await flush()
+    if (block.size > 4) await flush()
     return { start, end: this.file.size }
   }
 

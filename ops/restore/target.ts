@@ -30,6 +30,12 @@ export class RestoreError extends Error {
   }
 }
 
+/** The error for a group whose position is not the one that this restore has brought it to. */
+export function displaced(gid: number): RestoreError {
+  const causes = 'the restore was abandoned or runs twice, or the group or its shards have changed'
+  return new RestoreError('conflict', `group ${gid} is not where this restore left it: ${causes}`)
+}
+
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
 /**

@@ -7,6 +7,7 @@ import { Connections } from '../../server/client/connections.ts'
 import { exitCodeOfSignal, givenPath, invocation } from '../../server/process/invocation.ts'
 import { isOutOfRoom } from '../../server/storage/log/files.ts'
 import { httpPort } from '../backup/capture/http-port.ts'
+import { PAGES_MAX } from '../backup/capture/page-reader.ts'
 import { CaptureError } from '../backup/capture/port.ts'
 import { ClusterClock } from '../backup/cluster-clock.ts'
 import { mixedKeysWarning, recipientsOf } from '../backup/encryption/keys.ts'
@@ -61,7 +62,7 @@ export async function backup(
   const keysWarning = mixedKeysWarning(recipients)
   if (keysWarning !== null) sayWarning(session, keysWarning)
   const { shardmasters, token, timeoutMs } = session
-  const connections = new Connections({ perNode: 4 })
+  const connections = new Connections({ perNode: PAGES_MAX })
   const progress = new Progress(session)
   const onWarning = (text: string): void => {
     progress.clear()

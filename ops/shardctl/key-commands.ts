@@ -56,7 +56,7 @@ function addSingleKeyCommands(program: Command, run: Run): void {
   )
     .option('--prefix <text>', 'delete all keys with this prefix')
     .option('--yes', 'with --prefix: do not ask for confirmation')
-    .option('--fast', 'with --prefix: do not throttle')
+    .option('--fast', 'with --prefix: do not yield to other clients')
     .option('--skip-lost', 'with --prefix: leave out shards whose data was lost')
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 

@@ -3,6 +3,7 @@
 
 import { createInterface } from 'node:readline/promises'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { BULK_KEYS } from '../../server/client/bulk-keys.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
@@ -43,6 +44,8 @@ type Preview = Record<
 >
 
 const EXAMPLES = 3
+/** Listing a prefix in one shard takes about as long as reading this much of a backup. */
+const BYTES_PER_LIST = 256 * 1024
 
 /** The keys that the flags select; null for a restore of the whole cluster. */
 export async function selectionOf(target: Target, flags: PartFlags): Promise<Selection | null> {
@@ -78,7 +81,9 @@ export async function restorePart(
   flags: PartFlags,
 ): Promise<number> {
   const { session, target, snapshot, progress } = job
-  const comparison = new Comparison(session.clerk, snapshot, selection, () => target.now())
+  const keys = session.clerk[BULK_KEYS]('restore')
+  const listed = await shardByShard(job, selection)
+  const comparison = new Comparison(keys, snapshot, listed, () => target.now())
   const lost = selection.shards?.lost ?? new Set<number>()
   try {
     await comparison.load(meter(progress, 'reading', snapshot.bytes))
@@ -107,6 +112,21 @@ export async function restorePart(
   }
 }
 
+/**
+ * Names every shard if the backup is large, so that each is listed alone. A page over all shards
+ * reads many times the values that it returns.
+ */
+async function shardByShard(
+  { target, snapshot }: RestoreJob,
+  selection: Selection,
+): Promise<Selection> {
+  if (selection.shards !== null) return selection
+  const config = await target.query()
+  const lists = config.shards.length * selection.prefixes.length
+  if (snapshot.bytes < lists * BYTES_PER_LIST) return selection
+  return { ...selection, shards: { config, selected: [...config.shards.keys()], lost: new Set() } }
+}
+
 async function apply(
   job: RestoreJob,
   comparison: Comparison,
@@ -119,7 +139,8 @@ async function apply(
     if (lost.size > 0) await restoreLostShards(target, snapshot, lost, { onRead, throttle })
     const differences = counted(comparison, progress, 'restoring')
     const now = (): number => target.now()
-    return await applyDifferences(session.clerk, differences, { ...policy, throttle, now })
+    const keys = session.clerk[BULK_KEYS]('restore')
+    return await applyDifferences(keys, differences, { ...policy, throttle, now })
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause)
     const detail = `${reason}; some keys may be restored, and the same command restores the rest`

@@ -43,6 +43,8 @@ export const GETS_BYTES_MAX = 8 * 1024 * 1024
 export const LIST_KEYS_MAX = 1_000
 /** Keys that one request deletes by prefix. Its response says where the next one goes on. */
 export const DELETE_KEYS_MAX = 10_000
+/** The longest wait of a bulk request for the pacer: half of what a Clerk's first attempt allows. */
+export const PACED_WAIT_MS_MAX = 200
 /** Writes in one page of a key's history: by default, and at most. */
 export const KEY_HISTORY_LIMIT = 20
 export const KEY_HISTORY_LIMIT_MAX = 1_000

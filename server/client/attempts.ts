@@ -2,6 +2,8 @@
 // response, and decides whether to retry.
 
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import type { PacedKind } from '../shardkv/kv/operation.ts'
+import { pacedHeader } from './bulk-keys.ts'
 import { Call, type NodeAnswer } from './call.ts'
 import { type Connections, failure } from './connections.ts'
 import { type Lane, LEASE_PUTS_QUEUED_MAX } from './lanes.ts'
@@ -18,6 +20,8 @@ export type AttemptOptions = {
   readonly timeoutMs?: number
   readonly attemptTimeoutMs?: number
   readonly traceParent?: string
+  /** Makes all calls bulk work, which leaders pace. */
+  readonly pacedAs?: PacedKind
 }
 
 type Parts = {
@@ -232,10 +236,11 @@ export class Attempts {
     const known = queues[call.lane].get(base)
     if (known !== undefined) return known
     const { connections, numbering, router } = this.parts
-    const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent } = this.options
+    const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent, pacedAs } = this.options
     const headers = () => ({
       authorization: `Bearer ${token}`,
       ...router.headersFor(base),
+      ...(pacedAs !== undefined && pacedHeader(pacedAs)),
       ...(traceParent !== undefined && { traceparent: traceParent }),
     })
     const silence = { silenceMsFirst: router.silenceMsFirst, silenceMsMax: attemptTimeoutMs }
@@ -245,6 +250,7 @@ export class Attempts {
       numbering,
       headers,
       isForStalled,
+      isPaced: pacedAs !== undefined,
       isUrgent: call.lane !== 'bulk',
       ...silence,
     })

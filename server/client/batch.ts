@@ -132,7 +132,8 @@ function runOf(first: Call, live: readonly Call[]): readonly Call[] {
   }
 }
 
-function mayShare({ isUnbatched, operation }: Call): boolean {
+/** Whether the call can be part of a batch. */
+export function mayShare({ isUnbatched, operation }: Call): boolean {
   return !isUnbatched && isBatchable(operation)
 }
 

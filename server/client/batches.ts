@@ -1,18 +1,11 @@
 // Sends a stream of writes as pipelined batches. The last write to a key wins, because a write
 // waits for any batch in flight that has the same key.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clerk, Operation } from './clerk.ts'
 
 const BATCH_OPS = 1_000
 /** A batch is also full once its values have this size, since 1,000 values could be a gigabyte. */
 const BATCH_BYTES = 1024 * 1024
-/** The batch size when throttled: other clients queue behind each batch. */
-const THROTTLED_BATCH_OPS = 100
-/** A throttled batch is followed by a pause of this many times its duration. */
-const PAUSE_FACTOR = 2
-/** Caps that pause, since a batch may have waited for an election. */
-const PAUSE_MS_MAX = 500
 /** More batches in flight add little throughput, and delay other clients. */
 const IN_FLIGHT_MAX = 3
 
@@ -26,22 +19,13 @@ export class Batches {
   /** The number of batches that were sent and not entirely rejected. */
   private effective = 0
   private readonly clerk: Pick<Clerk, 'batch'>
-  private readonly isThrottled: boolean
-  private pausedAt = performance.now()
   private waiting = new Map<string, Operation>()
   private waitingBytes = 0
   /** The batches in flight. An array, because a long-lived Map is slow to free removed entries. */
   private inFlight: readonly Sent[] = []
 
-  /**
-   * With `isThrottled`, pauses between batches leave most of the cluster's time to other clients.
-   */
-  constructor(
-    clerk: Pick<Clerk, 'batch'>,
-    { isThrottled = false }: { readonly isThrottled?: boolean } = {},
-  ) {
+  constructor(clerk: Pick<Clerk, 'batch'>) {
     this.clerk = clerk
-    this.isThrottled = isThrottled
   }
 
   get mayHaveEffect(): boolean {
@@ -57,25 +41,16 @@ export class Batches {
       if ('value' in operation) this.waitingBytes += operation.value.length
       if (!this.isFull) continue
       this.send()
-      if (this.isThrottled) await this.pause()
-      else if (this.inFlight.length >= IN_FLIGHT_MAX) await Promise.race(this.completions)
+      if (this.inFlight.length >= IN_FLIGHT_MAX) await Promise.race(this.completions)
     }
   }
 
   private get isFull(): boolean {
-    const opsMax = this.isThrottled ? THROTTLED_BATCH_OPS : BATCH_OPS
-    return this.waiting.size >= opsMax || this.waitingBytes >= BATCH_BYTES
+    return this.waiting.size >= BATCH_OPS || this.waitingBytes >= BATCH_BYTES
   }
 
   private get completions(): readonly Promise<void>[] {
     return this.inFlight.map(({ ended }) => ended)
-  }
-
-  /** Pauses in proportion to the time since the last pause, which includes finding the keys. */
-  private async pause(): Promise<void> {
-    await Promise.all(this.completions)
-    await sleep(Math.min(PAUSE_FACTOR * (performance.now() - this.pausedAt), PAUSE_MS_MAX))
-    this.pausedAt = performance.now()
   }
 
   /** Sends the last batch and waits for all to settle. Rejects if any failed. */
@@ -83,11 +58,6 @@ export class Batches {
     if (this.waiting.size > 0) this.send()
     const results = await Promise.allSettled(this.completions)
     for (const result of results) if (result.status === 'rejected') throw result.reason
-  }
-
-  /** Waits for the batches in flight, whatever their outcome, and sends no more. */
-  async abandon(): Promise<void> {
-    await Promise.allSettled(this.completions)
   }
 
   /** Executes one batch. Rejects if any of its operations failed. */

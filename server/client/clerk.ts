@@ -3,6 +3,7 @@
 // states whether the call may still take effect.
 
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import type { PacedKind } from '../shardkv/kv/operation.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,
@@ -23,6 +24,7 @@ import {
 } from './atomic.ts'
 import { Attempts } from './attempts.ts'
 import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
+import { BULK_KEYS, type BulkKeys, pacedHeader } from './bulk-keys.ts'
 import { type AccessOptions, accessOf } from './client-access.ts'
 import { CommitTurns } from './commit-turns.ts'
 import type { ConfigView } from './config-decode.ts'
@@ -38,6 +40,7 @@ import {
   type ListOptions,
   type ListSources,
   listKeys,
+  listPage,
 } from './list.ts'
 import { type Lock, type LockOptions, takeLock } from './lock.ts'
 import { type LockInfo, lockInfo } from './lock-info.ts'
@@ -219,12 +222,24 @@ export class Clerk {
    * deletes the rest. `timeoutMs` applies to each page and batch.
    */
   deletePrefix(prefix: string, options: DeletePrefixOptions = NO_OPTIONS): Promise<number> {
-    const keys: Parameters<typeof deletePrefix>[0] = {
-      list: selection => this.list(selection),
-      batch: (operations, call) => this.batch(operations, call),
-      config: (call = NO_OPTIONS) => this.router.ready(call),
+    return deletePrefix(kind => this[BULK_KEYS](kind), prefix, options)
+  }
+
+  /** For use within Shardglass. Paced calls have their own queues, so no other waits with them. */
+  [BULK_KEYS](pacedAs?: PacedKind): BulkKeys {
+    const { router, unbatched: connections, numbering } = this
+    const attempts =
+      pacedAs === undefined
+        ? this.attempts
+        : new Attempts({ ...this.options, pacedAs }, { router, connections, numbering })
+    const usual = this.sources()
+    const sources = { ...usual, headers: { ...usual.headers, ...pacedHeader(pacedAs) } }
+    return {
+      list: (options = NO_OPTIONS) => listKeys(options, sources),
+      page: options => listPage(options, sources),
+      batch: (operations, options = NO_OPTIONS) => runBatch(attempts, operations, options),
+      config: (options = NO_OPTIONS) => router.ready(options),
     }
-    return deletePrefix(keys, prefix, options)
   }
 
   /**
@@ -338,30 +353,7 @@ export class Clerk {
   ): Promise<readonly BatchResult[]> {
     checkOptions(options, CALL_OPTIONS)
     if (!Array.isArray(operations)) throw new ArgumentError('operations must be an array')
-    const given: readonly Operation[] = operations
-    const results = new Array<BatchResult>(given.length)
-    let left = results.length
-    if (left === 0) return results
-    return new Promise((resolve, reject) => {
-      const onResult = (index: number, result: BatchResult): void => {
-        results[index] = result
-        left -= 1
-        if (left === 0) resolve(results)
-      }
-      const onError = (index: number, error: unknown): void => {
-        const failed = failedBy(error)
-        if (failed === null) reject(error)
-        else onResult(index, failed)
-      }
-      const listener = { onResult, onError }
-      for (const [index, operation] of given.entries()) {
-        try {
-          this.attempts.begin(operationOfBatch(operation), options, 'bulk', listener, index)
-        } catch (error) {
-          onError(index, error)
-        }
-      }
-    })
+    return runBatch(this.attempts, operations, options)
   }
 
   /**
@@ -440,6 +432,36 @@ export class Clerk {
     })
     return unwrap(await result)
   }
+}
+
+async function runBatch(
+  attempts: Attempts,
+  operations: readonly Operation[],
+  options: CallOptions,
+): Promise<readonly BatchResult[]> {
+  const results = new Array<BatchResult>(operations.length)
+  let left = results.length
+  if (left === 0) return results
+  return new Promise((resolve, reject) => {
+    const onResult = (index: number, result: BatchResult): void => {
+      results[index] = result
+      left -= 1
+      if (left === 0) resolve(results)
+    }
+    const onError = (index: number, error: unknown): void => {
+      const failed = failedBy(error)
+      if (failed === null) reject(error)
+      else onResult(index, failed)
+    }
+    const listener = { onResult, onError }
+    for (const [index, operation] of operations.entries()) {
+      try {
+        attempts.begin(operationOfBatch(operation), options, 'bulk', listener, index)
+      } catch (error) {
+        onError(index, error)
+      }
+    }
+  })
 }
 
 /** Converts an error to a batch result. Null for an unexpected error, which is a bug. */

@@ -1,28 +1,27 @@
-// Deletes all keys with a prefix: lists them and deletes them in small batches, to keep other
-// clients' latency low. It does not call `DELETE /v1/keys`, because its own batches take effect
-// at most once, which keeps the count exact, and because older nodes lack that route.
+// Deletes all keys with a prefix: lists them, and deletes each page as one batch. The leaders size
+// the pages and pace the requests. It does not call `DELETE /v1/keys`, because its own batches take
+// effect at most once, which keeps the count exact, and because older nodes lack that route.
 
-import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean } from './arguments.ts'
+import { Fifo } from '../base/fifo.ts'
+import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean, isText } from './arguments.ts'
 import { Batches } from './batches.ts'
-import type { Clerk } from './clerk.ts'
+import type { BulkKeys } from './bulk-keys.ts'
 import { brandError } from './error-brand.ts'
-import type { ListedKey, ListOptions } from './list.ts'
+import type { ListOptions } from './list.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 
 export type DeletePrefixOptions = CallOptions & {
-  /** Delete at full speed. By default, pauses leave most of the cluster's time to other clients. */
+  /** Delete at full speed. By default, the delete yields to other clients. */
   readonly fast?: boolean
   /** Skip shards whose data was lost in a disaster. Otherwise the call fails with `shard-lost`. */
   readonly skipLost?: boolean
 }
 
-type Keys = Pick<Clerk, 'list' | 'batch' | 'config'>
-
 /** After this many keys per shard on average, list each shard separately. */
 const PER_SHARD_THRESHOLD = 10
-/** Keys per list request. Other requests wait while a leader lists them. */
-const PAGE_KEYS = 200
+/** The shards that are worked on at a time. */
+const LANES = 4
 const OPTIONS = new Map([...CALL_OPTIONS, ['fast', isBoolean], ['skipLost', isBoolean]])
 
 /** A delete by prefix that broke off after it may have deleted keys. It has its cause's code. */
@@ -41,7 +40,7 @@ brandError(PartialDeleteError, 'PartialDeleteError')
 
 /** Implements `Clerk.deletePrefix`. */
 export async function deletePrefix(
-  clerk: Keys,
+  keysFor: (pacedAs?: 'delete') => BulkKeys,
   prefix: string,
   options: DeletePrefixOptions,
 ): Promise<number> {
@@ -50,62 +49,69 @@ export async function deletePrefix(
     throw new ArgumentError('the prefix of a delete must be a string that is not empty')
   }
   const { fast = false, skipLost = false, ...call } = options
-  const batch: Keys['batch'] = operations => clerk.batch(operations, call)
-  const batches = new Batches({ batch }, { isThrottled: !fast })
+  checkOptions({ prefix }, new Map([['prefix', isText]]))
+  const deletion = new Deletion(keysFor(fast ? undefined : 'delete'), call)
   try {
-    for await (const { key } of listUnordered(clerk, { prefix, skipLost, ...call }, call)) {
-      await batches.add([{ op: 'delete', key }])
-    }
-    await batches.end()
+    await deletion.run({ prefix, skipLost, ...call })
   } catch (error) {
-    await batches.abandon()
-    if (!batches.mayHaveEffect || !(error instanceof ShardglassError)) throw error
-    throw new PartialDeleteError(error, batches.done - batches.absent)
+    if (!deletion.mayHaveEffect || !(error instanceof ShardglassError)) throw error
+    throw new PartialDeleteError(error, deletion.deleted)
   }
-  return batches.done - batches.absent
+  return deletion.deleted
 }
 
-/**
- * Lists the selected keys in any order. After many keys it switches to one list per shard, because
- * a page over all shards blocks a leader much longer.
- */
-async function* listUnordered(
-  clerk: Keys,
-  selection: ListOptions,
-  call: CallOptions,
-): AsyncGenerator<ListedKey> {
-  const shards = (await clerk.config(call))?.shards.length ?? Number.POSITIVE_INFINITY
-  let count = 0
-  for await (const listed of clerk.list(selection)) {
-    yield listed
-    count += 1
-    if (count < shards * PER_SHARD_THRESHOLD) continue
-    const after = listed.key
-    return yield* listRoundRobin(
-      clerk,
-      Array.from({ length: shards }, (_, shard) => ({ ...selection, after, shard })),
-    )
-  }
-}
+class Deletion {
+  deleted = 0
+  mayHaveEffect = false
+  private readonly keys: BulkKeys
+  private readonly call: CallOptions
 
-/**
- * Reads the lists round-robin. A read must skip each recently deleted key of its shard, so
- * deletions should not pile up in one shard.
- */
-async function* listRoundRobin(
-  clerk: Keys,
-  lists: readonly ListOptions[],
-): AsyncGenerator<ListedKey> {
-  for (let left = lists; left.length > 0; ) {
-    const unfinished: ListOptions[] = []
-    for (const options of left) {
-      let count = 0
-      for await (const listed of clerk.list({ ...options, limit: PAGE_KEYS })) {
-        yield listed
-        count += 1
-        if (count === PAGE_KEYS) unfinished.push({ ...options, after: listed.key })
+  constructor(keys: BulkKeys, call: CallOptions) {
+    this.keys = keys
+    this.call = call
+  }
+
+  /** After many keys it lists each shard alone: a page over all blocks a leader much longer. */
+  async run(selection: ListOptions): Promise<void> {
+    const shards = (await this.keys.config(this.call))?.shards.length ?? Number.POSITIVE_INFINITY
+    let rest: ListOptions | null = selection
+    while (rest !== null && this.deleted < shards * PER_SHARD_THRESHOLD)
+      rest = await this.deletePage(rest)
+    if (rest === null) return
+    const lists = new Fifo<ListOptions>()
+    for (let shard = 0; shard < shards; shard++) lists.push({ ...rest, shard })
+    await this.deleteInTurns(lists)
+  }
+
+  /**
+   * Takes the lists round-robin. A read must skip each recently deleted key of its shard, so
+   * deletions should not pile up in one shard. Rejects only when no batch is in flight.
+   */
+  private async deleteInTurns(lists: Fifo<ListOptions>): Promise<void> {
+    const errors: unknown[] = []
+    const lane = async (): Promise<void> => {
+      for (let list = lists.shift(); list && errors.length === 0; list = lists.shift()) {
+        const rest = await this.deletePage(list)
+        if (rest !== null) lists.push(rest)
       }
     }
-    left = unfinished
+    await Promise.all(
+      Array.from({ length: LANES }, () => lane().catch(error => errors.push(error))),
+    )
+    if (errors.length > 0) throw errors[0]
+  }
+
+  /** Deletes the first page of a list. Returns the rest of the list, or null at its end. */
+  private async deletePage(list: ListOptions): Promise<ListOptions | null> {
+    const { keys, next } = await this.keys.page(list)
+    const batches = new Batches({ batch: operations => this.keys.batch(operations, this.call) })
+    try {
+      await batches.add(keys.map(({ key }) => ({ op: 'delete', key })))
+      await batches.end()
+    } finally {
+      this.deleted += batches.done - batches.absent
+      this.mayHaveEffect ||= batches.mayHaveEffect
+    }
+    return next === null ? null : { ...list, after: next }
   }
 }

@@ -60,7 +60,8 @@ export type ListedKey = {
   readonly isFolder?: true
 }
 
-type Page = { readonly keys: readonly ListedKey[]; readonly next: string | null }
+/** `next` is the key after which the next page starts, or null at the end. */
+export type Page = { readonly keys: readonly ListedKey[]; readonly next: string | null }
 
 /** The nodes, connections and headers that lists and watches use. */
 export type ListSources = {
@@ -113,17 +114,11 @@ export async function* listKeys(
   sources: ListSources,
 ): AsyncGenerator<ListedKey> {
   checkOptions(options, LIST_OPTIONS)
-  const { values = false, timeoutMs = sources.timeoutMs, signal } = options
+  const { signal } = options
   let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
   while (left > 0) {
     const limit = Math.min(left, options.consistency === 'snapshot' ? SNAPSHOT_KEYS_MAX : PAGE_KEYS)
-    const path = pagePath({ ...selectionOf(options, after), limit, values })
-    const page = await fetchPage(
-      { path, shard: options.shard },
-      sources,
-      new CallTime(timeoutMs, signal),
-      decodePage,
-    )
+    const page = await listPage({ ...options, after, limit }, sources)
     for (const key of page.keys) {
       if (signal?.aborted === true) throw abortedRead()
       yield key
@@ -132,6 +127,14 @@ export async function* listKeys(
     after = page.next
     left -= page.keys.length
   }
+}
+
+/** Reads the first page of the selected keys. */
+export function listPage(options: ListOptions, sources: ListSources): Promise<Page> {
+  const { after = '', limit = PAGE_KEYS, values = false, shard } = options
+  const path = pagePath({ ...selectionOf(options, after), limit, values })
+  const time = new CallTime(options.timeoutMs ?? sources.timeoutMs, options.signal)
+  return fetchPage({ path, shard }, sources, time, decodePage)
 }
 
 type Counted = { readonly count: number; readonly next: string | null }

@@ -4,7 +4,7 @@
 // signal and outcome. If a whole batch fails, its writes are retried as a batch.
 
 import { Backlog } from './backlog.ts'
-import { type Batch, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
+import { type Batch, mayShare, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
 import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.ts'
 import { LANES } from './lanes.ts'
@@ -57,6 +57,8 @@ export type NodeQueueOptions = {
   readonly isForStalled?: boolean
   /** This queue takes the calls of a lane that passes bulk work. */
   readonly isUrgent?: boolean
+  /** This queue sends even a lone call as a batch, since only batches are paced. */
+  readonly isPaced?: boolean
 }
 
 export class NodeQueue {
@@ -138,7 +140,7 @@ export class NodeQueue {
   }
 
   private deliver(calls: readonly Call[], answer: Answer): void {
-    const answers = answersTo(calls, answer)
+    const answers = answersTo(calls, answer, this.isBatch(calls))
     if (answer.type === 'answer') this.config = Number(answer.headers['shardglass-config'] ?? -1)
     const status = answer.type === 'answer' ? answer.status : null
     if (status !== null && !answers.every(isUnavailable)) {
@@ -161,7 +163,7 @@ export class NodeQueue {
   private async exchange(batch: Batch, calls: readonly Call[]): Promise<Answer> {
     const { base, connections, headers } = this.options
     const [only] = calls
-    const isSingle = only !== undefined && calls.length === 1
+    const isSingle = only !== undefined && !this.isBatch(calls)
     const request = isSingle ? singleRequest(only.operation) : batchRequest(calls, batch.bytes)
     const [first] = batch.writes
     if (first?.numbers === null) this.number(batch.writes)
@@ -189,6 +191,10 @@ export class NodeQueue {
     if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs))
       this.failQueued(answer.reason === 'unreachable' ? answer.cause : new Error(NOT_RESPONDING))
     return answer
+  }
+
+  private isBatch(calls: readonly Call[]): boolean {
+    return calls.length > 1 || (this.options.isPaced === true && calls.every(mayShare))
   }
 
   private number(writes: readonly Call[]): void {
@@ -265,9 +271,12 @@ function isUnavailable(answer: NodeAnswer | Alone): boolean {
 }
 
 /** Splits the outcome of a request into one outcome per call. */
-function answersTo(calls: readonly Call[], answer: Answer): readonly (NodeAnswer | Alone)[] {
+function answersTo(
+  calls: readonly Call[],
+  answer: Answer,
+  isBatch: boolean,
+): readonly (NodeAnswer | Alone)[] {
   if (answer.type === 'failed') return calls.map(() => answer)
-  const isBatch = calls.length > 1
   if (isBatch && answer.status === 200) return batchAnswers(answer.body, calls.length)
   // A rejection of the whole batch applies to every call, unless one of them may have caused it.
   if (isBatch && SPLIT_STATUSES.has(answer.status)) return calls.map(() => ({ type: 'alone' }))

@@ -256,6 +256,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         ...onEveryEvent(context => requests.respondToHeld(context)),
         wakeAt: () => requests.wakeAt(),
       },
+      { tick: context => requests.paced.tick(context), wakeAt: () => requests.paced.wakeAt },
       { ...onEveryEvent(context => feeds.tick(context)), wakeAt: () => feeds.wakeAt },
     ]
   }

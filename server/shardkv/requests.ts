@@ -42,6 +42,7 @@ import {
 import { isBlocked, Reads } from './kv/reads.ts'
 import { storedReply } from './kv/write.ts'
 import type { Loads } from './load/loads.ts'
+import { isBulk, PacedRequests } from './paced-requests.ts'
 import type { RestoreLoader } from './restore/loader.ts'
 import { labelledOf, unlabelled } from './sessions/labelled-requests.ts'
 import type { OpenSessions } from './sessions/open-sessions.ts'
@@ -77,20 +78,28 @@ export class Requests {
   private readonly held = new HeldRequests()
   private readonly versionLag = new VersionLag()
   private readonly reads: Reads
+  readonly paced: PacedRequests
 
   constructor(dependencies: Dependencies) {
     this.dependencies = dependencies
-    this.reads = new Reads(dependencies)
+    this.paced = new PacedRequests(dependencies.loader, this.run.bind(this))
+    this.reads = new Reads({ ...dependencies, paced: this.paced })
   }
 
   wakeAt(): number {
     return this.held.wakeAt
   }
 
-  handle(id: number, received: ShardkvRequest, context: Context): void {
+  handle(id: number, request: ShardkvRequest, context: Context): void {
+    if (isBulk(request)) this.paced.add(id, request, context)
+    else this.run(id, request, context)
+  }
+
+  private run(id: number, received: ShardkvRequest, context: Context): void {
     if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     const request = this.asLogged(received, context)
-    if (request.type === 'backup') return this.dependencies.backups.onRequest(id, request, context)
+    if (request.type === 'backup')
+      return this.dependencies.backups.onRequest(id, request, this.paced, context)
     if (request.type === 'restore') {
       if (context.rules.current.restores)
         return this.dependencies.loader.onRequest(id, request, context)
@@ -99,7 +108,7 @@ export class Requests {
     const { state, feeds, source } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
-    source.throttle.onRequest(context.now.micros)
+    if (!isBulk(request)) source.throttle.onRequest(context.now.micros)
     if (request.type === 'list') return this.onList(id, request, context)
     if (request.type === 'snapshot') return this.onSnapshot(id, request, context)
     if (request.type === 'gets' || request.type === 'writes') {

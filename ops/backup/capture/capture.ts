@@ -32,7 +32,6 @@ const FENCE_MS = 200
 const FENCES_MAX = 20
 /** The most journal gaps per group, on average, before a cut fails. Each gap costs a rescan. */
 const GAPS_MAX = 5
-const SCAN_PAGE_BYTES = 512 * 1024
 const SCAN_ROUND_BYTES = 8 * 1024 * 1024
 
 export type CaptureOptions = {
@@ -43,7 +42,7 @@ export type CaptureOptions = {
   readonly silenceMs: number
   /** How long obstacles may block all progress before a cut fails. */
   readonly stallMsMax: number
-  /** The rate limit of the scan. Changes are not throttled, because the journals would overflow. */
+  /** The `--rate` of the scan. Changes are not limited, because the journals would overflow. */
   readonly scanBytesPerSecond: number
   /** Whether shards that a recovery has lost are backed up as empty, instead of failing the cut. */
   readonly allowsLost?: boolean
@@ -220,14 +219,14 @@ export class Capture {
     const { groups, reader } = this
     const { port, scanBytesPerSecond } = this.options
     const roundBytes = Math.min(SCAN_ROUND_BYTES, (scanBytesPerSecond * POLL_MS) / 1000)
-    const pageBytes = Math.min(SCAN_PAGE_BYTES, Math.ceil(roundBytes / groups.length))
+    const groupBytes = Math.ceil(roundBytes / groups.length)
     do {
       if (this.isCurrent) await this.sleepUntil(this.scanAt)
       const { scannedBytes } = reader
       const startedAt = port.now()
       const obstacle = await reader.read({
         groups,
-        scanBytes: startedAt < this.scanAt ? 0 : pageBytes,
+        scanBytes: startedAt < this.scanAt ? 0 : groupBytes,
       })
       const costMs = (1000 * (reader.scannedBytes - scannedBytes)) / scanBytesPerSecond
       this.scanAt = Math.max(this.scanAt, startedAt) + costMs

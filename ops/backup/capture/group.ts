@@ -26,6 +26,8 @@ export class Group {
   currentInRound = 0
   /** The round in which reading began to wait for the journal of a shard's source; else null. */
   blockedInRound: number | null = null
+  /** Whether the last read succeeded, and brought so few changes that several pages may repeat them. */
+  isQuiet = false
   /** Shards that are still to be scanned here. */
   readonly unscanned = new Set<number>()
   private readonly port: Port

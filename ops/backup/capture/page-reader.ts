@@ -1,4 +1,4 @@
-// Reads the groups' journals of changes and scans their shards, in rounds of one page from each
+// Reads the groups' journals of changes and scans their shards, in rounds of a few pages from each
 // group. A group sends scanned keys only once it has sent all its changes, so the scan yields to
 // writes and cannot make the journal overflow.
 
@@ -11,7 +11,7 @@ import {
   PAGE_SHARDS_MAX,
 } from '../../../server/shardkv/backup/protocol.ts'
 import type { BackupRecord } from '../records.ts'
-import type { Group } from './group.ts'
+import type { Group, Response } from './group.ts'
 import type { ShardCopies } from './shard-copies.ts'
 
 /** The budget of one round for the changes of all groups together. */
@@ -21,7 +21,14 @@ const ROUND_BYTES = 16 * 1024 * 1024
  * moves and cannot form a cycle, unless a forced recovery has broken that order.
  */
 const BLOCKED_ROUNDS_MAX = 200
+const SCAN_PAGE_BYTES = 512 * 1024
+/** The most pages in flight to one group. Each scans other shards, and has the same changes. */
+export const PAGES_MAX = 4
+/** After a page with more bytes of changes, the group gets a single request. */
+const QUIET_BYTES = 64 * 1024
 
+/** shard → the first key to scan. */
+type Scan = ReadonlyMap<number, ByteString>
 type Page = Extract<BackupResult, { type: 'page' }>
 
 type Round = {
@@ -66,7 +73,7 @@ export class PageReader {
     return null
   }
 
-  /** Reads one page from each group. Returns why some group could not be read, or null. */
+  /** Reads once from each group. Returns why some group could not be read, or null. */
   async read(round: Round): Promise<string | null> {
     this.round += 1
     const obstacles = await Promise.all(round.groups.map(group => this.readGroup(group, round)))
@@ -75,37 +82,56 @@ export class PageReader {
   }
 
   private async readGroup(group: Group, round: Round): Promise<string | null> {
-    const { gid, epoch, position: from } = group
+    const { epoch, position: from } = group
     if (epoch === null) return group.explain({ type: 'gap' })
     const { groups, scanBytes = 0 } = round
-    const scan = scanBytes > 0 ? this.nextShards(group) : new Map<number, ByteString>()
+    const pagesMax = group.isQuiet ? Math.min(PAGES_MAX, Math.ceil(scanBytes / SCAN_PAGE_BYTES)) : 1
+    const scan: Scan = scanBytes > 0 ? this.nextShards(group) : new Map()
+    const count = Math.max(1, Math.min(pagesMax, scan.size))
     const step = {
       op: 'read',
       epoch,
       from,
       slotMin: Math.max(group.reportedSlot, from.index === 0 ? from.slot - 1 : from.slot),
       changeBytes: Math.min(PAGE_BYTES_MAX, Math.ceil(ROUND_BYTES / groups.length)),
-      scan: [...scan],
-      scanBytes: Math.max(1, scanBytes),
+      scanBytes: Math.max(1, Math.min(SCAN_PAGE_BYTES, Math.ceil(scanBytes / count))),
     } as const
-    const page = await group.callAny(step, this.options.silenceMs)
-    if (page.type === 'gap') {
-      group.epoch = null
-      if (this.copies.dropAllOf(gid)) this.gaps += 1
+    const call = (lane: number): Promise<Response> => {
+      const own = [...scan].filter((_, index) => index % count === lane)
+      return group.callAny({ ...step, scan: own }, this.options.silenceMs)
     }
-    if (page.type !== 'page') return group.explain(page)
-    if (!this.applyChanges(group, page, round)) return null
+    const responses = await Promise.all(Array.from({ length: count }, (_, lane) => call(lane)))
+    group.isQuiet = responses.every(isQuiet)
+    const pages = responses.filter(response => response.type === 'page')
+    const [first] = responses
+    if (first !== undefined && pages.length === 0) return this.onFailure(group, first)
+    // A page's keys are those of its slot, so the journal must not have been read beyond it.
+    for (const page of pages.sort(bySlot)) {
+      if (!this.applyChanges(group, page, round)) return null
+      this.applyParts(group, page, scan)
+    }
     group.currentInRound = this.round
-    for (const shard of page.missing) group.unscanned.delete(shard)
-    for (const part of page.parts) {
-      this.copies.onPart(gid, scan.get(part.shard) ?? '', part)
-      this.scannedBytes += part.entries.length
-      if (part.next === null) group.unscanned.delete(part.shard)
-    }
     return null
   }
 
-  private nextShards({ gid, unscanned }: Group): ReadonlyMap<number, ByteString> {
+  private onFailure(group: Group, response: Response): string {
+    if (response.type === 'gap') {
+      group.epoch = null
+      if (this.copies.dropAllOf(group.gid)) this.gaps += 1
+    }
+    return group.explain(response)
+  }
+
+  private applyParts(group: Group, page: Page, scan: Scan): void {
+    for (const shard of page.missing) group.unscanned.delete(shard)
+    for (const part of page.parts) {
+      this.copies.onPart(group.gid, scan.get(part.shard) ?? '', part)
+      this.scannedBytes += part.entries.length
+      if (part.next === null) group.unscanned.delete(part.shard)
+    }
+  }
+
+  private nextShards({ gid, unscanned }: Group): Scan {
     const scan = new Map<number, ByteString>()
     for (const shard of unscanned) {
       const copy = this.copies.of(shard) ?? { gid, next: '' }
@@ -147,4 +173,14 @@ export class PageReader {
     if (source === undefined || this.round > group.blockedInRound + BLOCKED_ROUNDS_MAX) return false
     return source.currentInRound <= group.blockedInRound
   }
+}
+
+function isQuiet(response: Response): boolean {
+  if (response.type !== 'page') return false
+  return response.changes.reduce((sum, { length }) => sum + length, 0) <= QUIET_BYTES
+}
+
+/** A page without a slot has no keys, and comes last. */
+function bySlot(one: Page, other: Page): number {
+  return (one.slot ?? Number.MAX_SAFE_INTEGER) - (other.slot ?? Number.MAX_SAFE_INTEGER)
 }

@@ -16,6 +16,7 @@ import { routingOf } from '../gate/headers.ts'
 import { readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { KEYLESS } from '../request-trace.ts'
+import { Body, CHUNK_BYTES } from '../responses/body.ts'
 import { contentHeaders, type OperationDoc, type Route } from '../route.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 
@@ -95,7 +96,9 @@ async function handleStep(
     return { op: `backup ${step.op}`, outcome, ...location, attempts: [], tries: 1 }
   })
   const headers = [...contentHeaders(MEDIA_TYPE), ...trace]
-  return { status: 200, headers, body: encodeResult(result) }
+  const pieces = encodeResult(result)
+  const large = new Body(pieces)
+  return { status: 200, headers, body: large.length > CHUNK_BYTES ? large : Buffer.concat(pieces) }
 }
 
 function stepOf(raw: unknown): BackupStep | null {

@@ -41,6 +41,7 @@ import {
 import { itemValue, type JsonItem, slicedResponse } from './json-values.ts'
 import { BATCH_DOC } from './kv-docs.ts'
 import { type KvRoutesOptions, withReplayHeader } from './kv-replies.ts'
+import { paced, pacedKindOf } from './paced-calls.ts'
 
 export function batchRoute(options: KvRoutesOptions): Route {
   return {
@@ -76,7 +77,7 @@ async function handleBatch(
   const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
   const session = assigned === null ? null : boundTo(assigned.session, ops)
   const deadlineAt = performance.now() + routing.deadlineMs
-  const batch = new BatchRun(options, {
+  const batch = new BatchRun(paced(options, pacedKindOf(exchange), routing.deadlineMs), {
     isDirect: routing.isDirect,
     tokenName: routing.tokenName,
     deadlineAt,

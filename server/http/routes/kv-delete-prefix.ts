@@ -17,13 +17,16 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { KEYLESS } from '../request-trace.ts'
 import { jsonResponse, type Route } from '../route.ts'
 import { BatchRun } from './batch-run.ts'
-import { type PageRequest, readPage } from './key-pages.ts'
+import { type Page, type PageRequest, readPage } from './key-pages.ts'
 import { DELETE_PREFIX_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
+import { paced } from './paced-calls.ts'
 
 /** Deletes in one batch. Other clients' writes queue behind each batch. */
 const BATCH_KEYS = 250
+/** The keys of the batches in flight together. */
+const ROUND_KEYS = 2 * BATCH_KEYS
 const DELETE = { name: 'delete', write: { op: 'delete' }, condition: NO_CONDITION } as const
 
 export function deletePrefixRoute(options: KvRoutesOptions): Route {
@@ -85,26 +88,45 @@ class Deletion {
 
   constructor(options: KvRoutesOptions, { deadlineMs, tokenName }: RoutingOptions) {
     this.tokenName = tokenName
-    this.options = options
+    this.options = paced(options, 'delete', deadlineMs / 2)
     this.deadlineAt = performance.now() + deadlineMs
     this.stopsAt = this.deadlineAt - deadlineMs / 2
   }
 
   async run(request: PageRequest): Promise<HttpResponse | Problem> {
     let left = DELETE_KEYS_MAX
-    for (let range = request; ; ) {
-      const page = await readPage(this.options, range, this.deadlineAt)
+    let reading: Promise<Page | Problem> | null = this.read(request)
+    for (;;) {
+      const page: Page | Problem = await reading
       if (isProblem(page)) return this.failed(page)
-      for (let at = 0; at < page.entries.length; at += BATCH_KEYS) {
-        const previous = page.entries[at - 1]
+      const { entries, next }: Page = page
+      left -= entries.length
+      const limit = Math.min(left, request.limit)
+      // The next page is read while this one is deleted.
+      reading =
+        next === null || left === 0 ? null : this.read({ ...listedAfter(request, next), limit })
+      for (let at = 0; at < entries.length; at += ROUND_KEYS) {
+        const previous = entries[at - 1]
         if (previous !== undefined && this.isLate) return this.response(previous.key)
-        const failure = await this.delete(page.entries.slice(at, at + BATCH_KEYS))
+        const failure = await this.deleteAll(entries.slice(at, at + ROUND_KEYS))
         if (failure !== null) return this.failed(failure)
       }
-      left -= page.entries.length
-      if (page.next === null || left === 0 || this.isLate) return this.response(page.next)
-      range = { ...listedAfter(request, page.next), limit: Math.min(left, request.limit) }
+      if (reading === null || this.isLate) return this.response(next)
     }
+  }
+
+  private read(range: PageRequest): Promise<Page | Problem> {
+    const reading = readPage(this.options, range, this.deadlineAt)
+    reading.catch(() => undefined) // `run` reports it, if it needs the page
+    return reading
+  }
+
+  /** Deletes the keys in concurrent batches. Returns the first failure once all have ended. */
+  private async deleteAll(entries: readonly ListedEntry[]): Promise<Problem | null> {
+    const batches: Promise<Problem | null>[] = []
+    for (let at = 0; at < entries.length; at += BATCH_KEYS)
+      batches.push(this.delete(entries.slice(at, at + BATCH_KEYS)))
+    return (await Promise.all(batches)).find(failure => failure !== null) ?? null
   }
 
   private get isLate(): boolean {

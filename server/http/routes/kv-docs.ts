@@ -15,6 +15,11 @@ import { COMPACT_BATCH_TYPE, COMPACT_BATCH_WITH_TTL } from '../../shardkv/wire/b
 import { header, jsonOf, jsonOfEither, type OperationDoc } from '../route.ts'
 import { waitParameter } from '../watch/wait.ts'
 
+const PACED = header(
+  'Shardglass-Paced',
+  '`delete` or `restore`: the request is part of such bulk work, and yields to other clients',
+)
+
 const ROUTING = [
   header('Shardglass-Direct', '1: do not forward; a 421 response names the right node', {
     type: 'string',
@@ -194,6 +199,7 @@ export const LIST_DOC: OperationDoc = {
     },
     SKIP_LOST,
     ...ROUTING,
+    PACED,
   ],
   responses: {
     200: {
@@ -348,7 +354,7 @@ export const BATCH_DOC: OperationDoc = {
     'the role reader, any other the role writer. Do not use numbers further than ' +
     `${CLIENT_OUTSTANDING_MAX} beyond N before the batch is answered, unless Shardglass-Acked is sent. ` +
     `The response has the format of the request: JSON or compact binary. ${BODY_LIMIT}`,
-  parameters: [...NUMBERING, ...ROUTING],
+  parameters: [...NUMBERING, ...ROUTING, PACED],
   requestBody: {
     required: true,
     content: {

@@ -18,6 +18,7 @@ import { type Page, type PageRequest, readPage } from './key-pages.ts'
 import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
+import { paced, pacedKindOf } from './paced-calls.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
 /**
@@ -82,11 +83,13 @@ async function handleList(
   if (isProblem(request)) return request
   const { deadlineMs } = routing
   const isSnapshot = exchange.query.get('consistency') === 'snapshot'
+  const pacedAs = pacedKindOf(exchange)
+  const fillsNames = !isLines && pacedAs === undefined
   const pages: Pages = (range, encode) =>
-    withinBudget(options, async (counted, reservation) => {
+    withinBudget(paced(options, pacedAs, deadlineMs), async (counted, reservation) => {
       const page = await (isSnapshot
         ? snapshots.page(range, routing, reservation)
-        : readPage(counted, range, performance.now() + deadlineMs, { fillsNames: !isLines }))
+        : readPage(counted, range, performance.now() + deadlineMs, { fillsNames }))
       return isProblem(page) ? page : encode(page)
     })
   // Clients of ordinary lists rely on getting all UTF-8 as text.

@@ -7,6 +7,7 @@ import { assert } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import type { ConfigTracker } from '../config/tracker.ts'
+import type { PacedRequests } from '../paced-requests.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -25,6 +26,7 @@ import { scanPage } from './scan.ts'
 import { encodeShardTable } from './shard-table.ts'
 
 type Context = MachineContext<ShardkvReply>
+type Paced = Pick<PacedRequests, 'charge'>
 
 export class Backups {
   /**
@@ -59,15 +61,20 @@ export class Backups {
     this.fences.releaseAll(context)
   }
 
-  onRequest(id: number, request: BackupRequest, context: Context): void {
-    const result = this.handle(id, request, context)
+  onRequest(id: number, request: BackupRequest, paced: Paced, context: Context): void {
+    const result = this.handle(id, request, paced, context)
     if (result !== null) context.reply(id, { type: 'backup', result })
   }
 
   /** Runs or proposes a step. Returns null if the response follows when its command is applied. */
-  private handle(id: number, { gid, step }: BackupRequest, context: Context): BackupResult | null {
+  private handle(
+    id: number,
+    { gid, step }: BackupRequest,
+    paced: Paced,
+    context: Context,
+  ): BackupResult | null {
     if (gid !== this.state.gid) return { type: 'redirect', leader: null }
-    if (step.op === 'read') return this.read(step, context)
+    if (step.op === 'read') return this.read(step, paced, context)
     const refusal = this.refusal(context)
     if (refusal !== null) return refusal
     const fenceSlot = step.op === 'release' ? step.slot : 0
@@ -130,14 +137,17 @@ export class Backups {
    * Reads a page of changes and keys. Any replica may do so: whatever it has applied is decided,
    * and the page names its slot.
    */
-  private read(step: ReadStep, context: Context): BackupResult {
+  private read(step: ReadStep, paced: Paced, context: Context): BackupResult {
     const { state } = this
     if (step.epoch !== this.epoch(context) || state.slot < step.slotMin) return redirect(context)
     const found = state.journal.read(step.from, step.changeBytes)
     if (found === null) return { type: 'gap' }
     const { changes, isAll } = found
     if (!isAll) return { type: 'page', changes, slot: null, parts: [], missing: [] }
-    return { type: 'page', changes, slot: state.slot, ...scanPage(step, state, context.store) }
+    const cost = context.pacer.stepCost('backup', context.now.micros)
+    const { work, ...scanned } = scanPage(step, cost, state, context.store)
+    if (work.bytes > 0) paced.charge('backup', work, context)
+    return { type: 'page', changes, slot: state.slot, ...scanned }
   }
 }
 

@@ -215,14 +215,14 @@ export const backupResult = union<BackupResult, 'type'>('type', {
 
 const FORMAT = 1
 
-/** The body of a response: format, JSON, and the byte strings that the JSON leaves out. */
-export function encodeResult(result: BackupResult): Buffer {
+/** The pieces of a response: format, JSON, and the byte strings that the JSON leaves out. */
+export function encodeResult(result: BackupResult): Uint8Array[] {
   const blobs: Uint8Array[] = []
   const json = backupResult.encode(result, blob => {
     blobs.push(blob)
     return blob.length
   })
-  return Buffer.concat([new ByteWriter().u8(FORMAT).json(json).done(), ...blobs])
+  return [new ByteWriter().u8(FORMAT).json(json).done(), ...blobs]
 }
 
 export function decodeResult(body: Uint8Array): BackupResult {

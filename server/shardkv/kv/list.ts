@@ -57,6 +57,7 @@ export function listIn(
   request: ListRequest,
   state: GroupState,
   { store, now }: MachineContext<ShardkvReply>,
+  stepBytes = LIST_READ_BYTES_MAX,
 ): ListedReply {
   const shards: number[] = []
   const others = new Set<number>()
@@ -76,7 +77,7 @@ export function listIn(
   const intact = shards.filter(shard => !lost.includes(shard))
   const scan = new ListScan(intact, request, store)
   // The first key of each shard must be read, whatever its size.
-  const readBytesMax = scan.bytes + LIST_READ_BYTES_MAX
+  const readBytesMax = scan.bytes + Math.min(stepBytes, LIST_READ_BYTES_MAX)
   try {
     const entries: ListedEntry[] = []
     let bytes = 0

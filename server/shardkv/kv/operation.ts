@@ -89,6 +89,10 @@ export function isSupported(write: Write, rules: Rules): boolean {
   return keepsTtl(write) ? rules.extendsWrites : rules.keysExpire || ttlOf(write) === 0
 }
 
+/** The kinds of bulk work that consist of ordinary lists and writes. */
+export const PACED_KINDS = ['delete', 'restore'] as const
+export type PacedKind = (typeof PACED_KINDS)[number]
+
 /** A request on one key. */
 export type KeyRequest =
   /** `key` has one character per UTF-8 byte, here and everywhere in the core. */
@@ -105,6 +109,8 @@ export type KeyRequest =
       readonly write: Write
       readonly condition: Condition
       readonly session: RequestId
+      /** Makes the request bulk work (paced-requests.ts). It is not logged. */
+      readonly pacedAs?: PacedKind
     }
 
 export type WriteRequest = Extract<KeyRequest, { type: 'write' }>
@@ -121,6 +127,7 @@ export type MultiKeyRequest =
       readonly label?: string
       readonly acked: number
       readonly writes: readonly NumberedWrite[]
+      readonly pacedAs?: PacedKind
     }
 
 /** A linearizable listing of the first keys in a range, in shards `first` to `end` (exclusive). */
@@ -140,6 +147,7 @@ export type ListRequest = ListOrder & {
    * last response, so that new transactions cannot starve the listing.
    */
   readonly asOf?: number
+  readonly pacedAs?: PacedKind
 }
 
 /** Requests the changes after the given versions, for a watch. */

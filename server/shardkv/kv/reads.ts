@@ -8,10 +8,12 @@ import { blocksRead, type Lock, type LockTable } from '../atomic/lock-table.ts'
 import type { LockWaits } from '../atomic/lock-waits.ts'
 import { dataKey, decodeVersioned } from '../keyspace.ts'
 import type { Loads } from '../load/loads.ts'
+import type { PacedRequests } from '../paced-requests.ts'
 import type { GroupState } from '../state.ts'
 import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
-import { listIn, locksOnPage } from './list.ts'
+import { locksOnPage } from './list.ts'
 import type { ListRequest, ReadRequest } from './operation.ts'
+import { pacedListIn } from './paced-list.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -20,6 +22,7 @@ type Dependencies = {
   readonly loads: Loads
   readonly held: LockTable
   readonly waits: LockWaits
+  readonly paced: Pick<PacedRequests, 'charge'>
 }
 
 /** How one read treats locks, and which of its keys count as load. */
@@ -80,7 +83,7 @@ export class Reads {
     const { state, held } = this.dependencies
     if (state.isRestoring) return { type: 'restoring' }
     const asOf = Math.min(view.asOf, request.asOf ?? state.slot)
-    const page = listIn(request, state, context)
+    const page = pacedListIn(request, this.dependencies, context)
     const locks = locksOnPage({ ...request, asOf }, page, held, context.store)
     if (locks.length === 0) return page
     for (const lock of locks) view.blockers?.push(lock)

@@ -15,6 +15,11 @@ export class StepReads {
     return now.micros === this.stepMicros && this.bytes >= STEP_READ_BYTES_MAX
   }
 
+  /** The bytes read in this step so far. */
+  bytesAt({ now }: Context): number {
+    return now.micros === this.stepMicros ? this.bytes : 0
+  }
+
   add(bytes: number, { now }: Context): void {
     this.bytes = (now.micros === this.stepMicros ? this.bytes : 0) + bytes
     this.stepMicros = now.micros

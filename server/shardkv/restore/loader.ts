@@ -35,6 +35,8 @@ export class RestoreLoader {
    */
   private deletedTo = new WeakMap<ShardState, ByteString>()
   private isDiscardProposed = false
+  /** Where the batches that this leader has proposed in order will leave the group. */
+  private proposed: Pick<RestoreBatch, 'since' | 'upTo'> | null = null
 
   constructor(state: GroupState, dueKeys: DueKeys) {
     this.state = state
@@ -51,6 +53,18 @@ export class RestoreLoader {
     const time = this.state.time.at(context.now.micros)
     const taken = context.propose(encodeCommand({ type: 'restore', batch, time }), id)
     if (taken !== 'taken') context.reply(id, taken === 'notLeader' ? notLeader : { type: taken })
+    else if (batch.after === this.nextPosition(batch.since))
+      this.proposed = { since: batch.since, upTo: batch.upTo }
+  }
+
+  /** Whether the batch has overtaken an earlier one, so that it would be logged in vain. */
+  isEarly({ since, after }: RestoreBatch): boolean {
+    return after > this.nextPosition(since)
+  }
+
+  private nextPosition(since: number): number {
+    const { proposed, state } = this
+    return Math.max(state.restored.of(since), proposed?.since === since ? proposed.upTo : 0)
   }
 
   /** Proposes the next step of discarding an abandoned restore. Called only on the leader. */
@@ -60,8 +74,9 @@ export class RestoreLoader {
     this.isDiscardProposed = taken === 'taken'
   }
 
-  /** Forgets the proposal in flight, on a change of leadership. */
+  /** Forgets the proposals in flight, on a change of leadership. */
   clear(): void {
+    this.proposed = null
     this.isDiscardProposed = false
   }
 

@@ -31,7 +31,7 @@ export const shardkvCallForm: CallForm<ShardkvRequest, ShardkvReply> = {
 
 function hasRequest(request: ShardkvRequest): boolean {
   if (request.type === 'get') return request.consistency === 'linearizable'
-  if (request.type !== 'write') return false
+  if (request.type !== 'write' || request.pacedAs !== undefined) return false
   const { write } = request
   return write.op === 'delete' || (write.op === 'put' && write.keepTtl === undefined)
 }

@@ -43,6 +43,7 @@ import {
   type NumberedWrite,
   needsVersion3,
   needsVersion4,
+  PACED_KINDS,
   type ShardkvRequest,
   type Write,
 } from '../kv/operation.ts'
@@ -82,6 +83,7 @@ const condition = union<Condition, 'type'>('type', {
 
 const staleMicros = optional(uint)
 const ttlMs = optional(uint)
+const pacedAs = optional(oneOf(...PACED_KINDS))
 const isReplayed = optional(flag)
 
 const runReplies = {
@@ -166,6 +168,13 @@ function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | nul
   return { type: 'each', replies }
 }
 
+/** The request without the fields that the first release rejects; null if it has none. */
+function forWire3(request: ShardkvRequest): ShardkvRequest | null {
+  if (!('pacedAs' in request)) return labelledOf(request) === null ? null : unlabelled(request)
+  const { pacedAs: _, ...unpaced } = request
+  return unlabelled(unpaced)
+}
+
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   since4: [
     'list',
@@ -175,18 +184,19 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
     'backup',
     'snapshot',
   ] satisfies ShardkvRequest['type'][],
-  forWire3: request => (labelledOf(request) === null ? null : unlabelled(request)),
+  forWire3,
   refusalAt,
   form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale'), voucher }),
-    write: variant({ key, write: singleWrite, condition, session }),
+    write: variant({ key, write: singleWrite, condition, session, pacedAs }),
     gets: variant({ keys: many(key), voucher }),
     writes: variant({
       client,
       label,
       acked: uint,
       writes: many(object<NumberedWrite>({ number, key, write, condition })),
+      pacedAs,
     }),
     list: variant({
       gid,
@@ -198,6 +208,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       limit: integer(1, LIST_KEYS_MAX),
       hasValues: flag,
       asOf: optional(uint),
+      pacedAs,
       isReverse: optional(flag),
       folders: optional(object<Folders>({ prefix: key, delimiter: key })),
     }),

@@ -190,7 +190,7 @@ test('the Clerk deletes nothing without a prefix', async () => {
 
 test('all these calls hold while shards move and a leader is killed', async () => {
   const leases = numbered(SHARDS, at => `lease/${at}`)
-  await putAll([...leases, 'http', 'http0', 'clerk', 'clerk0'])
+  await putAll([...leases, 'http', 'http0', 'clerk', 'clerk0', 'paced', 'paced0'])
   const deleting = (name: string, run: (prefix: string) => Promise<number>) => async () => {
     await putAll(numbered(300, at => `${name}/${at}`))
     assert.deepEqual(
@@ -202,6 +202,7 @@ test('all these calls hold while shards move and a leader is killed', async () =
     () => checkList({ prefix: 't/', delimiter: '/' }),
     () => checkList({ prefix: 't/', reverse: true }),
     deleting('clerk', prefix => clerk.deletePrefix(prefix, { fast: true })),
+    deleting('paced', prefix => clerk.deletePrefix(prefix)),
     deleting('http', async prefix =>
       (await pagesOf('DELETE', { prefix })).reduce((sum, { deleted }) => sum + deleted, 0),
     ),

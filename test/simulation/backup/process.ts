@@ -73,7 +73,7 @@ export class BackupProcess implements Port {
       cluster.call(place, node, request, reply => {
         if (reply === null) resolve({ type: 'silent', cause: 'connection refused' })
         else if (reply.type !== 'backup') resolve({ type: 'redirect', leader: null })
-        else resolve(decodeResult(encodeResult(reply.result)))
+        else resolve(decodeResult(Buffer.concat(encodeResult(reply.result))))
       })
     })
     const outcome = response.type === 'refused' ? response.reason : response.type

@@ -5,6 +5,7 @@ import type { Source } from '../../../ops/restore/replay.ts'
 import type { Target } from '../../../ops/restore/target.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
+import { BATCH_WAIT_MS_MAX } from '../../../server/shardkv/paced-requests.ts'
 import type { RestoreBatch } from '../../../server/shardkv/restore/batch.ts'
 import { applyChange } from '../../../server/shardmaster/change.ts'
 import type { AnyChange } from '../../../server/shardmaster/operation.ts'
@@ -74,6 +75,15 @@ export class RestoreRig extends DirectedShards implements Target {
   ask(gid: number, request: ShardkvRequest) {
     const id = this.request(gid, request)
     for (let turn = 0; turn < 3 && !this.replies.has(id); turn++) this.sync(gid)
+    // A batch may be held. The wall clock stands still meanwhile, so that TTLs stay exact.
+    for (
+      let ms = 0;
+      ms <= BATCH_WAIT_MS_MAX && request.type === 'restore' && !this.replies.has(id);
+      ms++
+    ) {
+      this.micros += 1_000
+      this.sync(gid)
+    }
     return this.replies.get(id)
   }
 

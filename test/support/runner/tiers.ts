@@ -37,6 +37,7 @@ export const CI: readonly string[] = [
   'test/dashboard/trace-pages.test.ts',
   'test/dashboard/many-shards.test.ts',
   // The others, by path.
+  'test/cluster/api/bulk-work.test.ts',
   'test/cluster/api/many-keys.test.ts',
   'test/cluster/api/paths.test.ts',
   'test/cluster/atomic.test.ts',
