@@ -124,6 +124,11 @@ export type Rules = {
   readonly extendsLeases: boolean
   /** Machines run groups with ids above 99, on recorded ports (shardmaster/fleet/ports.ts). */
   readonly recordsPorts: boolean
+  /**
+   * Members change while shards move: a group logs them ahead of the configurations that it has yet
+   * to adopt (shardkv/config/members-config.ts), and may change them after it has left.
+   */
+  readonly separatesMembers: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -176,6 +181,7 @@ const VERSION_0 = {
   barredMachinesKept: 0,
   extendsLeases: false,
   recordsPorts: false,
+  separatesMembers: false,
 } as const
 
 const VERSION_1 = {
@@ -234,6 +240,7 @@ const VERSION_5 = {
   barredMachinesKept: 1_000,
   extendsLeases: true,
   recordsPorts: true,
+  separatesMembers: true,
 } as const
 
 /**

@@ -52,13 +52,14 @@ export async function startShardkv(
     mayBeginEmpty: options.storage === 'memory' || (options.beginEmpty && 'once'),
   })
   const config = () => machine.config()
+  const membersConfig = () => machine.membersConfig()
   const shardCount = () => config()?.shards.length ?? 0
-  const locations = new KeyLocations(config)
+  const locations = new KeyLocations(config, machine)
   const locks = new LockActivity(key => {
     const { shard, group } = locations.of(key)
     return group === gid ? shard : null
   })
-  const addresses = new Addresses({ cluster, gid, peers, shardmasters, config })
+  const addresses = new Addresses({ cluster, gid, peers, shardmasters, config: membersConfig })
   let app: HttpApp | undefined
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
@@ -87,7 +88,7 @@ export async function startShardkv(
         targetsRoute({
           cluster,
           shardmasters: () => addresses.of(0) ?? [],
-          config,
+          config: membersConfig,
           leavers: () => ({}),
           services: followServices(options.servicesFile),
         }),
@@ -98,7 +99,7 @@ export async function startShardkv(
         const routing = {
           gateway: createGateway({
             ...parts.gatewayOptions,
-            groups: () => machine.config()?.groups ?? {},
+            groups: () => ({ ...config()?.groups, ...membersConfig()?.groups }),
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
           describe: (key: string) => locations.of(key),

@@ -29,6 +29,15 @@ export type ShardkvEvent =
   | KeyEvent
   /** On the leader: the configuration was received, and is not in this group's log yet. */
   | { readonly type: 'configHeard'; readonly config: number }
+  /** The seats and addresses of `config` are in effect, while the shards follow `adopted`. */
+  | {
+      readonly type: 'membersConfigLogged'
+      readonly config: number
+      readonly adopted: number
+      readonly slot: number
+      readonly loggedMs: number
+      readonly isLeader: boolean
+    }
   | {
       readonly type: 'configAdopted'
       readonly config: number

@@ -16,6 +16,8 @@ import {
 
 /** The adopted configuration. */
 export const CONFIG_KEY = 'c'
+/** The members configuration, while it is ahead of the adopted one: config/members-config.ts. */
+export const MEMBERS_CONFIG_KEY = 'm'
 /** gid → servers, for every group that ever was in a configuration. */
 export const GROUPS_KEY = 'g'
 /** The earlier owners of shards: handoff/previous-owners.ts. */

@@ -21,6 +21,7 @@ import { Transactions } from './atomic/transactions.ts'
 import { Backups } from './backup/backups.ts'
 import { type Component, Components, leaderWork, onEveryEvent } from './components.ts'
 import { type Adoption, expandAdoption } from './config/adoption.ts'
+import { applyMembersCommand } from './config/members-config.ts'
 import { Reporter } from './config/reporter.ts'
 import { ConfigTracker } from './config/tracker.ts'
 import { ArrivalChecksums } from './handoff/arrivals.ts'
@@ -274,6 +275,16 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return this.state.config
   }
 
+  /** The configuration whose seats and addresses are in effect: the adopted one, or a later one. */
+  membersConfig(): Config | null {
+    return this.state.membersConfig
+  }
+
+  /** A group's newest base URLs by replica id, even if it has left. */
+  serversOf(gid: number): readonly string[] | undefined {
+    return this.state.servers.get(gid)
+  }
+
   /** The group that had the shard before its owner; null: none is known. */
   sourceOf(shard: number): number | null {
     return this.state.previousOwners.of(shard, [this.state.config?.shards[shard] ?? 0])
@@ -349,6 +360,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'configExcept':
       case 'configDelta':
         this.adopt(command, applied, transaction, context)
+        return null
+      case 'membersConfig':
+      case 'membersDelta':
+        this.configs.onMembersApplied()
+        applyMembersCommand(this.state, command, { applied, transaction }, context)
         return null
       case 'recovery':
         this.applyRecovery(command.step, transaction, context)
@@ -494,6 +510,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return
       case 'configs':
         if (!isLeader) return
+        this.reporter.onConfigs(message.latest)
         this.configs.onConfigs(from, message, context)
         return this.tickHandoffs(context)
       case 'clusterRules':
@@ -533,14 +550,14 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   replicas(): readonly number[] | null {
-    const { config, gid } = this.state
+    const { membersConfig: config, gid } = this.state
     if (config === null) return null
     if (this.voters?.config !== config) this.voters = { config, ids: idsOf(config, gid) }
     return this.voters.ids
   }
 
   seats(): readonly string[] | null {
-    const { config, gid } = this.state
+    const { membersConfig: config, gid } = this.state
     return config === null ? null : seatsOf(config, gid)
   }
 

@@ -22,11 +22,12 @@ export function partOfGroup(state: GroupState, store: StoreReader, request: Part
 
 /** A checksum of the records of the shards with `shard % of === turn`, in any order. */
 function checksumOfRecords(
-  { config, shards, outcomes }: GroupState,
+  { config, membersAhead, shards, outcomes }: GroupState,
   turn: number,
   of: number,
 ): number {
   let checksum = fnv1a(String(config?.num), outcomes.value)
+  if (membersAhead !== null) checksum = fnv1a(String(membersAhead.num), checksum)
   for (const [shard, record] of shards) {
     if (shard % of !== turn) continue
     checksum = (checksum + fnv1aBytes(encodeShard(record), fnv1a(shardPrefix(shard)))) >>> 0

@@ -6,6 +6,7 @@ import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/by
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { readApplied } from '../replica/store-meta.ts'
+import { fillGaps } from '../shardmaster/change.ts'
 import { type Config, shardOf } from '../shardmaster/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/decode.ts'
 import { isRestoring } from '../shardmaster/restore.ts'
@@ -16,6 +17,7 @@ import { assertRecord, assertTransition } from './invariants.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
+  MEMBERS_CONFIG_KEY,
   RECOVERY_KEY,
   SHARD_RECORDS,
   shardOfStoreKey,
@@ -47,8 +49,12 @@ export class GroupState {
   readonly settings: ShardkvSettings
   /** The adopted configuration; null before the first. */
   config: Config | null = null
-  /** gid → base URLs, for every group ever in a configuration: some still hand shards over. */
+  /** The members configuration while it is newer than the adopted one; else null. */
+  membersAhead: Config | null = null
+  /** gid → newest base URLs, for every group ever in a configuration: some still hand shards over. */
   readonly servers = new Map<number, readonly string[]>()
+  /** The stored part of `servers`: the base URLs in the adopted configurations. */
+  private readonly adoptedServers = new Map<number, readonly string[]>()
   /** The records of the shards that this group has or once had. */
   readonly shards = new Map<number, ShardState>()
   /**
@@ -90,7 +96,7 @@ export class GroupState {
 
   load(store: StoreReader): void {
     this.shards.clear()
-    this.servers.clear()
+    this.adoptedServers.clear()
     this.moving.clear()
     this.dirty.clear()
     this.newlyServed.clear()
@@ -110,7 +116,10 @@ export class GroupState {
       held.map(([shard]) => shard),
     )
     const groups = store.get(GROUPS_KEY)
-    if (groups !== undefined) readGroups(groups, this.servers)
+    if (groups !== undefined) readGroups(groups, this.adoptedServers)
+    const ahead = store.get(MEMBERS_CONFIG_KEY)
+    this.membersAhead = ahead === undefined ? null : decodeConfig(ahead)
+    this.indexServers()
     this.outcomes.load(store)
     this.previousOwners.load(store)
     this.time.load(store)
@@ -205,11 +214,48 @@ export class GroupState {
     transaction.put(CONFIG_KEY, encodeConfig(config))
     let isChanged = false
     for (const [gid, servers] of Object.entries(config.groups)) {
-      if (this.servers.get(Number(gid))?.join() === servers.join()) continue
-      this.servers.set(Number(gid), servers)
+      if (this.adoptedServers.get(Number(gid))?.join() === servers.join()) continue
+      this.adoptedServers.set(Number(gid), servers)
       isChanged = true
     }
-    if (isChanged) transaction.put(GROUPS_KEY, writeGroups(this.servers))
+    if (isChanged) transaction.put(GROUPS_KEY, writeGroups(this.adoptedServers))
+    const { membersAhead: ahead } = this
+    if (ahead !== null && (config.num >= ahead.num || config.cause.op === 'rebuild')) {
+      this.membersAhead = null
+      transaction.delete(MEMBERS_CONFIG_KEY)
+    }
+    this.indexServers()
+  }
+
+  /** The configuration whose seats and addresses are in effect: config/members-config.ts. */
+  get membersConfig(): Config | null {
+    return this.membersAhead ?? this.config
+  }
+
+  setMembersConfig(config: Config, transaction: StoreTransaction): void {
+    const { num } = config
+    assert(num > (this.membersConfig?.num ?? num), "a members configuration's number rises", num)
+    this.membersAhead = config
+    transaction.put(MEMBERS_CONFIG_KEY, encodeConfig(config))
+    this.indexServers()
+  }
+
+  private indexServers(): void {
+    const { servers, membersAhead: ahead, config } = this
+    if (isStrict && ahead !== null)
+      assert(config !== null && ahead.num > config.num, 'members are stored only while ahead')
+    servers.clear()
+    for (const [gid, urls] of this.adoptedServers) servers.set(gid, urls)
+    for (const [gid, urls] of Object.entries(ahead?.groups ?? {})) {
+      // Other URLs without a change of members belong to a new group under a reused gid, which
+      // knows nothing of the moves that are still to be finished here.
+      const mayBeReused = servers.has(Number(gid)) && ahead?.addresses?.[gid] === undefined
+      if (!mayBeReused) servers.set(Number(gid), urls)
+    }
+    // Only `addresses` has the changes of a group that has left.
+    for (const [gid, urls] of Object.entries(this.membersConfig?.addresses ?? {})) {
+      if (gid !== '0') servers.set(Number(gid), fillGaps(urls, servers.get(Number(gid)) ?? []))
+    }
   }
 
   writeDirty(transaction: StoreTransaction): void {
@@ -266,7 +312,7 @@ export class GroupState {
     const state = this.shard(shard)
     if (isServed(state)) return state.isLost ? { type: 'shardLost', shard } : null
     if (this.recovery.isFenced) return { type: 'notLeader', leader: null }
-    const { num: config, shards, groups } = this.config
+    const { num: config, shards } = this.config
     const gid = shards[shard] ?? 0
     if (gid === 0) return { type: 'noGroup', config }
     if (gid !== this.gid) {
@@ -276,7 +322,7 @@ export class GroupState {
         type: 'wrongGroup',
         config,
         gid,
-        servers: groups[String(gid)] ?? [],
+        servers: this.servers.get(gid) ?? [],
       })
     }
     // The source most likely still serves the shard.

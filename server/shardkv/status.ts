@@ -22,6 +22,8 @@ const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
 export type ShardkvStatus = {
   /** The adopted configuration; null before the first. */
   readonly config: number | null
+  /** The configuration whose seats and addresses are in effect; missing if that is `config`. */
+  readonly membersConfig?: number
   /** The number of shards in each phase. Absent shards are not counted. */
   readonly phases: Readonly<Record<VisiblePhase, number>>
   /** All shards that are not absent. `peer`: the other group of a move, or 0. */
@@ -71,6 +73,7 @@ export function statusOf(
     )
   return {
     config: state.config?.num ?? null,
+    ...(state.membersAhead && { membersConfig: state.membersAhead.num }),
     phases: countPhases(shards),
     shards,
     recovery: state.recovery,

@@ -208,7 +208,8 @@ function leave(
     )
   }
   const cause: Cause = { op: 'leave', gid, ...attribution(inputs) }
-  const seats = seatsAfter(latest, gid, [])
+  // The group keeps its seats, since it may need a repair before it has handed off its shards.
+  const seats = inputs.rules.separatesMembers ? (latest.seats ?? {}) : seatsAfter(latest, gid, [])
   return { type: 'config', config: rebalanced(latest, { groups, seats, cause, at: inputs.at }) }
 }
 
@@ -277,7 +278,7 @@ function moveMany(
 
 /**
  * Adds, removes or readdresses replicas; no shard moves. A replica's id is the index of its
- * address, so a removed replica leaves ''.
+ * address, so a removed replica leaves ''. A group that has left changes without joining again.
  */
 function readdress(
   latest: Config,
@@ -287,23 +288,27 @@ function readdress(
   if (!inputs.rules.changesAddresses) {
     return refuse('conflict', 'addresses change once the upgrade is finished')
   }
-  if (gid !== 0 && !isPresent(latest, gid)) {
+  const isListed = isPresent(latest, gid)
+  const mayHaveLeft = gid !== 0 && !isListed && inputs.rules.separatesMembers
+  const former = mayHaveLeft ? inputs.formerServers(gid) : null
+  if (gid !== 0 && !isListed && former === null) {
     return refuse('unknown-group', `there is no group ${gid}`)
   }
-  const present = placesOf(latest, gid)
+  const before = former === null ? latest : { ...latest, groups: { [gid]: former } }
+  const present = placesOf(before, gid)
   const refusal = present === null ? null : whyIncomplete(gid, present.length, servers)
   if (refusal !== null) return refuse('conflict', refusal)
   const all = servers.map(server => parseBaseUrl(server)?.url ?? '')
   const urls = all.slice(0, all.findLastIndex(hasAddress) + 1)
   const name = String(gid)
   const recorded = latest.addresses?.[name]
-  const seats = seatsAfter(latest, gid, urls, given)
+  const seats = seatsAfter(before, gid, urls, given)
   const hasSameSeats = isSameList(seatsOf(latest, gid) ?? [], seats[name] ?? [])
   if (recorded !== undefined && isSameList(recorded, urls) && hasSameSeats)
     return { type: 'unchanged', config: latest }
   const cause: Cause = { op: 'address', gid, servers: urls, ...attribution(inputs) }
   const shown = fillGaps(urls, latest.groups[name] ?? [])
-  const groups = gid === 0 ? latest.groups : { ...latest.groups, [name]: shown }
+  const groups = isListed ? { ...latest.groups, [name]: shown } : latest.groups
   const addresses = { ...latest.addresses, [name]: urls }
   const fields = { groups, shards: latest.shards, addresses, seats, cause, at: inputs.at }
   return { type: 'config', config: nextConfig(latest, fields) }
@@ -384,7 +389,7 @@ function hasAddress(url: string): boolean {
  * Fills the gaps of removed replicas with their former addresses. Older readers of `groups` expect
  * no '', and already cope with a dead replica.
  */
-function fillGaps(urls: readonly string[], former: readonly string[]): readonly string[] {
+export function fillGaps(urls: readonly string[], former: readonly string[]): readonly string[] {
   return urls.map((url, id) => url || (former[id] ?? urls.find(hasAddress) ?? ''))
 }
 

@@ -22,7 +22,12 @@ export function canBeBase(config: Config | null): config is Config {
 
 /** The delta that turns `base` into `next`; null if `next` must go whole, or is no larger. */
 export function deltaOf(base: Config | null, next: Config): Uint8Array | null {
-  if (!canBeBase(base) || next.num !== base.num + 1) return null
+  return base?.num === next.num - 1 ? deltaBetween(base, next) : null
+}
+
+/** Like `deltaOf`, from any earlier configuration. */
+export function deltaBetween(base: Config | null, next: Config): Uint8Array | null {
+  if (!canBeBase(base)) return null
   // Disaster recovery depends on as little earlier state as possible.
   if (next.cause.op === 'rebuild' || next.cause.op === 'recover') return null
   const target = configOf(fieldsOf(next))

@@ -32,7 +32,8 @@ export class DepartedGroups {
       if (isSilent || isPresent(latest, other)) this.groups.delete(other)
     }
     if (shards === 0 || isPresent(latest, gid)) return
-    const addresses = this.groups.get(gid)?.addresses ?? this.lastAddressesOf(gid, store)
+    const addresses =
+      placesOf(latest, gid) ?? this.groups.get(gid)?.addresses ?? this.lastAddressesOf(gid, store)
     if (addresses !== null) this.groups.set(gid, { addresses, at: micros })
   }
 

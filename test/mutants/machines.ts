@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const SEATS = 'test/server/paxos/seats.test.ts'
+const MEMBERS = 'test/server/shardkv/config/members-config.test.ts'
 const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
 const PORTS = 'test/server/shardmaster/fleet/ports.test.ts'
 const MACHINES = 'test/simulation/machines/machines.test.ts'
@@ -26,6 +27,84 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     find: 'gid > GROUP_PORTS && !rules.recordsPorts',
     replace: 'false',
     by: { file: PORTS, test: 'below cluster version 5' },
+  },
+  // A change of members waits for no move, and is never reverted.
+  {
+    name: 'members-wait-for-a-move',
+    file: 'server/shardkv/config/tracker.ts',
+    find: 'return this.proposeMembers(context)',
+    replace: 'return',
+    by: { file: MACHINES, test: 'both groups of a stalled move' },
+  },
+  {
+    name: 'members-unseen-by-the-controller',
+    file: 'server/shardmaster/fleet/controller-survey.ts',
+    find: 'observed?.membersConfig ?? ',
+    replace: '',
+    by: { file: MACHINES, test: 'emptied and retired during' },
+  },
+  {
+    name: 'members-fixed-after-a-leave',
+    file: 'server/shardmaster/fleet/controller-survey.ts',
+    find: ', ...departing]',
+    replace: ']',
+    by: { file: MACHINES, test: 'has left is repaired' },
+  },
+  {
+    name: 'members-reverted-by-adoption',
+    file: 'server/shardkv/state.ts',
+    find: 'config.num >= ahead.num',
+    replace: 'true',
+    by: { file: MEMBERS, test: 'none reverts the members' },
+  },
+  {
+    name: 'members-not-stored',
+    file: 'server/shardkv/state.ts',
+    find: 'transaction.put(MEMBERS_CONFIG_KEY, encodeConfig(config))',
+    replace: '',
+    by: { file: MEMBERS, test: 'the store has the members' },
+  },
+  {
+    name: 'members-outlive-a-rebuild',
+    file: 'server/shardkv/state.ts',
+    find: " || config.cause.op === 'rebuild'",
+    replace: '',
+    by: { file: MEMBERS, test: 'a rebuilt configuration replaces' },
+  },
+  {
+    name: 'members-of-a-reused-gid',
+    file: 'server/shardkv/state.ts',
+    find: 'if (!mayBeReused) ',
+    replace: '',
+    by: { file: MEMBERS, test: 'joins again on other servers' },
+  },
+  {
+    name: 'members-from-a-late-command',
+    file: 'server/shardkv/config/members-config.ts',
+    find: ' && num > membersConfig.num',
+    replace: ' && num !== membersConfig.num',
+    by: { file: MEMBERS, test: 'a late or repeated command' },
+  },
+  {
+    name: 'members-logged-at-version-4',
+    file: 'server/shardkv/config/members-config.ts',
+    find: '!separatesMembers || ',
+    replace: '',
+    by: { file: MEMBERS, test: 'version 4 logs no members' },
+  },
+  {
+    name: 'members-taken-by-a-replaced-log',
+    file: 'server/shardkv/config/members-config.ts',
+    find: 'isNewRecovery(state, next)',
+    replace: 'false',
+    by: { file: MEMBERS, test: 'a recovery has replaced' },
+  },
+  {
+    name: 'members-unreported-to-a-rebuild',
+    file: 'server/shardkv/config/reporter.ts',
+    find: '? membersConfig : received',
+    replace: '? received : received',
+    by: { file: MEMBERS, test: 'reports its members' },
   },
   // Only the assigned machine takes a seat.
   {

@@ -9,6 +9,7 @@ import type { Numbering } from '../../client/numbering.ts'
 import { FORWARDING_ADMISSION } from '../../node/admission/shardkv-policy.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { KeyRequest, ShardkvRequest } from '../../shardkv/kv/operation.ts'
+import type { ShardkvMachine } from '../../shardkv/machine.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import { isRun, type KeyReply, type RunReply } from '../../shardkv/wire/reply.ts'
 import { gidsOf } from '../../shardmaster/change.ts'
@@ -97,15 +98,21 @@ export function keyLocation(location: ShardOwner): KeyLocation {
 
 const NOWHERE = keyLocation({ config: 0, shard: 0, group: 0, servers: [] })
 
+/** The source of base URLs that are newer than the adopted configuration. */
+type NewerMembers = Pick<ShardkvMachine, 'membersConfig' | 'serversOf'>
+
 /** Caches each shard's location per configuration, since every request needs one. */
 export class KeyLocations {
   private readonly config: () => Config | null
+  private readonly members: NewerMembers | undefined
   private latest: Config | null = null
+  private latestMembers: Config | null = null
   private locations: (KeyLocation | undefined)[] = []
 
   /** `config` returns the newest adopted configuration, or null before the first. */
-  constructor(config: () => Config | null) {
+  constructor(config: () => Config | null, members?: NewerMembers) {
     this.config = config
+    this.members = members
   }
 
   cluster(): ClusterLayout {
@@ -116,13 +123,15 @@ export class KeyLocations {
   of(key: ByteString): KeyLocation {
     const config = this.config()
     if (config === null) return NOWHERE
-    if (config !== this.latest) this.locations = []
+    const members = this.members?.membersConfig() ?? null
+    if (config !== this.latest || members !== this.latestMembers) this.locations = []
+    this.latestMembers = members
     this.latest = config
     const shard = shardOf(key, config.partitioner, config.shards.length)
     let location = this.locations[shard]
     if (location === undefined) {
       const group = config.shards[shard] ?? 0
-      const servers = config.groups[String(group)] ?? []
+      const servers = this.members?.serversOf(group) ?? config.groups[String(group)] ?? []
       location = keyLocation({ config: config.num, shard, group, servers })
       this.locations[shard] = location
     }

@@ -2,8 +2,8 @@
 //
 // A node polls several others every 30 s, and sooner while it is not ready or has no configuration,
 // because its peers may have moved. It may just as well be overloaded, so those polls back off from
-// 2 s to 8 s, and in between it polls one shardmaster every 2 s. It does the same during handoffs: a
-// group may then adopt no configuration for minutes, and so miss that the other side has moved. A
+// 2 s to 8 s, and in between it polls one shardmaster every 2 s. It does the same during handoffs:
+// below cluster version 5, a group's log may then lack the other side's new address for minutes. A
 // configuration without the cluster's identity causes one such poll too.
 //
 // A poll names the configuration that the node knows, and gets addresses only from a later one.

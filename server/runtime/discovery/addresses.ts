@@ -41,7 +41,7 @@ export type AddressSources = {
   readonly shardmasters: readonly string[]
   /** This node's replica id, if it is a shardmaster. */
   readonly shardmaster?: number
-  /** This replica's newest configuration; null before the first. */
+  /** The newest configuration in this replica's log, adopted or not; null before the first. */
   readonly config: () => Config | null
 }
 
@@ -116,12 +116,14 @@ export class Addresses {
   }
 
   /**
-   * A group's reported addresses; null unless the report is newer than `config` and the group has
-   * moved.
+   * A group's newest addresses, from a report or from this replica's log; null unless they are newer
+   * than `config` and the group has moved.
    */
   movedSince(config: number, gid: number): readonly string[] | null {
-    const { reported } = this
-    return reported !== null && reported.config > config ? (reported.moved[gid] ?? null) : null
+    const { reported, sources } = this
+    if (this.knownConfig <= config) return null
+    const isReportNewer = reported !== null && reported.config > this.config
+    return (isReportNewer ? reported.moved : sources.config()?.addresses)?.[gid] ?? null
   }
 
   /**

@@ -55,7 +55,12 @@ export async function findGroup(
   const urls = [...new Set([...options.join, ...known])]
   /** URL → why the request to it failed. */
   const reasons = new Map<string, string>()
-  const fetchGroups = async () => (await fetchMembers(urls, options, reasons))?.groups ?? null
+  const fetchGroups = async (): Promise<Groups | null> => {
+    const members = await fetchMembers(urls, options, reasons)
+    // A group that has left and still hands off shards is listed only under `moved`.
+    const own = members?.moved[gid]
+    return members && { ...(own && { [gid]: own }), ...members.groups }
+  }
   const timeoutMs = saved === null ? TIMEOUT_MS : 0
   const replicaIn = (groups: Groups) => replicaIdOf(groups[String(gid)], url, options.replica)
   const wait = {

@@ -41,6 +41,14 @@ export class Reporter {
     this.wakeAt = Math.min(this.wakeAt, Math.max(0, this.sentAt + SURVEYED_MICROS))
   }
 
+  /**
+   * Schedules a report if a shardmaster, whose newest configuration is `latest`, lacks the members
+   * configuration. A new leader's polls name only the adopted one, and would not reveal that loss.
+   */
+  onConfigs(latest: number): void {
+    if (latest < (this.state.membersAhead?.num ?? 0)) this.onSurvey(null)
+  }
+
   tick(context: Context): void {
     const { now, isLeader, leaderSilentMicros, life, rules } = context
     if (now.micros < this.wakeAt) return
@@ -62,8 +70,9 @@ export class Reporter {
   }
 
   private report(formation: string, { isLeader, rules }: Context): GroupReport {
-    const { config, shards, servers, rebase, recovery } = this.state
-    const newest = this.newest()
+    const { config, membersConfig, shards, servers, rebase, recovery } = this.state
+    const received = this.newest()
+    const newest = (membersConfig?.num ?? -1) > (received?.num ?? -1) ? membersConfig : received
     const isAhead = config !== null && newest !== null && newest.num > config.num
     return {
       formation,

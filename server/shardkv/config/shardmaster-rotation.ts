@@ -1,4 +1,4 @@
-// Chooses the shardmaster that a group contacts, round-robin. The ids come from the adopted
+// Chooses the shardmaster that a group contacts, round-robin. The ids come from the members
 // configuration, or else from the number of shardmasters that the process was started with.
 
 import type { Address } from '../../base/contract.ts'
@@ -21,7 +21,7 @@ export class ShardmasterRotation {
 
   /** Moves on to the next shardmaster, and returns it. */
   next(): Address {
-    const { config } = this.state
+    const { membersConfig: config } = this.state
     const ids = (config === null ? null : idsOf(config, 0)) ?? [...Array(this.initialCount).keys()]
     this.replica = ids.find(id => id > this.replica) ?? ids[0] ?? 0
     return this.current

@@ -1,7 +1,8 @@
 // Follows the cluster's configurations, on a group's leader. The tracker polls the shardmasters for
 // new configurations, buffers them, and proposes the next one as soon as the shards that it affects
 // are ready (`canAdopt`). Configurations are adopted in order. Only a group's first configuration,
-// and one that the shardmasters have rebuilt after losing their state, may skip numbers.
+// and one that the shardmasters have rebuilt after losing their state, may skip numbers. Seats
+// and addresses do not wait for the shards (members-config.ts).
 
 import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
@@ -22,6 +23,7 @@ import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage, ShardSize } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import { adoptionOf } from './adoption.ts'
+import { membersCommandOf } from './members-config.ts'
 import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 import { ShardmasterRotation } from './shardmaster-rotation.ts'
@@ -51,6 +53,8 @@ export class ConfigTracker {
    * The newest configuration that this leader has proposed; −1 for none, since 0 is a valid number.
    */
   private proposed = -1
+  /** A members configuration is proposed, and not applied yet. */
+  private areMembersProposed = false
   /** Consecutive polls that brought no configuration. */
   private quietPolls = 0
   /** A delta has failed, so polls ask for whole configurations until one arrives. */
@@ -99,6 +103,7 @@ export class ConfigTracker {
     this.cancellations.clear()
     this.openPoll = null
     this.proposed = -1
+    this.areMembersProposed = false
     this.needsWhole = false
     this.quietPolls = 0
     this.wake = Number.POSITIVE_INFINITY
@@ -178,9 +183,19 @@ export class ConfigTracker {
     const rules = context.rules.current
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
     const config = cannotStoreIdentity(context) ? belowVersion4(next) : next
-    if (!canAdopt(this.state, config, rules, skipped)) return
+    if (!canAdopt(this.state, config, rules, skipped)) return this.proposeMembers(context)
     const command = adoptionOf(this.state.config, { config, skipped: [...skipped] }, rules)
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
+  }
+
+  private proposeMembers({ rules, propose }: MachineContext<ShardkvReply>): void {
+    if (this.areMembersProposed) return
+    const command = membersCommandOf(this.state, this.pending, rules.current)
+    this.areMembersProposed = command !== null && propose(encodeCommand(command), null) === 'taken'
+  }
+
+  onMembersApplied(): void {
+    this.areMembersProposed = false
   }
 
   private poll(context: MachineContext<ShardkvReply>): void {

@@ -56,6 +56,10 @@ export type Command =
       readonly delta: Uint8Array
       readonly skipped: readonly number[]
     }
+  /** Takes seats and addresses from a configuration that cannot be adopted yet. */
+  | { readonly type: 'membersConfig'; readonly config: Config }
+  /** Like `membersConfig`, with only the difference from the present members configuration. */
+  | { readonly type: 'membersDelta'; readonly delta: Uint8Array }
   /**
    * The source will never hand the shard over in this move. `isForced`: even if the shard is
    * frozen.
@@ -175,6 +179,8 @@ const KINDS = [
   'restore',
   'discardRestore',
   'configDelta',
+  'membersConfig',
+  'membersDelta',
 ] as const
 
 /** The initial buffer size for a large command, which avoids copying as the buffer grows. */
@@ -193,6 +199,9 @@ export function encodeCommand(command: Command): Uint8Array {
       return writeWrites(writer, command.request, command.time).done()
     case 'rebase':
       return writeRebaseStep(writer, command.step).done()
+    case 'membersDelta':
+      return writer.bytes(command.delta).done()
+    case 'membersConfig':
     case 'config':
       return writer.bytes(encodeConfig(command.config)).done()
     case 'configExcept':
@@ -260,6 +269,9 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return readPlainWrite(reader)
     case 'rebase':
       return { type, step: readRebaseStep(reader) }
+    case 'membersDelta':
+      return { type, delta: reader.bytes() }
+    case 'membersConfig':
     case 'config':
       return { type, config: decodeConfig(reader.bytes()) }
     case 'configExcept':

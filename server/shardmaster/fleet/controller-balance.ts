@@ -25,6 +25,7 @@ export function balance(round: Round): void {
   const groups = [...survey.groups.values()].filter(
     group =>
       group.isManaged &&
+      !group.hasLeft &&
       group.seats.length > 1 &&
       round.isCurrent(group) &&
       isAtFullStrength(group),

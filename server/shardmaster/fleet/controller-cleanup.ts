@@ -30,7 +30,7 @@ export function cleanUp(round: Round, mayDelete: boolean): void {
   const occupied = new Set<Machine>()
   for (const [gid, entries] of survey.entries) {
     const group = survey.groups.get(gid)
-    if (group === undefined && foundersOf(entries) === null) stopDeparted(round, gid, entries)
+    if ((group?.hasLeft ?? true) && foundersOf(entries) === null) stopDeparted(round, gid, entries)
     for (const entry of entries) {
       const formation = formationOf(round, entry)
       if (entry.order === 'run' && group !== undefined) stopIfRemoved(round, group, entry)
@@ -100,7 +100,9 @@ function stopDeparted(round: Round, gid: number, entries: readonly Entry[]): voi
  */
 function isReleased({ inputs, survey }: Round, gid: number): boolean {
   if (inputs.isHandingOver || inputs.config.holders.includes(gid)) return false
-  return [...survey.groups.values()].every(group => !group.isManaged || group.leader !== null)
+  return [...survey.groups.values()].every(
+    group => group.hasLeft || !group.isManaged || group.leader !== null,
+  )
 }
 
 /** What becomes of a directory that was set aside. `keep`: only a person deletes it. */

@@ -2,7 +2,13 @@
 // and work that it collects.
 
 import { assert, isStrict } from '../../base/assert.ts'
-import { type ControllerInputs, type Group, type Survey, survey } from './controller-survey.ts'
+import {
+  type ControllerInputs,
+  type Group,
+  membersConfigOf,
+  type Survey,
+  survey,
+} from './controller-survey.ts'
 import { Placement } from './placement.ts'
 import type { Purpose, ReasonedStep, Step } from './step.ts'
 import type { Work } from './view.ts'
@@ -65,10 +71,10 @@ export class Round {
     return this.now - this.first(key, this.now)
   }
 
-  /** Whether the group's leader has adopted the configuration that lists its present replicas. */
+  /** Whether the group's leader has logged the configuration that lists its present replicas. */
   isCurrent({ gid, servers, leader }: Group): boolean {
     const { num, seats } = this.inputs.config
     const since = this.first(`placed ${gid} ${servers.join()} ${seats?.[gid]?.join()}`, num)
-    return (leader?.config ?? -1) >= since
+    return membersConfigOf(leader) >= since
   }
 }

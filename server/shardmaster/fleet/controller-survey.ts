@@ -14,6 +14,8 @@ export type ControllerInputs = {
   readonly config: Config
   /** The shardmasters' base URLs by replica id, used while the configuration has none. */
   readonly shardmasters: readonly string[]
+  /** The servers with which a group that has left had joined; null if its members cannot change. */
+  readonly formerServers: (gid: number) => readonly string[] | null
   /** Machine id → its last verified report to this leader. */
   readonly contacts: ReadonlyMap<string, Contact>
   /** Some group reports holding a shard that belongs to another. */
@@ -72,6 +74,8 @@ export type Group = {
   readonly leader: Leader | null
   /** All of its replicas run under agents. */
   readonly isManaged: boolean
+  /** It has left the configuration, and is repaired until its shards are handed off. */
+  readonly hasLeft: boolean
 }
 
 export type Entry = AssignedReplica & { readonly machine: Machine }
@@ -81,7 +85,7 @@ export type Survey = {
   readonly machines: ReadonlyMap<string, Machine>
   /** By address: one record, or more after the loss of a disk. */
   readonly machinesAt: ReadonlyMap<string, readonly Machine[]>
-  /** The shardmasters and the groups of the configuration, by gid. */
+  /** By gid: the shardmasters, the configuration's groups, and those that still hand off shards. */
   readonly groups: ReadonlyMap<number, Group>
   /** The registry's replicas by gid, also of groups that have left or not yet joined. */
   readonly entries: ReadonlyMap<number, readonly Entry[]>
@@ -97,17 +101,37 @@ export function survey(inputs: ControllerInputs): Survey {
     ({ gid }) => gid,
   )
   const known = { machines, machinesAt, entries }
-  const gids = [0, ...Object.keys(inputs.config.groups).map(Number)]
+  const departing = [...entries].flatMap(([gid, own]) => (isDeparting(gid, own, inputs) ? gid : []))
+  const gids = [0, ...Object.keys(inputs.config.groups).map(Number), ...departing]
   const groups = new Map(gids.map(gid => [gid, groupOf(gid, known, inputs)]))
-  for (const { machine, isVoter } of [...groups.values()].flatMap(({ seats }) => seats)) {
-    if (machine === null) continue
-    machine.load += 1
-    if (!isVoter) machine.isReceiving = true
+  for (const { seats, hasLeft } of groups.values()) {
+    for (const { machine, isVoter } of seats) {
+      if (machine === null) continue
+      // Evening out must not make room for a replica that is about to be deleted.
+      if (!hasLeft) machine.load += 1
+      if (!isVoter) machine.isReceiving = true
+    }
   }
   for (const { gid, founders, order, machine } of [...entries.values()].flat()) {
     if (founders !== null && order === 'run' && !groups.has(gid)) machine.load += 1
   }
   return { ...known, groups }
+}
+
+function isUnlisted(gid: number, { groups }: Config): boolean {
+  return gid !== 0 && !Object.hasOwn(groups, gid)
+}
+
+/** Whether the group has left, and is kept running for its shards or for an unfinished handoff. */
+function isDeparting(gid: number, entries: readonly Entry[], inputs: ControllerInputs): boolean {
+  const { config, formerServers, isHandingOver } = inputs
+  if (!isUnlisted(gid, config)) return false
+  const running = entries.filter(({ order, founders }) => order === 'run' && founders === null)
+  if (running.length === 0 || formerServers(gid) === null) return false
+  const leader = leaderAmong(entries)
+  if (leader !== null) return !leader.isEmpty || isHandingOver
+  if (config.abandoned?.[gid] !== undefined) return false
+  return running.some(entry => observationOf(entry)?.isEmpty === false)
 }
 
 function machineOf(record: MachineRecord, { contacts, electedAt, now }: ControllerInputs): Machine {
@@ -125,7 +149,11 @@ function machineOf(record: MachineRecord, { contacts, electedAt, now }: Controll
 }
 
 function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerInputs): Group {
-  const servers = placesOf(inputs.config, gid) ?? inputs.shardmasters
+  const hasLeft = isUnlisted(gid, inputs.config)
+  const servers =
+    placesOf(inputs.config, gid) ??
+    (hasLeft ? inputs.formerServers(gid) : inputs.shardmasters) ??
+    []
   const entries = known.entries.get(gid) ?? []
   const leader = leaderAmong(entries)
   const portIndex = findPortIndex(gid, inputs.registry.machines)
@@ -148,7 +176,7 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
     ]
   })
   const isManaged = seats.length > 0 && seats.every(({ machineId }) => machineId !== '')
-  return { gid, portIndex, servers, seats, leader, isManaged }
+  return { gid, portIndex, servers, seats, leader, isManaged, hasLeft }
 }
 
 /**
@@ -182,8 +210,13 @@ export function leaderAmong(entries: readonly Entry[]): Leader | null {
     if (responding.length * 2 <= members.length) return []
     return [{ ...observed, replica: entry.replica, heardAt: entry.machine.heardAt }]
   })
-  leaders.sort((a, b) => (b.config ?? -1) - (a.config ?? -1) || b.decided - a.decided)
+  leaders.sort((a, b) => membersConfigOf(b) - membersConfigOf(a) || b.decided - a.decided)
   return leaders[0] ?? null
+}
+
+/** The number of the configuration whose seats a replica goes by; −1 if it has none. */
+export function membersConfigOf(observed: ReplicaObservation | null): number {
+  return observed?.membersConfig ?? observed?.config ?? -1
 }
 
 export function observationOf({ machine, gid, since }: Entry): ReplicaObservation | null {

@@ -101,7 +101,8 @@ function isListening({ inputs, survey, now }: Round): boolean {
 /** So much silence is more likely a network's or the leader's fault than that of the machines. */
 function massSilence(round: Round): string | null {
   const { groups, machinesAt } = round.survey
-  const voters = [...groups.values()].flatMap(({ seats }) => seats.filter(seat => seat.isVoter))
+  const present = [...groups.values()].filter(({ hasLeft }) => !hasLeft)
+  const voters = present.flatMap(({ seats }) => seats.filter(seat => seat.isVoter))
   const addresses = new Set(voters.flatMap(({ machine }) => machine?.address ?? []))
   const silent = [...addresses].filter(address =>
     machinesAt.get(address)?.every(({ report }) => report === null),

@@ -221,6 +221,10 @@ export class Fleet {
       registry: this.state.fleet.registry,
       config,
       shardmasters: this.peers,
+      formerServers: gid =>
+        context.rules.current.separatesMembers
+          ? this.state.history.formerServers(context.store, gid)
+          : null,
       contacts: this.admission.contacts,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
       isUpgrading: upgrade.isUnderWay(context),

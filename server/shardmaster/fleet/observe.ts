@@ -11,6 +11,7 @@ export function observe(status: ReplicaStatus): ReplicaObservation {
   return {
     ...{ incarnation, role, formation, members },
     config: typeof machine.config === 'number' ? machine.config : null,
+    ...(typeof machine.membersConfig === 'number' && { membersConfig: machine.membersConfig }),
     clusterVersion: status.rules.current,
     decided: slots.decided,
     durable: slots.durable,

@@ -113,7 +113,7 @@ export function planGroup(
   }
   const portIndex = freePortIndex(gid, registry.machines, config.groups)
   if (portIndex === null) return { type: 'refused', reason: NO_FREE_PORT }
-  const newest = [...surveyed.groups.values()].findLast(group => group.gid > 0)
+  const newest = [...surveyed.groups.values()].findLast(group => group.gid > 0 && !group.hasLeft)
   const size = wanted.size ?? newest?.seats.length ?? GROUP_SIZE
   const placement = new Placement(surveyed)
   const staying: Machine[] = []

@@ -24,7 +24,8 @@ import { runningOf, type StepScene, withNewEntry } from './step-effects.ts'
 export function planRefounding(inputs: ControllerInputs, gid: number): GroupPlan {
   const surveyed = survey(inputs)
   const group = gid === 0 ? undefined : surveyed.groups.get(gid)
-  if (group === undefined) return refused(`there is no group ${gid}, or it has left`)
+  if (group === undefined || group.hasLeft)
+    return refused(`there is no group ${gid}, or it has left`)
   if (!group.isManaged) return refused(`group ${gid} has replicas without an agent`)
   const entries = surveyed.entries.get(gid) ?? []
   const objection = entries.flatMap(entry => objectionOf(entry) ?? [])[0]

@@ -12,6 +12,8 @@ export type ReplicaObservation = Pick<
 > & {
   /** The number of its newest configuration; null before the first. */
   readonly config: number | null
+  /** The configuration whose seats and addresses are in effect; missing if that is `config`. */
+  readonly membersConfig?: number
   readonly clusterVersion: number
   readonly decided: number
   /** The last slot that is flushed to its store. */

@@ -126,6 +126,7 @@ const observation = object<ReplicaObservation>({
     2 * GROUP_SERVERS_MAX,
   ),
   config: nullable(measured),
+  membersConfig: optional(uint),
   clusterVersion: uint,
   decided: uint,
   durable: uint,

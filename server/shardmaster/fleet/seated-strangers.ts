@@ -56,8 +56,12 @@ export function seatedStrangers(
   return [...records.values()]
 }
 
+/** Leaves out the groups that have left, whose seats may name machines that are long gone. */
 function seatsIn(latest: Config): readonly Seat[] {
-  return Object.entries(latest.seats ?? {}).flatMap(([key, ids]) =>
+  const seated = Object.entries(latest.seats ?? {}).filter(
+    ([key]) => key === '0' || key in latest.groups,
+  )
+  return seated.flatMap(([key, ids]) =>
     ids.flatMap((id, replica) => {
       const gid = Number(key)
       const url = parseBaseUrl(placesOf(latest, gid)?.[replica] ?? '')?.url ?? ''

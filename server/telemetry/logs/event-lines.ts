@@ -49,6 +49,7 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Formatters): Line | nu
     case 'handoffCancelled':
       return moves.on(event, now.micros)
     case 'configHeard':
+    case 'membersConfigLogged':
     case 'configAdopted':
     case 'configSettled':
     case 'handoffChunk':

@@ -23,6 +23,10 @@ export function shardkvLine(event: Exclude<ShardkvEvent, MoveEvent>): Line | nul
       return null
     case 'configHeard':
       return debug('received a configuration', { config: event.config })
+    case 'membersConfigLogged': {
+      const { config, adopted } = event
+      return byLeader(event, 'took the members of a later configuration', { config, adopted })
+    }
     case 'configAdopted': {
       const { config, gained, lost } = event
       const isOurs = event.isLeader && gained + lost > 0

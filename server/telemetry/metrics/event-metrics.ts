@@ -28,6 +28,7 @@ export class EventMetrics {
     this.signals.on(event, micros)
     switch (event.type) {
       case 'configHeard':
+      case 'membersConfigLogged':
       case 'configAdopted':
       case 'configSettled':
       case 'handoffPlanned':

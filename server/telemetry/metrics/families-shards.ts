@@ -61,6 +61,10 @@ export const SHARD_FAMILIES = {
     GROUPS,
     'Configuration adopted by this group, as this replica knows; -1: none',
   ),
+  config_members_number: gauge(
+    GROUPS,
+    'Configuration whose seats and addresses are in effect, adopted or not; -1: none',
+  ),
   config_heard_number: gauge(
     GROUPS,
     'Newest configuration that this replica heard of as leader; -1: none',

@@ -77,6 +77,8 @@ export class ShardMetrics {
         this.keys[event.direction] += event.keys
         this.bytes[event.direction] += event.bytes
         return
+      case 'membersConfigLogged':
+        return // its gauge is read from the status
       case 'configHeard':
         this.heard = Math.max(this.heard, event.config)
         return

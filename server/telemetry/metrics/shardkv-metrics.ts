@@ -52,6 +52,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     recovery_transactions_total: () => by('outcome', Object.entries(shards.resolved)),
     config_number: () => status().config ?? -1,
     config_heard_number: () => Math.max(shards.heard, status().config ?? -1),
+    config_members_number: () => status().membersConfig ?? status().config ?? -1,
     config_settled_number: () => shards.settled,
     config_poll_age_seconds: () => status().shardmasterSilentMicros / 1e6,
     reconfiguration_duration_seconds: () => shards.reconfigurations,

@@ -220,6 +220,8 @@ export const EVENT = {
   heard: 'heard',
   adopted: 'adopted',
   settled: 'settled',
+  /** Configuration: its seats and addresses were logged before it could be adopted. */
+  members: 'members',
   /**
    * Handoff. Source: planned, chunk…, frozen, chunk…, acknowledged, released, swept. Destination:
    * awaited, chunk…, installed.

@@ -31,6 +31,8 @@ export class Configurations {
   private readonly instances: Instances
   /** Configuration number → when the leader received it. */
   private readonly heard = new Map<number, number>()
+  /** Configuration number → the logging of its members, if that preceded its adoption. */
+  private readonly members = new Map<number, SpanEvent>()
   private readonly adopted = new Map<number, { readonly event: Of<'configAdopted'>; at: number }>()
 
   constructor(context: SpanContext, held: HeldSpans, instances: Instances) {
@@ -43,6 +45,12 @@ export class Configurations {
     if (this.heard.size < OPEN_MAX) this.heard.set(config, this.context.time.of(this.context.now))
   }
 
+  onMembersLogged({ config, slot, loggedMs }: Of<'membersConfigLogged'>): void {
+    if (this.context.isOld(loggedMs) || this.members.size >= OPEN_MAX) return
+    const at = this.context.timeOf(loggedMs)
+    this.members.set(config, { name: EVENT.members, at, attributes: { [ATTR.slot]: slot } })
+  }
+
   onAdopted(event: Of<'configAdopted'>): void {
     if (this.context.isOld(event.loggedMs) || this.adopted.size >= OPEN_MAX) return
     this.adopted.set(event.config, { event, at: this.context.timeOf(event.loggedMs) })
@@ -53,7 +61,7 @@ export class Configurations {
     for (const [num, { event, at }] of this.adopted) {
       if (num <= config) this.emitSettled(event, at, isLeader)
     }
-    for (const map of [this.heard, this.adopted]) {
+    for (const map of [this.heard, this.members, this.adopted]) {
       for (const num of map.keys()) if (num <= config) map.delete(num)
     }
   }
@@ -67,6 +75,8 @@ export class Configurations {
       { name: EVENT.adopted, at, attributes: { [ATTR.slot]: slot } },
       { name: EVENT.settled, at: end, attributes: {} },
     ]
+    const members = this.members.get(config)
+    if (members !== undefined) events.unshift(members)
     if (heardAt !== undefined) events.unshift({ name: EVENT.heard, at: heardAt, attributes: {} })
     const traceId = configTraceId(context.cluster, config)
     this.held.emit(
@@ -76,7 +86,7 @@ export class Configurations {
         traceId,
         spanId: spanIdOf(`reconfiguration/${traceId}/${context.author}`),
         parentSpanId: changeSpanId(traceId),
-        start: Math.min(heardAt ?? at, at),
+        start: Math.min(heardAt ?? at, members?.at ?? at, at),
         end: Math.max(at, end),
         status: 'ok',
         attributes: {

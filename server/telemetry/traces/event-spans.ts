@@ -172,6 +172,8 @@ export class EventSpans {
     switch (event.type) {
       case 'configHeard':
         return this.configurations.onHeard(event)
+      case 'membersConfigLogged':
+        return this.configurations.onMembersLogged(event)
       case 'configAdopted':
         this.ownership.onChange()
         this.audit.onConfig(event.config, event)

@@ -92,4 +92,16 @@ test('a group below cluster version 4 waits for that version before it stores se
   cluster.until('it is adopted', () => cluster.status(2).config === num)
 })
 
+test('from version 5 on, a group that has left keeps its seats and may change them', () => {
+  const inputs = { rules: RULES[5], formerServers: gid => (gid === 1 ? urls('abc') : null) }
+  const left = changes.after(joined, { op: 'leave', gid: 1 }, inputs)
+  const replace = change('address', 'ab-x')
+  const { groups, addresses, seats } = changes.after(left, replace, inputs)
+  assert.equal([groups, addresses, seats], [{}, { 1: urls('ab-x') }, { 1: [A, B, '', ''] }])
+  const refused = (one, rules) => JSON.stringify(changes.refusal(left, one, { ...inputs, rules }))
+  assert.match(refused(replace, RULES[4]), 'unknown-group')
+  assert.match(refused({ ...replace, gid: 2 }, RULES[5]), 'unknown-group')
+  assert.match(refused(change('address', 'ab'), RULES[5]), 'conflict')
+})
+
 test.run()

@@ -112,6 +112,15 @@ test('a follower exports no span, unless it leads soon after: its leader may hav
   assert.is(later.named('shardkv.handoff').length, 0, 'by then it was told')
 })
 
+test("members that were logged ahead are a step of their configuration's span", () => {
+  const leader = new SpanCollector(2)
+  const about = { ...AT, config: 3, isLeader: true }
+  leader.tell([LEADS, { type: 'membersConfigLogged', ...about, adopted: 1 }], 1_000_000)
+  leader.tell([{ type: 'configAdopted', ...about, digest: '', gained: 0, lost: 0 }], 1_000_000)
+  leader.tell([{ type: 'configSettled', ...about }], 2_000_000)
+  assert.is(steps(leader.named('shardkv.reconfiguration')[0]).join(' '), 'members adopted settled')
+})
+
 test('commands replayed after a restart are not traced again', () => {
   const formation = { id: 'f', members: [] }
   const held = { promised: BALLOT, applied: 0, decided: 9, entries: 9 }

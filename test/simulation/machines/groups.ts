@@ -11,6 +11,8 @@ import type { Site } from './site.ts'
 export class Groups {
   /** gid → the newest membership that is in effect on any replica. */
   readonly memberships = new Map<number, Membership>()
+  /** gid → the base URLs in the last configuration that had the group. */
+  readonly lastListed = new Map<number, readonly string[]>()
   private readonly site: Site
   /** The membership that each replica has in effect. */
   private readonly known = new Map<Replica, Membership>()
@@ -91,7 +93,8 @@ export class Groups {
   /** Base URLs by replica id, with '' for an unused id. */
   places(gid: number): readonly string[] {
     const { config, machines } = this.site
-    return (config && placesOf(config, gid)) ?? (gid === 0 ? machines[0]!.folder.seeds : [])
+    const first = gid === 0 ? machines[0]!.folder.seeds : this.lastListed.get(gid)
+    return (config && placesOf(config, gid)) ?? first ?? []
   }
 
   /** Its voters are as many as the configuration lists, and all run. */

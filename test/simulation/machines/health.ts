@@ -48,6 +48,18 @@ export function ailmentOf(site: Site): string | null {
   return imbalanceOf(site, machines)
 }
 
+/** Null: every group that is needed has its voters, and no replaced replica runs, wherever the shards are. */
+export function unrepairedIn(site: Site): string | null {
+  const { groups } = site
+  for (const gid of groups.needed()) {
+    const weakness = weaknessOf(site, gid, usable(site))
+    if (weakness !== null) return `group ${gid} ${weakness}`
+    const replaced = site.running(gid).find(one => !groups.voters(gid).includes(one))
+    if (replaced !== undefined) return `${replaced.name} still runs`
+  }
+  return null
+}
+
 function weaknessOf(site: Site, gid: number, machines: readonly Machine[]): string | null {
   const { groups, config } = site
   const places = groups.places(gid)

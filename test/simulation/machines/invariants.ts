@@ -3,13 +3,14 @@
 import type { Event, Message } from '../../../server/base/contract.ts'
 import { newMembersIn } from '../../../server/paxos/batch.ts'
 import type { Member, Membership } from '../../../server/paxos/message.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import { type Config, placesOf } from '../../../server/shardmaster/config.ts'
 import { CALM } from '../network.ts'
 import { Violation } from '../world.ts'
 import { SECOND } from './options.ts'
 import type { Replica } from './replica.ts'
 import type { Site } from './site.ts'
 
+const REPAIRED = 'a repair completes during a move'
 const WATCH_EVERY = SECOND / 2
 /** A majority that runs undisturbed for so many µs must have elected a leader. */
 const LEADER_WITHIN = 12 * SECOND
@@ -31,6 +32,8 @@ export class Invariants {
   private readonly givenUp = new Set<string>()
   /** The names for which the operator has sent `admit`. */
   private readonly invited = new Set<string>()
+  /** By state machine: the configuration whose members it last went by. */
+  private readonly membersNumbers = new WeakMap<object, number>()
   private readonly leaderlessSince = new Map<number, number>()
 
   constructor(site: Site) {
@@ -45,6 +48,7 @@ export class Invariants {
       case 'membersChanged':
         return event.formation === null ? undefined : this.onMembership(replica, event.formation)
       case 'applied':
+        this.checkMembersConfig(replica)
         return replica.gid === 0 ? this.onConfig(replica.stateMachine.config()) : undefined
       case 'fleetChanged':
         this.checkAdmission(replica, event.entry)
@@ -61,7 +65,7 @@ export class Invariants {
     const change = message.type === 'accept' ? newMembersIn(message.value) : null
     if (change === null || this.proposedAt.has(keyOf(change.members))) return
     this.proposedAt.set(keyOf(change.members), this.site.world.now)
-    const seats = leader.stateMachine.config()?.seats?.[leader.gid]
+    const seats = leader.membersConfig?.seats?.[leader.gid]
     const before = this.site.groups.voters(leader.gid, change.before)
     for (const voter of this.site.groups.voters(leader.gid, change.members)) {
       if (seats === undefined || before.includes(voter) || seats[voter.replica] === voter.owner)
@@ -98,14 +102,23 @@ export class Invariants {
     this.invited.add(name)
   }
 
+  /** Within one process, which applies its log in order. */
+  private checkMembersConfig({ stateMachine, membersConfig, name }: Replica): void {
+    const num = membersConfig?.num ?? -1
+    if (num < (this.membersNumbers.get(stateMachine) ?? -1))
+      throw new Violation(`seat: ${name} goes back to the members of configuration ${num}`)
+    this.membersNumbers.set(stateMachine, num)
+  }
+
   /** A new disk joins by itself only while its machine is active. */
   private checkAdmission(replica: Replica, { op, actor, revision }): void {
     if (op !== 'admit' || this.invited.has(actor)) return
     const { machines } = replica.stateMachine.registry()
     const named = machines.filter(({ name }) => name === actor)
     const isNew = named.some(one => one.revision === revision && one.state === 'active')
-    const earlier = named.filter(one => one.revision < revision)
-    // A disk that this one replaces is changed by the same entry.
+    // A disk that this one replaces is changed by the same entry, though after a rebuild it keeps its revision.
+    const changed = named.filter(one => one.revision === revision).map(({ id }) => id)
+    const earlier = named.filter(one => one.revision < revision && !changed.includes(one.successor))
     const isOut =
       earlier.length === named.length - 1 && earlier.every(one => one.state !== 'active')
     if (isNew && earlier.length > 0 && isOut)
@@ -131,11 +144,24 @@ export class Invariants {
     for (const voter of groups.voters(gid, before.members)) {
       if (!voters.includes(voter)) this.unreplaced.add(voter)
     }
+    this.countRepair(replica)
     this.noteFullStrength()
     const proposedAt = this.proposedAt.get(keyOf(membership.members)) ?? 0
     const isExcused = failedAt > proposedAt - UNNOTICED_FOR
     if (isExcused || groups.hasMajority(gid, ({ isUp }) => isUp)) return
     throw new Violation(`quorum: a change of group ${gid} leaves it without a running majority`)
+  }
+
+  /** Counts a change of voters that makes up for a dead one while the group's shards move. */
+  private countRepair({ gid, name, stateMachine }: Replica): void {
+    const { site } = this
+    const isRepair = [...this.unreplaced].some(one => one.gid === gid && !one.isUp)
+    if (gid === 0 || !isRepair || !site.groups.isAtFullStrength(gid)) return
+    if (!stateMachine.hasMoves()) return
+    site.note('outcome', REPAIRED, name)
+    if (placesOf(stateMachine.config(), gid)?.join() !== site.groups.places(gid).join())
+      site.note('outcome', `${REPAIRED}, ahead of its configuration`, name)
+    if (!site.groups.isPresent(gid)) site.note('outcome', `${REPAIRED}, after a leave`, name)
   }
 
   private noteFullStrength(): void {
@@ -152,6 +178,8 @@ export class Invariants {
     const isNext = site.config?.num === num - 1
     this.noteFullStrength()
     site.config = config
+    for (const [gid, urls] of Object.entries(config.groups))
+      site.groups.lastListed.set(Number(gid), urls)
     site.world.count('configuration')
     site.world.trace?.(
       `${site.world.now} configuration ${num} [${config.shards}] ${JSON.stringify(cause)}`,

@@ -173,6 +173,52 @@ test('group 150 and the shardmasters are recovered after both lose their majorit
   assert.is(counters.get('remedy: recover a group'), 1)
 })
 
+/** Plays `scenario` while a frozen shard keeps groups 1 and 2 from adopting any configuration. */
+function duringMove(scenario: (run: MachinesRun) => Promise<unknown>) {
+  return play({ machines: 5, groups: 2 }, async run => {
+    await run.settle(0)
+    run.moves.hold('moves stall at their last chunk')
+    await run.moves.moveTwice(0)
+    await scenario(run)
+    await run.repaired()
+    for (const gid of [1, 2])
+      assert.ok(run.site.groups.leader(gid).stateMachine.config().num < run.site.config.num)
+    run.moves.release()
+  })
+}
+
+test('both groups of a stalled move are repaired', async () => {
+  const counters = await duringMove(async ({ site }) => site.machines[3].switchOff())
+  assert.is(
+    counters.get('outcome: a repair completes during a move, ahead of its configuration'),
+    2,
+  )
+})
+
+test('a group that has left is repaired while it holds shards', async () => {
+  const counters = await duringMove(async ({ site, terminal }) => {
+    await terminal.change({ op: 'leave', gid: 2 })
+    site.machines[3].switchOff()
+  })
+  assert.is(counters.get('outcome: a repair completes during a move, after a leave'), 1)
+})
+
+test('a machine is emptied and retired during a stalled move', async () => {
+  await duringMove(async run => {
+    await run.terminal.change({ op: 'leave', gid: 2 })
+    await run.terminal.act({ op: 'decommission', name: 'm3' })
+    await until(run, 'it is retired', () => run.site.world.counters.has('step: retire'))
+  })
+})
+
+test('a group that joins during a stalled move is repaired before it has a shard', async () => {
+  await duringMove(async run => {
+    await run.terminal.act({ op: 'addGroup', gid: 3, size: null })
+    await until(run, 'group 3 joins', () => run.site.groups.isPresent(3))
+    run.site.groups.leader(3).machine.switchOff()
+  })
+})
+
 for (const kind of REBOOTS) {
   test(`a short reboot of ${kind} moves nothing`, async () => {
     const counters = await play({ machines: 6, repairAfterMs: 12_000 }, run =>

@@ -42,7 +42,7 @@ export class Process {
     this.addresses = new Addresses({
       ...{ cluster: 'simulation', gid, peers },
       shardmasters: gid === 0 ? peers : shardmasters,
-      config: () => replica.stateMachine.config(),
+      config: () => replica.membersConfig,
     })
     this.refreshAt = this.site.world.now + REFRESH_EVERY
     this.keepPolling()
@@ -51,7 +51,7 @@ export class Process {
 
   transmit(from: Sender, to: Address, message: Message): void {
     const link = this.linkTo(to)
-    if (link === null) return
+    if (link === null || this.site.isDropped?.(message)) return
     const { world, network } = this.site
     const target = link.from === this ? link.to : link.from
     network.send(this.replica.machine.place, target.replica.machine.place, () => {

@@ -6,6 +6,7 @@ import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { idsIn } from '../../../server/runtime/discovery/addresses.ts'
 import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
+import type { Config } from '../../../server/shardmaster/config.ts'
 import type { Directory, PlannedReplica } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { createShardmasterMachine } from '../../../server/shardmaster/machine.ts'
@@ -77,6 +78,11 @@ export class Replica implements Directory {
 
   get address(): Address {
     return this.node.address
+  }
+
+  /** The configuration whose seats and addresses it goes by. */
+  get membersConfig(): Config | null {
+    return this.gid === 0 ? this.stateMachine.config() : this.stateMachine.membersConfig()
   }
 
   get isUp(): boolean {

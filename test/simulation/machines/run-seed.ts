@@ -7,11 +7,12 @@ import { Workload } from '../operator/workload.ts'
 import { type RunResult, violationOf } from '../run-seed.ts'
 import { Violation } from '../world.ts'
 import { Faults } from './faults.ts'
-import { ailmentOf, presentGids, usable } from './health.ts'
+import { ailmentOf, presentGids, unrepairedIn, usable } from './health.ts'
 import { Operator } from './operator.ts'
 import { drawSiteOptions, SECOND, type SiteOptions } from './options.ts'
 import { Recoveries } from './recoveries.ts'
 import { Site } from './site.ts'
+import { SlowMoves } from './slow-moves.ts'
 import { Terminal } from './terminal.ts'
 
 /** After a failed copy, the controller avoids its machine for ten times `repair after`. */
@@ -47,6 +48,7 @@ export class MachinesRun {
   readonly site: Site
   readonly terminal: Terminal
   readonly operator: Operator
+  readonly moves: SlowMoves
   private readonly random: Random
   private readonly workload: Workload
   private readonly faults: Faults
@@ -59,6 +61,7 @@ export class MachinesRun {
     this.random = new Random(options.seed, 'scenario')
     this.terminal = new Terminal(site)
     this.workload = new Workload(site, ledger, { ...options, ...LOAD })
+    this.moves = new SlowMoves(site, this.terminal)
     this.faults = new Faults(site)
     this.operator = new Operator(site, this.terminal, this.faults)
     this.recoveries = new Recoveries(site, this.terminal, ledger)
@@ -78,11 +81,51 @@ export class MachinesRun {
   private async drawnScenario(): Promise<void> {
     const { random } = this
     if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
-    await this.disturb()
+    const isOverlapping = random.chance(0.5)
+    if (!isOverlapping) await this.disturb()
+    await this.dieDuringMoves(isOverlapping)
     if (random.chance(0.3)) {
       await this.settle(0)
       await (random.chance(0.5) ? this.disturb() : this.bootTheDead())
     }
+  }
+
+  /** Holds the moves up until the repair is complete, so a repair that waits for one never ends. */
+  private async dieDuringMoves(hasOtherFaults: boolean): Promise<void> {
+    const { site, random, moves, operator, faults } = this
+    await this.settle(0)
+    moves.hold()
+    if (presentGids(site).length < 3 || random.chance(0.2)) await operator.kinds.addGroup!()
+    await site.time.until(() => presentGids(site).length >= 3, 20_000)
+    await moves.moveTwice()
+    if (random.chance(0.3)) await operator.kinds.leave!()
+    await site.time.sleep(random.skewed(50, 2_000))
+    const moving = site.running().filter(({ stateMachine }) => stateMachine.hasMoves?.())
+    const victim = moving.length > 0 ? random.pick(moving).machine : null
+    if (victim !== null && faults.kill(victim))
+      site.note('incident', 'a machine dies during a move', victim.name)
+    if (hasOtherFaults) await this.disturb()
+    await this.repaired()
+    moves.release()
+  }
+
+  /** Waits until all groups are at full strength, whether or not their shards have arrived. */
+  async repaired(): Promise<void> {
+    const { site } = this
+    for (const deadline = site.world.now + SETTLED_WITHIN; site.world.now < deadline; ) {
+      await site.time.sleep(1_000)
+      if (!(await this.recoveries.follow())) continue
+      if (unrepairedIn(site) === null) return
+      await this.help()
+    }
+    throw new Violation(`move: while shards move, ${unrepairedIn(site)} (${await this.work()})`)
+  }
+
+  /** What the controller says that it does or waits for. */
+  private async work(): Promise<string> {
+    const view = await this.terminal.view()
+    const work = [view?.standstill ?? [], view?.work.map(({ reason }) => reason) ?? []].flat()
+    return work.join('; ') || 'no work'
   }
 
   /** Returns once the first groups have joined. */
@@ -121,11 +164,10 @@ export class MachinesRun {
       problem = 'rest: the controller has work left in a healthy cluster'
       await this.help()
     }
-    const view = await terminal.view()
-    const work = [view?.standstill ?? [], view?.work.map(({ reason }) => reason) ?? []].flat()
+    const work = await this.work()
     const isRestless = world.now - invariants.steppedAt < quiet
     const prefix = isRestless && !problem.startsWith('rest') ? 'rest: steps go on; ' : ''
-    throw new Violation(`${prefix}${problem} (${work.join('; ') || 'no work'})`)
+    throw new Violation(`${prefix}${problem} (${work})`)
   }
 
   private async disturb(): Promise<void> {
@@ -196,7 +238,7 @@ export class MachinesRun {
       site.invariants.onAdmitOrder(name)
       if (await terminal.act({ op: 'admit', name })) site.note('remedy', 'admit again', name)
     }
-    const gids = presentGids(site)
+    const gids = groups.needed()
     const size = Math.max(...gids.map(gid => groups.places(gid).filter(Boolean).length))
     const isBlocked = view.standstill !== null || view.work.some(({ state }) => state === 'blocked')
     if (isBlocked && usable(site).length < size) return operator.add()

@@ -1,5 +1,6 @@
 // The machines of a simulated cluster, and the network between them.
 
+import type { Message } from '../../../server/base/contract.ts'
 import type { Config } from '../../../server/shardmaster/config.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
@@ -35,6 +36,8 @@ export class Site {
   /** When a machine last went down, µs. */
   failedAt = 0
   onReport: ((report: MachineReport, orders: Orders | null) => void) | null = null
+  /** Selects messages between replicas that never arrive. */
+  isDropped: ((message: Message) => boolean) | null = null
   private places = 0
 
   constructor(options: SiteOptions) {

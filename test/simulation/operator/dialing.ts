@@ -32,7 +32,7 @@ export class Dialing {
       gid,
       peers: cluster.servers(gid),
       shardmasters: cluster.servers(0),
-      config: () => cluster.machineOf(node).config(),
+      config: () => cluster.machineOf(node)[gid === 0 ? 'config' : 'membersConfig'](),
     })
     const url = urlOf(node.address)
     this.processes.set(node, { urls: [url, new URL(url).origin], addresses, dialed: new Set() })

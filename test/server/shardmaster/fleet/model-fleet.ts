@@ -81,6 +81,7 @@ export class ModelFleet {
     return {
       registry: { revision, machines, repairAfterMs: REPAIR_AFTER * 1000, pausedBy, lastGid: 0 },
       ...{ config, contacts, isUpgrading, isHandingOver, shardmasters: [], obstacle: null },
+      formerServers: () => null,
       isRebuilt: this.isRebuilt,
       electedAt: this.electedAt * 1e6,
       now: { micros: this.seconds * 1e6, wallMs: this.seconds * 1000 },

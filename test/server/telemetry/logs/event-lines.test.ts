@@ -108,6 +108,13 @@ const about = { config: 4, slot: 9, loggedMs: 0 }
 const size = { keys: 10, bytes: 100 }
 const adopted = { type: 'configAdopted', ...about, gained: 0, lost: 3 } as const
 
+test('the leader logs members that are ahead of the adopted configuration', () => {
+  const event = { type: 'membersConfigLogged', ...about, adopted: 2, isLeader: true } as const
+  assert.equal(reader().tell([event]), [
+    'info took the members of a later configuration config=4 adopted=2',
+  ])
+})
+
 test('a move is two lines, however many shards it has', () => {
   for (const isLeader of [true, false]) {
     const { tell } = reader()
