@@ -166,9 +166,10 @@ async function departedGroupViews(
   const awaited = activeMoves(known).filter(({ phase }) => phase === 'awaited')
   const urls = new Set<string>()
   for (const [gid, num] of new Map(awaited.map(({ peer, config }) => [peer, config]))) {
-    if (placesOf(latest, gid) !== null) continue
-    const before = await session.shardmasters.query(num - 1).catch(() => latest)
-    for (const url of placesOf(before, gid) ?? []) urls.add(url)
+    const places =
+      placesOf(latest, gid) ??
+      placesOf(await session.shardmasters.query(num - 1).catch(() => latest), gid)
+    for (const url of places ?? []) urls.add(url)
   }
   const remaining = [...urls].filter(url => url !== '' && !known.some(view => view.url === url))
   return nodeViews(remaining, session.token)
@@ -184,12 +185,18 @@ export async function waitUntilSettled(
   const { before, config: target, timeout } = wait
   const groups = { ...before.groups, ...target.groups } // a group that left still hands off shards
   const gids = Object.keys(groups).map(Number)
-  const urls = Object.values(groups).flat()
+  let urls = Object.values(groups).flat()
   let lastText = ''
   while (!timeout.isOver()) {
     const views = await nodeViews(urls, session.token)
     const progress = progressOf(views, awaitedGroups(gids, target, views))
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
+    if (progress === null) {
+      // A replica that was added during the move may lead by now.
+      const latest = await session.shardmasters.query().catch(() => target)
+      const added = gids.flatMap(gid => placesOf(latest, gid) ?? []).filter(Boolean)
+      urls = [...new Set([...urls, ...added])]
+    }
     const text = progress === null ? 'waiting for the leaders' : progressText(progress, target)
     if (text !== lastText && !session.isJson) say(text)
     lastText = text

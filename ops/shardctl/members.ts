@@ -1,7 +1,7 @@
 // `shardctl members`: lists each group's replicas, and adds, removes, replaces or readdresses one.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { placesOf, ShardglassError } from '../../server/client/clerk.ts'
+import { type ConfigView, placesOf, ShardglassError } from '../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
 import { findPortIndex, runningAt, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import {
@@ -30,18 +30,35 @@ import { WaitTimeout } from './wait-timeout.ts'
 
 export type MemberFlags = ChangeFlags & { readonly plan?: boolean; readonly yes?: boolean }
 
+type Groups = ConfigView['groups']
 type ReplicaName = { readonly gid: string; readonly replica: number }
 
 const POLL_MS = 250
 const PROGRESS_POLLS = 12
 
 export async function members(session: Session): Promise<number> {
-  const groups = await session.shardmasters.members()
-  const urls = Object.values(groups).flat().filter(Boolean)
-  const views = await nodeViews(urls, session.token)
+  const listed = await session.shardmasters.members()
+  const listedViews = await viewsOf(session, listed)
+  const departed = leaderOf('0', listedViews) ? await departedGroups(session, listed) : {}
+  const groups = { ...listed, ...departed }
+  const views = [...listedViews, ...(await viewsOf(session, departed))]
   const nodes = views.map(({ url, status }) => ({ url, role: status?.role ?? null }))
   show(session, { groups, nodes }, memberTable(groups, views))
   return CODE.ok
+}
+
+function viewsOf(session: Session, groups: Groups): Promise<readonly NodeView[]> {
+  return nodeViews(Object.values(groups).flat().filter(Boolean), session.token)
+}
+
+/** The groups that have left and still hold shards, if the token and the release allow listing them. */
+async function departedGroups(session: Session, listed: Groups): Promise<Groups> {
+  const pending = await session.shardmasters.handoffs().catch(error => {
+    if (!(error instanceof ShardglassError)) throw error
+    return []
+  })
+  const departed = pending.filter(({ from, servers }) => !(from in listed) && servers.length > 0)
+  return Object.fromEntries(departed.map(({ from, servers }) => [from, servers]))
 }
 
 /** Adds a replica. Without agents, the operator then starts it at `url` with `--join`. */
@@ -51,19 +68,32 @@ export async function add(
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { code, gid, added, start } = await changeMembers(session, group, flags, { op: 'add', url })
+  const { code, gid, added, start, changed } = await changeMembers(session, group, flags, {
+    op: 'add',
+    url,
+  })
   const isOver = whenDurable(gid, voters => voters.includes(added))
   const nextStep = `${start}: ${gid}/${added} is promoted to voter once it has caught up`
-  return (await waitIfRequested(session, flags, { nextStep, isOver })) ? code : CODE.unavailable
+  return (await waitIfRequested(session, flags, { changed, nextStep, isOver }))
+    ? code
+    : CODE.unavailable
 }
 
 /** Removes the replica `name`, which has the form GROUP/REPLICA. */
 export async function remove(session: Session, name: string, flags: MemberFlags): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
-  const { code, stop } = await changeMembers(session, gid, flags, { op: 'remove', replica })
+  const { code, stop, changed } = await changeMembers(session, gid, flags, {
+    op: 'remove',
+    replica,
+  })
   const isOver = whenDurable(gid, voters => !voters.includes(replica))
   const nextStep = `${name} remains a voter until its removal is committed: see shardctl members`
-  return (await waitIfRequested(session, flags, { nextStep, isOver, lastStep: `${name} ${stop}` }))
+  return (await waitIfRequested(session, flags, {
+    changed,
+    nextStep,
+    isOver,
+    lastStep: `${name} ${stop}`,
+  }))
     ? code
     : CODE.unavailable
 }
@@ -80,10 +110,15 @@ export async function replace(
 ): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
   const edit = { op: 'replace', replica, url } as const
-  const { code, added, start, stop } = await changeMembers(session, gid, flags, edit)
+  const { code, added, start, stop, changed } = await changeMembers(session, gid, flags, edit)
   const isOver = whenDurable(gid, voters => voters.includes(added) && !voters.includes(replica))
   const nextStep = `${start}: ${gid}/${added} replaces ${name} once it has caught up`
-  return (await waitIfRequested(session, flags, { nextStep, isOver, lastStep: `${name} ${stop}` }))
+  return (await waitIfRequested(session, flags, {
+    changed,
+    nextStep,
+    isOver,
+    lastStep: `${name} ${stop}`,
+  }))
     ? code
     : CODE.unavailable
 }
@@ -115,12 +150,19 @@ export async function address(
   flags: MemberFlags,
 ): Promise<number> {
   const { gid, replica } = parseReplicaName(name)
-  return (await changeMembers(session, gid, flags, { op: 'address', replica, url })).code
+  const { code, changed } = await changeMembers(session, gid, flags, {
+    op: 'address',
+    replica,
+    url,
+  })
+  const isOver: Completion['isOver'] = views => leaderOf(gid, views) !== undefined
+  return (await waitIfRequested(session, flags, { changed, isOver })) ? code : CODE.unavailable
 }
 
 type ChangeResult = {
   readonly gid: string
   readonly code: number
+  readonly changed: Completion['changed']
   /** The id of the new replica; −1 if there is none. */
   readonly added: number
   /** Who starts a new replica, and what becomes of a removed one. */
@@ -147,7 +189,7 @@ async function changeMembers(
     const after = await editedServers(session, Number(gid), servers, edit)
     const wanted = { op: 'address', gid: Number(gid), servers: after } as const
     const added = idsOnlyIn(after, servers)[0] ?? -1
-    const result = { gid, added, ...(hasAgents ? BY_AGENTS : BY_HAND) }
+    const result = { gid, added, changed: { [gid]: after }, ...(hasAgents ? BY_AGENTS : BY_HAND) }
     if (flags.plan === true) {
       return { ...result, code: await planMembers(session, servers, wanted, hasAgents) }
     }
@@ -163,7 +205,9 @@ async function changeMembers(
       await confirm(`group ${gid}`, flags)
     }
     try {
-      return { ...result, code: await change(session, wanted, { ifConfig: String(num), ...flags }) }
+      // `change` would wait for all moves of shards.
+      const options = { ifConfig: String(num), ...flags, wait: false }
+      return { ...result, code: await change(session, wanted, options) }
     } catch (error) {
       const isStale = error instanceof ShardglassError && error.code === 'condition-failed'
       if (!isStale || flags.ifConfig !== undefined) throw error
@@ -224,13 +268,18 @@ async function currentGroup(session: Session, gid: string) {
   const name = String(Number(gid))
   // Prefer the configuration that the change is conditional on. One shardmaster's own list may be
   // stale, and would undo an earlier change.
-  const servers = placesOf(config, Number(gid)) ?? (await session.shardmasters.members())[name]
+  const servers =
+    placesOf(config, Number(gid)) ??
+    (await session.shardmasters.members())[name] ??
+    (await departedGroups(session, config.groups))[name]
   if (servers === undefined) throw new UsageError(`there is no group ${name}`)
   return { num: config.num, servers, gid: name, hasAgents: isManaged(config, Number(gid)) }
 }
 
 type Completion = {
-  readonly nextStep: string
+  /** The changed group, which the shardmasters do not list if it has left. */
+  readonly changed: Groups
+  readonly nextStep?: string
   readonly isOver: (views: readonly NodeView[]) => boolean
   /** Printed once the change is complete. */
   readonly lastStep?: string
@@ -240,17 +289,18 @@ type Completion = {
 async function waitIfRequested(
   session: Session,
   { plan, wait, waitSeconds }: MemberFlags,
-  { nextStep, isOver, lastStep }: Completion,
+  { changed, nextStep, isOver, lastStep }: Completion,
 ): Promise<boolean> {
   if (plan === true) return true
-  if (!session.isJson) say(nextStep)
+  if (nextStep !== undefined && !session.isJson) say(nextStep)
   if (wait !== true) return true
   const timeout = new WaitTimeout(waitSeconds)
+  const { num } = await session.shardmasters.query()
   for (let polls = 0; !timeout.isOver(); polls++) {
-    const groups = await session.shardmasters.members()
-    const urls = Object.values(groups).flat().filter(Boolean)
-    const views = await nodeViews(urls, session.token)
-    if (isOver(views)) {
+    const groups = { ...changed, ...(await session.shardmasters.members()) }
+    const views = await viewsOf(session, groups)
+    const isKnown = !Object.keys(groups).some(gid => lacksMembers(leaderOf(gid, views), num))
+    if (isKnown && isOver(views)) {
       if (lastStep !== undefined && !session.isJson) say(lastStep)
       return true
     }
@@ -262,6 +312,12 @@ async function waitIfRequested(
   if (!session.isJson)
     say('shardctl: timed out waiting for the membership change, which is still in progress')
   return false
+}
+
+/** Whether a leader has yet to log the addresses of configuration `num`. */
+function lacksMembers(leader: NodeView | undefined, num: number): boolean {
+  const machine = leader?.status?.machine
+  return machine !== undefined && (machine.membersConfig ?? machine.config ?? -1) < num
 }
 
 function parseReplicaName(text: string): ReplicaName {

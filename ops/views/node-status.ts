@@ -48,6 +48,8 @@ const backupJob = deadline.extend({
 
 const machine = z.object({
   config: numberOrNull,
+  /** The configuration whose members are in effect, if it is ahead of `config`. */
+  membersConfig: z.number().optional(),
   shards: z.array(heldShard).catch([]),
   shardCount: numberOrNull,
   handoffs: z.array(transfer).catch([]),

@@ -47,6 +47,7 @@ export const CI: readonly string[] = [
   'test/cluster/key-history-crash.test.ts',
   'test/cluster/key-history.test.ts',
   'test/cluster/lagging-group.test.ts',
+  'test/cluster/members-during-moves.test.ts',
   'test/cluster/links/leader-links.test.ts',
   'test/cluster/links/vanished-clients.test.ts',
   'test/cluster/list.test.ts',
