@@ -886,6 +886,44 @@ groups:
           action: "The next join or leave rebalances unpinned shards."
           panel: "shards-and-handoff: Group count and shard imbalance"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunbalanced"
+  - name: shardglass-balancer
+    rules:
+      - alert: ShardglassGroupsUneven
+        expr: |
+          max by (cluster, weight) ((shardglass_balancer_skew_ratio unless on (cluster, role, group, replica, instance) up == 0)) > 0 and on (cluster) (shardglass_balancer_state{state="off"} unless on (cluster, role, group, replica, instance) up == 0) == 1
+        for: 3600s
+        labels:
+          severity: info
+        annotations:
+          summary: "A group is {{ $value | humanizePercentage }} away from an even share of the {{ $labels.weight }}"
+          description: "Moving shards would even the groups out, and the balancer is off."
+          action: "Run shardctl balancer on, or once shardctl balance --by {{ $labels.weight }}."
+          panel: "shards-and-handoff: Skew that moves can cure"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassgroupsuneven"
+      - alert: ShardglassSpaceReclaimable
+        expr: |
+          max by (cluster) ((shardglass_balancer_reclaimable_bytes unless on (cluster, role, group, replica, instance) up == 0)) / 1048576 > 0 and on (cluster) (shardglass_balancer_state{state="off"} unless on (cluster, role, group, replica, instance) up == 0) == 1
+        for: 3600s
+        labels:
+          severity: info
+        annotations:
+          summary: "The stores could return {{ $value }} MiB to the file system"
+          description: "Deletes or moves have left free pages in their files, and the balancer is off."
+          action: "Run shardctl balancer on, or once shardctl defrag."
+          panel: "shards-and-handoff: Space worth a defragmentation"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassspacereclaimable"
+      - alert: ShardglassBalancerBlocked
+        expr: |
+          max by (cluster) ((shardglass_balancer_state{state="blocked"} unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 3600s
+        labels:
+          severity: info
+        annotations:
+          summary: "The balancer cannot take its next step"
+          description: "A disk lacks room, or a group is too small to be defragmented safely."
+          action: "Run shardctl balancer status for the reason."
+          panel: "shards-and-handoff: State of the balancer"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassbalancerblocked"
   - name: shardglass-keys
     rules:
       - alert: ShardglassContendedKey

@@ -7,7 +7,10 @@ import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
 /** `readmit` belongs to a recovery, which `shardctl recover` leads. */
-export type FormAction = Exclude<FleetAction, { op: 'readmit' | 'refoundGroup' | 'admit' }>
+export type FormAction = Exclude<
+  FleetAction,
+  { op: 'readmit' | 'refoundGroup' | 'admit' | 'balancer' }
+>
 
 /** The fields that `parseAction` reads. */
 export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size'] as const

@@ -2,6 +2,7 @@
 
 import type { Alert, AlertGroup } from './alert.ts'
 import { BACKUP_ALERTS } from './alerts-backups.ts'
+import { BALANCER_ALERTS } from './alerts-balancer.ts'
 import { CERTIFICATE_ALERTS } from './alerts-certificates.ts'
 import { CHECK_ALERTS } from './alerts-checks.ts'
 import { TOKEN_ALERTS } from './alerts-clients.ts'
@@ -24,6 +25,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-disks', alerts: DISK_ALERTS },
   { name: 'shardglass-links', alerts: LINK_ALERTS },
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },
+  { name: 'shardglass-balancer', alerts: BALANCER_ALERTS },
   { name: 'shardglass-keys', alerts: KEY_ALERTS },
   { name: 'shardglass-checks', alerts: CHECK_ALERTS },
   { name: 'shardglass-backups', alerts: BACKUP_ALERTS },

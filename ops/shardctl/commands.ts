@@ -8,6 +8,7 @@ import { versionText } from '../../server/process/version.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { addAuditCommands } from './audit-commands.ts'
+import { addBalancerCommands } from './balancer.ts'
 import { type CancelFlags, cancel, cancelOf } from './cancel.ts'
 import { addClientsCommand } from './clients.ts'
 import * as configs from './config.ts'
@@ -238,6 +239,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   addMaintenanceCommands(program, run)
   addTokenCommands(program, run)
   addDefragCommand(program, run)
+  addBalancerCommands(program, run)
   addTraceCommands(program, run)
   addAuditCommands(program, run)
   return program

@@ -26,6 +26,7 @@ import {
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
+import { warnOfSpace } from './space-check.ts'
 import { WaitTimeout } from './wait-timeout.ts'
 
 export type ChangeFlags = {
@@ -44,6 +45,7 @@ export async function change(
 ): Promise<number> {
   const timeout = new WaitTimeout(flags.waitSeconds)
   const before = await session.shardmasters.query()
+  await warnOfSpace(session, wanted)
   const config = await session.shardmasters.change(wanted, changeOptions(flags))
   session.hasChanged = true
   if (wanted.op === 'join') await checkJoin(session, wanted, before)

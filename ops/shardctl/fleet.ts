@@ -41,7 +41,7 @@ export async function whyNoMachines(session: Session): Promise<string> {
   return rules < FLEET_VERSION ? NO_FLEET_YET : NO_AGENTS
 }
 
-function conflict(detail: string): ShardglassError {
+export function conflict(detail: string): ShardglassError {
   return new ShardglassError({ code: 'conflict', status: 409, outcome: 'not_applied', detail })
 }
 

@@ -7,7 +7,7 @@ import {
   REPAIR_AFTER_MS_MAX,
   REPAIR_AFTER_MS_MIN,
 } from '../../server/shardmaster/fleet/limits.ts'
-import type { FleetAction } from '../../server/shardmaster/fleet/step.ts'
+import type { FleetAction, HistoryEntry } from '../../server/shardmaster/fleet/step.ts'
 import { columns } from '../views/cluster-view.ts'
 import { controllerText, historyKind, periodText, workLines } from '../views/machine-text.ts'
 import { managedFleet, showResult } from './fleet.ts'
@@ -20,18 +20,22 @@ export async function repairStatus(
   const limit = Math.min(wholeNumber(flags.limit, '--limit'), FLEET_HISTORY_MAX)
   const fleet = await managedFleet(session, limit)
   const { repairAfterMs, pausedBy, standstill, work, history } = fleet
-  const rows = history.map(entry => {
-    const { at, slot, actor, reason } = entry
-    return [new Date(at).toISOString(), `0/${slot}`, historyKind(entry), actor, reason].map(escaped)
-  })
-  const table = rows.length === 0 ? [] : ['', columns([HEAD, ...rows])]
   const lines = [controllerText(fleet), ...workLines(fleet)].map(escaped)
   const status = { repairAfterMs, pausedBy, standstill, work, history }
-  show(session, status, [...lines, ...table].join('\n'))
+  show(session, status, [...lines, ...historyLines(history)].join('\n'))
   return CODE.ok
 }
 
 const HEAD = ['DECIDED', 'INSTANCE', 'STEP', 'BY', 'REASON']
+
+/** A blank line and the table of the entries; nothing if there are none. */
+export function historyLines(history: readonly HistoryEntry[]): readonly string[] {
+  const rows = history.map(entry => {
+    const { at, slot, actor, reason } = entry
+    return [new Date(at).toISOString(), `0/${slot}`, historyKind(entry), actor, reason].map(escaped)
+  })
+  return rows.length === 0 ? [] : ['', columns([HEAD, ...rows])]
+}
 
 export async function repairAfter(session: Session, duration: string): Promise<number> {
   const ms = periodIn(duration, 'DURATION', REPAIR_AFTER_MS_MIN, REPAIR_AFTER_MS_MAX)

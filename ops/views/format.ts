@@ -1,5 +1,9 @@
 // Formats durations, sizes, times and counts for terminal output and messages.
 
+import { bytesText, significant } from '../../server/base/bytes-text.ts'
+
+export { bytesText }
+
 /** Three significant digits: `734 µs`, `1.23 ms`, `12.3 s`, `5 min 12 s`. */
 export function durationText(micros: number): string {
   if (micros < 1_000) return `${Math.round(micros)} µs`
@@ -12,13 +16,6 @@ export function durationText(micros: number): string {
   return `${Math.round(minutes / 1_440)} days`
 }
 
-export function bytesText(bytes: number): string {
-  if (bytes < 1024) return `${bytes} B`
-  if (bytes < 1024 ** 2) return `${significant(bytes / 1024)} KiB`
-  if (bytes < 1024 ** 3) return `${significant(bytes / 1024 ** 2)} MiB`
-  return `${significant(bytes / 1024 ** 3)} GiB`
-}
-
 /** `2026-11-25 10:42:01.123456 UTC`. */
 export function timeText(micros: number): string {
   const iso = new Date(Math.floor(micros / 1e3)).toISOString()
@@ -29,9 +26,4 @@ export function timeText(micros: number): string {
 /** `1 command`, `12 commands`. */
 export function plural(count: number, word: string): string {
   return `${count} ${word}${count === 1 ? '' : 's'}`
-}
-
-function significant(value: number): string {
-  if (value >= 100) return String(Math.round(value))
-  return value >= 10 ? value.toFixed(1) : value.toFixed(2)
 }

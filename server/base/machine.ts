@@ -121,12 +121,12 @@ export interface MachineContext<Reply> {
 export type Applied = { readonly slot: Slot; readonly wallMs: number; readonly rules: Rules }
 
 /**
- * The messages that the transport, Paxos or the replica handle. A machine's `onMessage` must have a
- * case for every other message.
+ * The messages that the runtime, the transport, Paxos or the replica handle. A machine's
+ * `onMessage` must have a case for every other message.
  */
 export type LowerLayerMessage = Messages[Extract<
   keyof Messages,
-  'votes' | 'paxos' | 'compare' | 'rules' | 'disk'
+  'votes' | 'paxos' | 'compare' | 'rules' | 'disk' | 'balancer'
 >]
 
 export interface Machine<Request, Reply> {

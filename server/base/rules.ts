@@ -120,6 +120,10 @@ export type Rules = {
   readonly fleetHistoryKept: number
   /** The names of retired machines that stay barred (shardmaster/fleet/bars.ts); 0 if none does. */
   readonly barredMachinesKept: number
+  /** Groups report their disks, and the balancer can be turned on (shardmaster/balancer/). */
+  readonly balances: boolean
+  /** How many of the balancer's defragmentations the shardmasters remember. */
+  readonly defragsKept: number
   /** A touch can ask never to shorten its key's TTL. Locks over HTTP are renewed that way. */
   readonly extendsLeases: boolean
   /** Machines run groups with ids above 99, on recorded ports (shardmaster/fleet/ports.ts). */
@@ -179,6 +183,8 @@ const VERSION_0 = {
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
   barredMachinesKept: 0,
+  balances: false,
+  defragsKept: 0,
   extendsLeases: false,
   recordsPorts: false,
   separatesMembers: false,
@@ -238,6 +244,8 @@ const VERSION_5 = {
   ...VERSION_4,
   number: 5,
   barredMachinesKept: 1_000,
+  balances: true,
+  defragsKept: 1_000,
   extendsLeases: true,
   recordsPorts: true,
   separatesMembers: true,

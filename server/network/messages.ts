@@ -20,6 +20,7 @@ import { ATOMIC_MESSAGES } from '../shardkv/atomic/messages.ts'
 import { MISSING_DATA_MESSAGES } from '../shardkv/config/missing-data.ts'
 import { RECOVERY_MESSAGES } from '../shardkv/recovery/messages.ts'
 import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/wire/message.ts'
+import { BALANCER_MESSAGES } from '../shardmaster/balancer/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
 import type { CallFrame } from './call-frame.ts'
@@ -32,6 +33,7 @@ import { VOTE_MESSAGES } from './vote-history.ts'
 const SINCE_4 = {
   ...COMPARE_MESSAGES,
   ...DISK_MESSAGES,
+  ...BALANCER_MESSAGES,
   ...VOTE_MESSAGES,
   ...RULES_MESSAGES,
   ...UPGRADE_MESSAGES,

@@ -21,6 +21,7 @@ import { systemClock } from '../process/clock.ts'
 import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
+import { DISK_REPORT_EVERY_MS } from '../shardmaster/balancer/messages.ts'
 import { clientRoutes } from '../telemetry/clients/client-routes.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
@@ -31,6 +32,7 @@ import { withReplacement } from './discovery/join.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { StrayLearners } from './discovery/stray-learners.ts'
 import { defragRoute } from './disk/defrag.ts'
+import { DiskReporter } from './disk/disk-reporter.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
 import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
 import { pacerOf } from './host-parts.ts'
@@ -59,6 +61,7 @@ export class HostedReplica<Request, Reply> {
   private readonly placement: LeaderPlacement
   private readonly stopPlacement: () => void
   private readonly disk: ReplicaDisk | null
+  private readonly reporter: DiskReporter
   private readonly deadlines = new DeadlineList()
   private isQuarantined = false
 
@@ -104,6 +107,7 @@ export class HostedReplica<Request, Reply> {
     this.stopPlacement = every(PLACEMENT_CHECK_MS, () =>
       process.run.guard(() => this.placement.check(performance.now())),
     )
+    this.reporter = this.startReporter()
     this.donor =
       onDisk === null ? null : new Donor({ cluster, store: onDisk, core, host: this.host })
     process.run.onAbort(() => this.silence())
@@ -147,6 +151,7 @@ export class HostedReplica<Request, Reply> {
 
   private stopTimers(): void {
     this.stopPlacement()
+    this.reporter.stop()
     this.disk?.monitor.stop()
   }
 
@@ -199,6 +204,27 @@ export class HostedReplica<Request, Reply> {
     })
   }
 
+  private startReporter(): DiskReporter {
+    const defrag = this.disk?.defrag
+    const reporter = new DiskReporter({
+      status: () => this.host.status(),
+      isDraining: () => this.placement.isDraining,
+      usage: () => defrag?.usage() ?? null,
+      defragment: () => defrag?.start(),
+      shardmasters: () => idsIn(this.parts.addresses.of(0)),
+      send: (to, message) =>
+        this.transport.send(
+          to.filter(peer => this.resolve(peer) !== null),
+          message,
+        ),
+      nowMs: () => performance.now(),
+    })
+    const report = (): void => void this.process.run.guard(() => reporter.report())
+    if (defrag !== undefined) defrag.onEnd = report
+    this.process.run.defer(every(DISK_REPORT_EVERY_MS, report))
+    return reporter
+  }
+
   private diskStatus(): Pick<NodeStatus, 'disk'> {
     return this.disk === null ? {} : { disk: this.disk.status() }
   }
@@ -233,7 +259,7 @@ export class HostedReplica<Request, Reply> {
         onClock: offset => this.process.tracing?.correctClock(offset),
       },
       onMessage: (from, message) => {
-        if (strays.intercepts(from, message)) return
+        if (strays.intercepts(from, message) || this.reporter.intercepts(from, message)) return
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
       },
       onCall: (request, done, _, requester) => this.host.submit(request, done, requester),

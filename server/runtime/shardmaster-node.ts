@@ -78,6 +78,7 @@ export async function startShardmaster(
           config,
           sessions: () => machine.status().sessions,
           lastBackup: () => machine.status().lastBackup,
+          balancer: () => machine.balancerView(systemClock.now()),
           fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),
           events,
         }),

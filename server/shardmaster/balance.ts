@@ -103,7 +103,8 @@ function explain(
   ]
 }
 
-function sumByGroup(
+/** Gid → the weight of its shards. Both arguments are indexed by shard. */
+export function sumByGroup(
   owners: readonly number[],
   weights: readonly number[],
 ): ReadonlyMap<number, number> {

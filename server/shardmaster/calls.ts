@@ -17,6 +17,7 @@ import {
 } from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
+import { NO_BALANCER_YET } from './balancer/settings.ts'
 import {
   cancelFields,
   config,
@@ -135,8 +136,10 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     'fleetAction',
   ] satisfies ShardmasterRequest['type'][],
   // Reject a request locally if the leader is of an older release, which would not respond.
-  refusalAt: (version, { type }) => {
-    const detail = version < 4 ? SINCE_VERSION_4[type] : undefined
+  refusalAt: (version, request) => {
+    const isBalancer = request.type === 'fleetAction' && request.action.op === 'balancer'
+    const since5 = version < 5 && isBalancer ? NO_BALANCER_YET : undefined
+    const detail = since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
     return detail === undefined ? null : { type: 'refused', kind: 'conflict', detail, latest: 0 }
   },
   request: union<ShardmasterRequest, 'type'>('type', {

@@ -3,6 +3,7 @@
 
 import { ACTOR_LENGTH_MAX, CLIENT_ID_LENGTH_MAX, REASON_LENGTH_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
+import type { ReportedDisks } from './balancer/disks.ts'
 import { problemOf, whyIncomplete, whyNotYet } from './change.ts'
 import { encodeCommand } from './command.ts'
 import { type Config, placesOf } from './config.ts'
@@ -25,6 +26,7 @@ export type Guards = {
   readonly recovery: RecoveryGuard
   readonly holdings: Holdings
   readonly sizes: ReportedSizes
+  readonly disks: ReportedDisks
   readonly upgrade: Upgrade
 }
 

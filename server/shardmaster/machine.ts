@@ -14,6 +14,8 @@ import { RULES } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { BackgroundTasks } from './background-tasks.ts'
 import { planBalance } from './balance.ts'
+import { ReportedDisks, Room } from './balancer/disks.ts'
+import type { BalancerView } from './balancer/settings.ts'
 import type { CancelReport } from './cancel.ts'
 import { type Guards, proposeChange } from './change-gate.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
@@ -88,7 +90,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     this.tasks = new BackgroundTasks(this.state, options)
     this.upgrade = new Upgrade(this.state.history, options.isUpgradeHeld ?? false)
     const { rebuild, guard: recovery, holdings, sizes, upgrade } = this
-    this.guards = { rebuild, recovery, holdings, sizes, upgrade }
+    this.guards = { rebuild, recovery, holdings, sizes, upgrade, disks: new ReportedDisks() }
     this.fleet = new Fleet(this.state, this.guards, options.peers ?? [])
   }
 
@@ -205,6 +207,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         this.onPoll(from, message, context)
         if (from.gid !== context.self.gid) this.rebuild.survey.ask(from, context)
         return
+      case 'groupDisks':
+        return this.fleet.onDisks(from, message, context)
       case 'groupRules':
         return this.upgrade.onReport(from, message, context)
       case 'movesCancelled':
@@ -246,6 +250,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (isTrusted) this.emptyStarts.onPoll(gid, message, context)
     const isUnknown =
       isTrusted && isOtherIncarnation(gid, message, latest, this.pollContext(context))
+    if (isTrusted && !isUnknown) this.fleet.balancer?.onPoll(gid, message, context.now)
     // A poll that another shardmaster has forwarded needs no response: that shardmaster responds.
     if (from.gid === context.self.gid) return
     const { leader, self, rules } = context
@@ -335,6 +340,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   /** The fleet as the leader sees it, without asking a quorum; null on a follower. */
   fleetView(now: Now, historyLimit = 0): FleetView | null {
     return this.fleet.isLeading ? this.fleet.view(now, historyLimit) : null
+  }
+
+  /** Null on a follower. */
+  balancerView(now: Now): BalancerView | null {
+    return this.fleet.balancer?.view(now) ?? null
   }
 
   /** The replicated registry of machines. */
@@ -452,6 +462,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
           lastLeaveKeys: this.sizes.keys(),
           isSettled: this.sizes.isSettled(latest),
           sizes: this.sizes,
+          room: new Room(this.guards.disks.recent(context.now.micros)),
           pending: this.pending(context),
           rules: rules.current,
         }

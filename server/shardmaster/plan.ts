@@ -1,6 +1,7 @@
 // The dry run of a change: its moves, and warnings for the operator. It calls the same
 // `applyChange` as the log does, so the preview matches what happens.
 
+import { footprintOf, type Room } from './balancer/disks.ts'
 import { type CancelChange, selectionOf } from './cancel.ts'
 import {
   applyChange,
@@ -22,7 +23,11 @@ import { describeReplicaChange } from './survival.ts'
 export type PlanInputs = Omit<ChangeInputs, 'actor' | 'reason' | 'at'> & {
   readonly sizes: Pick<ReportedSizes, 'of' | 'paceOf'>
   readonly pending?: readonly PendingHandoff[]
+  readonly room?: Room
 }
+
+/** The start of the warning that a destination's disk may be too small. */
+export const MAY_FILL = 'may fill a disk'
 
 /** What `change` would do, or why it would be refused. */
 export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs): Plan | Refusal {
@@ -45,8 +50,18 @@ export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs
     warnings:
       change.op === 'address' && result.type === 'config'
         ? describeReplicaChange(latest, result.config, change.gid)
-        : warningsOf(result.type === 'unchanged', { latest, change, moves, rows, pending }),
+        : [
+            ...warningsOfRoom(moves, inputs),
+            ...warningsOf(result.type === 'unchanged', { latest, change, moves, rows, pending }),
+          ],
   }
+}
+
+function warningsOfRoom(moves: readonly PlannedMove[], { room }: PlanInputs): string[] {
+  const growths = new Map<number, number>()
+  for (const move of moves) growths.set(move.to, (growths.get(move.to) ?? 0) + footprintOf(move))
+  const shortage = room?.shortage(growths) ?? null
+  return shortage === null ? [] : [`${MAY_FILL}: ${shortage}, and a full group refuses writes`]
 }
 
 function movesBetween(

@@ -1,6 +1,7 @@
 // All planted bugs. Each breaks an invariant of ARCHITECTURE.md or an access check.
 
 import { ACCESS_MUTANTS } from './access.ts'
+import { BALANCER_MUTANTS } from './balancer.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
@@ -18,6 +19,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,
   ...MACHINES_MUTANTS,
+  ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,
   ...HISTORY_MUTANTS,
   ...ACCESS_MUTANTS,

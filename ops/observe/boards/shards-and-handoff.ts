@@ -2,6 +2,7 @@
 
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, rateOf, selected, sumBy } from '../query.ts'
+import { BALANCER } from './balancer.ts'
 import { HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
 
 const GROUP = 'group {{group}}'
@@ -197,5 +198,6 @@ export const SHARDS_AND_HANDOFF: Board = {
     HOT_KEYS,
     TRANSACTIONS,
     WATCHES,
+    BALANCER,
   ],
 }

@@ -1,5 +1,6 @@
 // The OpenAPI entries of machine-routes.ts.
 
+import { BALANCER_STATES } from '../../shardmaster/balancer/settings.ts'
 import { FLEET_HISTORY_DEFAULT, FLEET_HISTORY_MAX } from '../../shardmaster/fleet/limits.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import type { MachineReport } from '../../shardmaster/fleet/report.ts'
@@ -52,6 +53,20 @@ const MACHINE = objectOf({
   ),
 })
 
+const skew = typed('number', "a group's distance from an even share; 0 unless a move would help")
+const BALANCER = {
+  description: 'from cluster version 5 on',
+  ...objectOf({
+    isOn: typed('boolean'),
+    holdMs: typed('integer', 'how long a shard stays after a move by hand'),
+    state: { enum: BALANCER_STATES },
+    reason: typed('string', 'what it does, or why it does nothing'),
+    bytesSkew: skew,
+    loadSkew: skew,
+    reclaimableBytes: typed('integer', 'in the stores that are worth a defragmentation'),
+  }),
+}
+
 export const MACHINES_DOC: OperationDoc = {
   operationId: 'machines',
   summary: "The machines that run under agents, and the controller's work and history",
@@ -84,39 +99,51 @@ export const MACHINES_DOC: OperationDoc = {
     200: {
       description:
         'the fleet; it has no machines in a cluster without agents. `barred`, if present, has the `name` and `host` of each machine that waits for `admit`',
-      ...jsonWith({
-        revision: integer,
-        repairAfterMs: integer,
-        pausedBy: typed(['string', 'null']),
-        lastGid: typed('integer'),
-        standstill: typed(['string', 'null'], 'why the controller moves nothing'),
-        work: listOf(
-          objectOf({
-            purpose: { enum: PURPOSES },
-            state: { enum: ['running', 'waiting', 'blocked'] },
-            gid,
-            reason: text,
-          }),
-          'empty while the controller is at rest',
-        ),
-        machines: listOf(MACHINE),
-        applicants: listOf(
-          objectOf({ name: text, id: text, state: { enum: ['waiting', 'refused'] }, reason: text }),
-          'agents that report, and get no orders',
-        ),
-        history: listOf(
-          objectOf({
-            revision: integer,
-            slot: integer,
-            at: typed('integer', 'ms since 1970'),
-            op: text,
-            purpose: { enum: [...PURPOSES, null] },
-            actor: text,
-            reason: text,
-          }),
-          'newest first',
-        ),
-      }),
+      content: {
+        'application/json': {
+          schema: objectOf(
+            {
+              revision: integer,
+              repairAfterMs: integer,
+              pausedBy: typed(['string', 'null']),
+              lastGid: typed('integer'),
+              standstill: typed(['string', 'null'], 'why the controller moves nothing'),
+              work: listOf(
+                objectOf({
+                  purpose: { enum: PURPOSES },
+                  state: { enum: ['running', 'waiting', 'blocked'] },
+                  gid,
+                  reason: text,
+                }),
+                'empty while the controller is at rest',
+              ),
+              machines: listOf(MACHINE),
+              applicants: listOf(
+                objectOf({
+                  name: text,
+                  id: text,
+                  state: { enum: ['waiting', 'refused'] },
+                  reason: text,
+                }),
+                'agents that report, and get no orders',
+              ),
+              history: listOf(
+                objectOf({
+                  revision: integer,
+                  slot: integer,
+                  at: typed('integer', 'ms since 1970'),
+                  op: text,
+                  purpose: { enum: [...PURPOSES, null] },
+                  actor: text,
+                  reason: text,
+                }),
+                'newest first',
+              ),
+            },
+            { barred: listOf(objectOf({ name: text, host: text })), balancer: BALANCER },
+          ),
+        },
+      },
     },
   },
 }
@@ -124,7 +151,8 @@ export const MACHINES_DOC: OperationDoc = {
 export function actionDoc(schema: object): OperationDoc {
   return {
     operationId: 'change-machines',
-    summary: 'Steer the controller, drain, decommission or admit a machine, or add a group',
+    summary:
+      'Steer the controller and its balancer, drain, decommission or admit a machine, or add a group',
     description: 'Safe to retry. `addGroup` needs a `gid`, which a preview chooses.',
     parameters: [
       {

@@ -43,6 +43,7 @@ const chosen = count.nullable().default(null)
 const ACTION = z.discriminatedUnion('op', [
   z.strictObject({ op: z.enum(['pause', 'resume']) }),
   z.strictObject({ op: z.literal('repairAfter'), ms: count }),
+  z.strictObject({ op: z.literal('balancer'), isOn: z.boolean(), holdMs: chosen }),
   z.strictObject({ op: z.literal('drain'), name, forMs: count }),
   z.strictObject({ op: z.enum(['decommission', 'recommission', 'readmit', 'admit']), name }),
   z.strictObject({ op: z.literal('addGroup'), gid: chosen, size: chosen }),

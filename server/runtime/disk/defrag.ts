@@ -1,11 +1,14 @@
 // POST /v1/defrag: returns the free pages of this replica's store to the file system, in the
-// background.
+// background. The balancer orders the same through disk-reporter.ts.
 
+import { statfsSync, statSync } from 'node:fs'
+import { hostname } from 'node:os'
 import type { DefragStatus } from '../../base/backend.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
 import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import type { DiskUsage } from '../../shardmaster/balancer/messages.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import type { DiskMonitor } from './disk-monitor.ts'
 
@@ -13,10 +16,18 @@ const MIB = 1024 * 1024
 /** Extra space for the changes that arrive during the copy. */
 const MARGIN_BYTES = 4 * MIB
 
-type Parts = { readonly store: LmdbStore; readonly monitor: DiskMonitor; readonly log: Log }
+type Parts = {
+  readonly store: LmdbStore
+  readonly monitor: DiskMonitor
+  readonly log: Log
+  readonly dir: string
+}
 
 export class Defrag {
+  /** Called when a run has ended, well or not. */
+  onEnd: () => void = () => {}
   private readonly parts: Parts
+  private ended = 0
   private last: DefragStatus | null = null
 
   constructor(parts: Parts) {
@@ -27,6 +38,22 @@ export class Defrag {
   status(): DefragStatus | null {
     if (this.last?.state !== 'running') return this.last
     return { ...this.last, copiedBytes: this.parts.store.defragmentedBytes ?? 0 }
+  }
+
+  /** The figures from which the balancer decides on moves and defragmentations. */
+  usage(): DiskUsage {
+    const { store, monitor, dir } = this.parts
+    const { fileBytes, usedBytes, layerBytes } = store.space()
+    const { volume, freeBytes } = volumeOf(dir)
+    return {
+      volume,
+      freeBytes: Math.max(0, freeBytes - Math.ceil(2 * layerBytes)),
+      reserveBytes: Math.ceil(monitor.status().reserveBytes),
+      usedBytes,
+      reclaimableBytes: Math.max(0, fileBytes - usedBytes),
+      isDefragmenting: this.last?.state === 'running',
+      defrags: this.ended,
+    }
   }
 
   /** Starts a run unless one is in progress. Returns a problem if space is lacking, else null. */
@@ -62,6 +89,20 @@ export class Defrag {
         error,
       })
     }
+    this.ended += 1
+    this.onEnd()
+  }
+}
+
+function volumeOf(dir: string): Pick<DiskUsage, 'volume' | 'freeBytes'> {
+  try {
+    const { bavail, bsize } = statfsSync(dir)
+    // Some network file systems claim exabytes, which a message cannot carry.
+    const freeBytes = Math.min(bavail * bsize, Number.MAX_SAFE_INTEGER)
+    return { volume: `${hostname()} ${statSync(dir).dev}`, freeBytes }
+  } catch {
+    // A disk that cannot be measured gets no more data. The monitor deals with the cause.
+    return { volume: '', freeBytes: 0 }
   }
 }
 

@@ -28,7 +28,7 @@ export class ReplicaDisk {
     const { dir, store, wal, log, status } = options
     this.wal = wal
     this.monitor = new DiskMonitor({ ...options, flushedSlot: () => status().slots.durable })
-    this.defrag = new Defrag({ store, log, monitor: this.monitor })
+    this.defrag = new Defrag({ dir, store, log, monitor: this.monitor })
     this.file = new VoteFile(dir)
     this.witness = new VoteWitness({
       ...options,

@@ -31,6 +31,13 @@ export function effectOfAction(
       return pausedBy === null ? null : { settings: { pausedBy: null } }
     case 'repairAfter':
       return repairAfterMs === action.ms ? null : { settings: { repairAfterMs: action.ms } }
+    case 'balancer': {
+      const { isOn, holdMs } = fleet.balancer
+      const balancer = { isOn: action.isOn, holdMs: action.holdMs ?? holdMs }
+      return balancer.isOn === isOn && balancer.holdMs === holdMs
+        ? null
+        : { settings: { balancer } }
+    }
     case 'drain':
       return setAll(live, { drainedUntil: action.forMs === 0 ? 0 : wallMs + action.forMs })
     case 'decommission': {

@@ -3,6 +3,8 @@
 import { unreachable } from '../../base/assert.ts'
 import { periodText } from '../../base/duration.ts'
 import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import { BALANCED_SHARDS_MAX, TOO_MANY_SHARDS } from '../balancer/balancer.ts'
+import { type BalancerSettings, HOLD_MS_MAX } from '../balancer/settings.ts'
 import type { Refusal } from '../change.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../restore.ts'
 import type { ControllerInputs } from './controller.ts'
@@ -26,6 +28,7 @@ export type ActionPlan = {
 export type ActionInputs = ControllerInputs & {
   readonly applicants: readonly Applicant[]
   readonly bars: readonly Bar[]
+  readonly balancer: BalancerSettings
 }
 
 type ActionOf<Op> = Extract<FleetAction, { op: Op }>
@@ -50,6 +53,8 @@ export function planAction(
         return refuse('bad-request', `the time before a repair must be from ${bounds}`)
       }
       return planned(action, `a replica is replaced once it is down for ${periodText(action.ms)}`)
+    case 'balancer':
+      return setBalancer(action, inputs)
     case 'addGroup':
       return addGroup(action, isPreview, inputs)
     case 'refoundGroup':
@@ -57,6 +62,18 @@ export function planAction(
     default:
       return onMachine(action, inputs)
   }
+}
+
+function setBalancer(action: ActionOf<'balancer'>, inputs: ActionInputs): ActionPlan | Refusal {
+  const holdMs = action.holdMs ?? inputs.balancer.holdMs
+  if (holdMs > HOLD_MS_MAX)
+    return refuse('bad-request', `a hold lasts at most ${periodText(HOLD_MS_MAX)}: pin the shard`)
+  if (!action.isOn) return planned(action, 'the balancer is off')
+  if (inputs.config.shards.length > BALANCED_SHARDS_MAX) return refuse('conflict', TOO_MANY_SHARDS)
+  return planned(
+    action,
+    `the balancer is on; a shard stays while it is pinned, and for ${periodText(holdMs)} after a move by hand`,
+  )
 }
 
 function onMachine(action: OnMachine, inputs: ActionInputs): ActionPlan | Refusal {

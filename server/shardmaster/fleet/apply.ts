@@ -15,6 +15,7 @@ import type { FleetCommand, FleetCommandOf } from './command.ts'
 import { NO_FLEET_YET } from './limits.ts'
 import { effectOfMerge, effectOfRebuild, lossShownBy } from './merge.ts'
 import type { Edit, FleetState, Note } from './state.ts'
+import { CONTROLLER } from './step.ts'
 import { effectOfStep, type Scene, type StepScene } from './step-effects.ts'
 
 /** The shardmasters' replicated state. */
@@ -27,8 +28,6 @@ type Context = Replicated & {
   readonly emit: (event: ShardmasterEvent) => void
   readonly append: (config: Config) => void
 }
-
-const CONTROLLER = 'controller'
 
 /** Returns why an operator's action is refused; null for any other outcome. */
 export function applyFleetCommand(command: FleetCommand, context: Context): string | null {
@@ -96,6 +95,7 @@ export function stepSceneOf(
   return {
     ...scene,
     rules: inputs.rules,
+    wallMs: at,
     change: (change: Change) => applyChange(latest, change, all),
   }
 }

@@ -9,8 +9,10 @@
 //   3. spreading over zones, then evening out      controller-balance.ts
 //   4. stopping, deleting and retiring             controller-cleanup.ts
 //
-// It acts only through membership changes, one per group at a time, so Paxos guards each quorum. It
-// never forces a recovery, and never moves a replica of a group that has no leader.
+// When none of these has work, the driver gives the round to ../balancer/.
+//
+// The controller acts only through membership changes, one per group at a time, so Paxos guards
+// each quorum. It never forces a recovery, and never moves a replica of a group that has no leader.
 
 import { assert } from '../../base/assert.ts'
 import { isRestoring } from '../restore.ts'
@@ -50,6 +52,23 @@ export class Controller {
     this.memory = round.memory
     return { standstill, work: round.work, steps: round.steps }
   }
+}
+
+/** The work or the state to which the balancer yields; null if there is none. */
+export function precedentOf(
+  inputs: ControllerInputs,
+  { standstill, work, steps }: Decision,
+): string | null {
+  const { registry, config, obstacle, now } = inputs
+  if (standstill !== null || obstacle !== null) return standstill ?? obstacle
+  if (isRestoring(config)) return 'a restore is in progress'
+  if (inputs.isUpgrading) return 'an upgrade is in progress'
+  if (registry.pausedBy !== null) return `paused by ${registry.pausedBy}`
+  const drained = registry.machines.find(({ drainedUntil }) => drainedUntil > now.wallMs)
+  if (drained !== undefined) return `machine ${drained.name} is drained`
+  // Blocked work and the clean-up of a dead machine can last for ever, and copy nothing.
+  const first = steps[0] ?? work.find(one => one.state !== 'blocked' && one.purpose !== 'clean-up')
+  return first === undefined ? null : `other work goes first: ${first.reason}`
 }
 
 /** Returns why the controller stands still; null if it does not. */

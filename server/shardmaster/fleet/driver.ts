@@ -3,11 +3,12 @@
 
 import { REASON_LENGTH_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import type { Balancer } from '../balancer/balancer.ts'
 import { type Guards, identityToPropose, refusalOfChange } from '../change-gate.ts'
 import { encodeCommand } from '../command.ts'
 import type { ShardmasterReply } from '../operation.ts'
 import { stepSceneOf } from './apply.ts'
-import { Controller, type ControllerInputs } from './controller.ts'
+import { Controller, type ControllerInputs, precedentOf } from './controller.ts'
 import type { ReasonedStep } from './step.ts'
 import { changeOf, effectOfStep, type Scene } from './step-effects.ts'
 import type { ControllerStatus, Work } from './view.ts'
@@ -22,16 +23,23 @@ export class Driver {
   status: ControllerStatus = { standstill: null, work: [] }
   /** A batch has been proposed, and is not applied yet. */
   isInFlight = false
+  readonly balancer: Balancer
   private readonly controller = new Controller()
   private readonly guards: Guards
 
-  constructor(guards: Guards) {
+  constructor(guards: Guards, balancer: Balancer) {
+    this.balancer = balancer
     this.guards = guards
   }
 
   run(inputs: ControllerInputs, scene: Scene, context: Context): void {
-    const { standstill, work, steps: wanted } = this.controller.next(inputs)
+    const decision = this.controller.next(inputs)
+    const { standstill, work } = decision
     const { latest } = scene
+    const balancing = this.balancer.isDue(context.now)
+      ? this.balancer.next(latest, precedentOf(inputs, decision), context)
+      : null
+    const wanted = balancing === null ? decision.steps : [balancing]
     const isSettled = wanted.length > 0 && this.guards.sizes.isSettled(latest)
     const blocked: Work[] = []
     const steps: ReasonedStep[] = []

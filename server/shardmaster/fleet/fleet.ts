@@ -1,11 +1,14 @@
 // The fleet's component in the shardmasters' state machine. On the leader it responds to agents
 // (admission.ts) and operators (actions.ts), and runs the controller (driver.ts). While the registry
-// is empty it has no timer, and proposes nothing by itself.
+// is empty and the balancer is off, it has no timer and proposes nothing by itself.
 
 import { unreachable } from '../../base/assert.ts'
-import type { Now } from '../../base/contract.ts'
+import type { Address, Now } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
+import { Balancer } from '../balancer/balancer.ts'
+import type { GroupDisks } from '../balancer/messages.ts'
+import { NO_BALANCER_YET } from '../balancer/settings.ts'
 import type { Guards } from '../change-gate.ts'
 import { encodeCommand } from '../command.ts'
 import type { Config } from '../config.ts'
@@ -72,9 +75,15 @@ export class Fleet {
     }
   }
 
+  /** Without a timer, these reports start the rounds in which the balancer finds work to suggest. */
+  onDisks(from: Address, report: GroupDisks, { now }: Context): void {
+    this.guards.disks.take(from, report, now.micros)
+    if (this.wakeAt === NEVER && this.balancer?.isDue(now)) this.wakeAt = now.micros
+  }
+
   onLeadership({ isLeader, now }: Context): void {
     this.admission.onLeadership(now.micros)
-    this.driver = isLeader ? new Driver(this.guards) : null
+    this.driver = isLeader ? new Driver(this.guards, new Balancer(this.state, this.guards)) : null
     this.wakeAt = NEVER
     this.runSoon(now)
   }
@@ -84,11 +93,21 @@ export class Fleet {
     command: FleetCommand,
     rejection: ShardmasterReply | null,
     store: StoreReader,
-    { now }: Context,
+    context: Context,
   ): ShardmasterReply | null {
     // After an action, the next view must already show the work that follows from it.
-    if (command.op === 'act') this.runSoon(now)
+    if (command.op === 'act') {
+      this.balancer?.runSoon()
+      this.runSoon(context.now)
+    }
     if (command.op === 'steps') {
+      const step = command.steps[0]?.step
+      if (step?.op === 'defrag' && this.driver?.isInFlight) {
+        // A command that was void has left no entry.
+        const [entry] = this.state.fleet.newestFirst(1)
+        if (entry?.op === 'defrag' && entry.revision === command.revision + 1)
+          this.driver.balancer.orderDefrag(step, context)
+      }
       if (this.driver !== null) this.driver.isInFlight = false
       return null
     }
@@ -105,7 +124,7 @@ export class Fleet {
   tick(context: Context): void {
     const { now, store } = context
     if (now.micros < this.wakeAt) return
-    this.wakeAt = now.micros + ROUND_MICROS
+    this.wakeAt = this.hasTimer ? now.micros + ROUND_MICROS : NEVER
     this.admission.prune(now.micros)
     const scene = sceneOf(this.state, store)
     if (scene === null || this.driver === null || this.driver.isInFlight) return
@@ -125,21 +144,35 @@ export class Fleet {
     }
   }
 
-  /** The view with the barred machines, as clients get it. */
+  /** The view with the barred machines and the balancer, as clients get it. */
   fullView({ now, rules }: Context, historyLimit: number): FleetView {
     const { fleet } = this.state
     const isBack = (bar: Bar): boolean =>
       fleet.named(bar.name).some(({ state, host }) => state === 'active' && host === bar.host)
     const barred = fleet.bars(rules.current).filter(bar => !isBack(bar))
-    return { ...this.view(now, historyLimit), ...(barred.length > 0 && { barred }) }
+    const balancer = rules.current.balances && this.balancer?.view(now)
+    return {
+      ...this.view(now, historyLimit),
+      ...(barred.length > 0 && { barred }),
+      ...(balancer && { balancer }),
+    }
   }
 
   get isLeading(): boolean {
     return this.driver !== null
   }
 
+  /** Null on a follower. */
+  get balancer(): Balancer | null {
+    return this.driver?.balancer ?? null
+  }
+
+  private get hasTimer(): boolean {
+    return !this.state.fleet.isEmpty || this.state.fleet.balancer.isOn
+  }
+
   private runSoon({ micros }: Now): void {
-    if (this.driver !== null && !this.state.fleet.isEmpty) this.wakeAt = micros
+    if (this.driver !== null && this.hasTimer) this.wakeAt = micros
   }
 
   private onReport(id: number, request: RequestOf<'machineReport'>, context: Context): void {
@@ -178,6 +211,10 @@ export class Fleet {
   ): void {
     const { now, rules } = context
     const { machinesMax, barredMachinesKept } = rules.current
+    if (wanted.op === 'balancer' && !rules.current.balances) {
+      const detail = NO_BALANCER_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
     // Replicas of earlier releases cannot decode `admit`.
     if (machinesMax === 0 || (wanted.op === 'admit' && barredMachinesKept === 0)) {
       const detail = machinesMax === 0 ? NO_FLEET_YET : NO_BARS_YET
@@ -196,6 +233,7 @@ export class Fleet {
       ...this.inputsOf(latest, context),
       applicants,
       bars,
+      balancer: this.state.fleet.balancer,
     })
     if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })
     const { action, machines, reason, result } = plan

@@ -30,7 +30,7 @@ export function epochOf(status: ReplicaStatus): number {
   return typeof epoch === 'number' && !needsRecovery(status) ? epoch : 0
 }
 
-function needsRecovery({ machine }: ReplicaStatus): boolean {
+export function needsRecovery({ machine }: ReplicaStatus): boolean {
   const isFenced = isRecord(machine.recovery) && machine.recovery.isFenced === true
   return isFenced || machine.isDataMissing === true
 }

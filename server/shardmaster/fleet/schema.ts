@@ -17,7 +17,8 @@ import {
   union,
   variant,
 } from '../../base/schema.ts'
-import { gid, servers, words } from '../config-schema.ts'
+import { BALANCER_STATES, type BalancerView } from '../balancer/settings.ts'
+import { gid, servers, shardMoves, words } from '../config-schema.ts'
 import {
   APPLICANTS_MAX,
   FLEET_HISTORY_MAX,
@@ -227,6 +228,8 @@ const step = union<Step, 'op'>('op', {
   forget: entry,
   serve: variant({ service, machine: machineId }),
   retire: variant({ machine: machineId }),
+  move: variant({ moves: shardMoves }),
+  defrag: variant({ gid, replica: replicaId }),
   note: variant({}),
 } as never)
 export const reasonedSteps = list(
@@ -238,6 +241,7 @@ export const fleetAction = union<FleetAction, 'op'>('op', {
   pause: variant({}),
   resume: variant({}),
   repairAfter: variant({ ms: uint }),
+  balancer: variant({ isOn: flag, holdMs: optional(nullable(uint)) }),
   drain: variant({ name: words, forMs: uint }),
   decommission: variant({ name: words }),
   recommission: variant({ name: words }),
@@ -297,4 +301,15 @@ export const fleetView = object<FleetView>({
   ),
   history: list(historyEntry, FLEET_HISTORY_MAX),
   barred: optional(bars),
+  balancer: optional(
+    object<BalancerView>({
+      isOn: flag,
+      holdMs: uint,
+      state: oneOf(...BALANCER_STATES),
+      reason: words,
+      bytesSkew: measured,
+      loadSkew: measured,
+      reclaimableBytes: measured,
+    }),
+  ),
 })

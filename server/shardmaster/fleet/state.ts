@@ -8,8 +8,9 @@
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
-import { list, nullable, object, optional, type Schema, uint } from '../../base/schema.ts'
+import { flag, list, nullable, object, optional, type Schema, uint } from '../../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
+import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../balancer/settings.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import type { Config } from '../config.ts'
 import { fromJson, words } from '../config-schema.ts'
@@ -37,6 +38,10 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly readmitted: readonly string[]
   /** Oldest first. Absent until the first change at cluster version 5. */
   readonly bars?: readonly Bar[]
+  /** Absent until an operator first changes it. */
+  readonly balancer?: BalancerSettings
+  /** Oldest first. Absent until the balancer orders the first. */
+  readonly defrags?: readonly OrderedDefrag[]
 }
 
 /** One change of the registry. */
@@ -86,6 +91,10 @@ const settingsSchema = object<Settings>({
   continuedAt: uint,
   readmitted: ids,
   bars: optional(bars),
+  balancer: optional(object<BalancerSettings>({ isOn: flag, holdMs: uint })),
+  defrags: optional(
+    list(object<OrderedDefrag>({ gid: uint, replica: uint, at: uint }), Number.POSITIVE_INFINITY),
+  ),
 })
 
 export class FleetState {
@@ -102,6 +111,10 @@ export class FleetState {
 
   get isEmpty(): boolean {
     return this.byId.size === 0
+  }
+
+  get balancer(): BalancerSettings {
+    return this.settings.balancer ?? BALANCER_OFF
   }
 
   /** The whole registry. The same object is returned until something changes. */

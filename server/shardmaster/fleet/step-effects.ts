@@ -23,6 +23,7 @@ export type Scene = {
 
 export type StepScene = Scene & {
   readonly rules: Rules
+  readonly wallMs: number
   readonly change: (change: Change) => ChangeResult
 }
 
@@ -49,6 +50,9 @@ export function effectOfStep(step: Step, scene: StepScene): Edit | string {
       const record = scene.fleet.live(step.machine)
       return record === undefined ? notLive(step.machine) : { records: [asRetired(record)] }
     }
+    case 'move':
+    case 'defrag':
+      return balance(step, scene)
     case 'note':
       return {}
     default:
@@ -58,7 +62,23 @@ export function effectOfStep(step: Step, scene: StepScene): Edit | string {
 
 /** The change of the configuration that a step makes; null if it makes none. */
 export function changeOf(step: Step): Change | null {
+  if (step.op === 'move') return { op: 'moves', moves: step.moves, pin: null }
   return step.op === 'place' || step.op === 'join' ? seatingChange(step) : null
+}
+
+function balance(
+  step: Extract<Step, { op: 'move' | 'defrag' }>,
+  { fleet, change, rules, wallMs }: StepScene,
+): Edit | string {
+  if (!fleet.balancer.isOn) return 'the balancer is off'
+  if (step.op === 'defrag') {
+    const { defrags = [] } = fleet.settings
+    const ordered = { gid: step.gid, replica: step.replica, at: wallMs }
+    return { settings: { defrags: [...defrags, ordered].slice(-rules.defragsKept) } }
+  }
+  const result = change({ op: 'moves', moves: step.moves, pin: null })
+  if (result.type === 'refused') return result.detail
+  return result.type === 'config' ? { config: result.config } : NO_EFFECT
 }
 
 function seatingChange({ op, gid, servers, seats }: Seating): Change {

@@ -1,7 +1,11 @@
 // The steps by which the controller and operators change the fleet. Each is a command in the
 // shardmasters' log, and leaves a history entry. Machines are named by id.
 
+import type { ShardMove } from '../config.ts'
 import type { Service } from './registry.ts'
+
+/** The actor of the controller's steps and configurations. */
+export const CONTROLLER = 'controller'
 
 export type Step =
   /**
@@ -34,9 +38,14 @@ export type Step =
   /** Moves a service to the machine. */
   | { readonly op: 'serve'; readonly service: Service; readonly machine: string }
   | { readonly op: 'retire'; readonly machine: string }
+  /** The balancer moves shards between two groups. */
+  | { readonly op: 'move'; readonly moves: readonly ShardMove[] }
+  /** The balancer has a replica return its free pages to the file system. */
+  | { readonly op: 'defrag'; readonly gid: number; readonly replica: number }
   /** Changes nothing: records why the controller cannot act. */
   | { readonly op: 'note' }
 
+/** Clients of release 0.4.0 reject a history with any other purpose. */
 export const PURPOSES = [
   'follow',
   'repair',
@@ -61,6 +70,8 @@ export type FleetAction =
   | { readonly op: 'pause' }
   | { readonly op: 'resume' }
   | { readonly op: 'repairAfter'; readonly ms: number }
+  /** `holdMs`: how long a shard stays after a move by hand. Null or absent keeps the setting. */
+  | { readonly op: 'balancer'; readonly isOn: boolean; readonly holdMs?: number | null }
   /** Holds off repair for a reboot; 0 ends that. */
   | { readonly op: 'drain'; readonly name: string; readonly forMs: number }
   | { readonly op: 'decommission'; readonly name: string }

@@ -1,5 +1,6 @@
 // The fleet as `GET /v1/machines` shows it, for shardctl, the dashboard and the metrics.
 
+import type { BalancerView } from '../balancer/settings.ts'
 import { GROUP_PORTS } from './ports.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import type { MachineReport } from './report.ts'
@@ -67,6 +68,8 @@ export type FleetView = ControllerStatus & {
   readonly history: readonly HistoryEntry[]
   /** The machines that join again only after `admit`. Absent if there are none. */
   readonly barred?: readonly Bar[]
+  /** Absent below cluster version 5, and in the view of a shardmaster that does not lead. */
+  readonly balancer?: BalancerView
 }
 
 /** A header rather than a query parameter, which shardmasters of release 0.4.0 would reject. */

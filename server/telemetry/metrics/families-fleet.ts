@@ -12,7 +12,19 @@ export const MACHINE_SERIES_MAX = 256
 
 export const MACHINE_STATES = ['active', 'decommissioning', 'retired'] as const
 export const WORK_STATES = ['running', 'waiting', 'blocked'] as const
-const STEP_OPS = ['place', 'found', 'join', 'stop', 'delete', 'forget', 'serve', 'retire', 'note']
+const STEP_OPS = [
+  'place',
+  'found',
+  'join',
+  'stop',
+  'delete',
+  'forget',
+  'serve',
+  'retire',
+  'note',
+  'move',
+  'defrag',
+]
 
 const machine: LabelValues = { bound: 'name of a machine', max: MACHINE_SERIES_MAX }
 /** A group has at most nine replica ids. */

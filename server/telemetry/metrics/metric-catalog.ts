@@ -2,6 +2,7 @@
 // are checked against it. A family without a source in each process that exports it does not
 // compile (metric-sources.ts).
 
+import { BALANCER_FAMILIES } from './families-balancer.ts'
 import { CLIENT_FAMILIES, LOCK_FAMILIES } from './families-clients.ts'
 import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { FLEET_FAMILIES } from './families-fleet.ts'
@@ -26,6 +27,7 @@ export const FAMILIES = {
   ...LINK_FAMILIES,
   ...SHARD_FAMILIES,
   ...FLEET_FAMILIES,
+  ...BALANCER_FAMILIES,
   ...KEY_FAMILIES,
   ...PROCESS_FAMILIES,
   ...DASHBOARD_FAMILIES,

@@ -1,11 +1,13 @@
 // The sources of the metrics that only shardmasters have: configurations, changes, backups and
 // machines.
 
+import type { BalancerView } from '../../shardmaster/balancer/settings.ts'
 import type { Config } from '../../shardmaster/config.ts'
 import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
 import { countShards } from '../../shardmaster/rebalance.ts'
 import { isRestoring } from '../../shardmaster/restore.ts'
+import { balancerSources } from './balancer-metrics.ts'
 import { fleetSources } from './fleet-metrics.ts'
 import { MEMBER_SERIES_MAX, OWNER_SERIES_MAX } from './metric-family.ts'
 import { by } from './metric-sources.ts'
@@ -20,6 +22,7 @@ export type ShardmasterNumbers = {
   readonly lastBackup?: () => LastBackup | undefined
   /** Returns null unless this replica leads. */
   readonly fleet?: () => FleetView | null
+  readonly balancer?: () => BalancerView | null
   readonly events: ShardMetrics
 }
 
@@ -55,6 +58,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
     master_shard_spread: () => spreadOf(config()),
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,
+    ...balancerSources(() => numbers.balancer?.() ?? null),
     ...fleetSources(() => numbers.fleet?.() ?? null, events.steps),
   }
   return { kind: 'shardmaster', sources }

@@ -64,6 +64,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, key-history, import,
   machines, machine, machine drain, machine decommission, machine admit, repair, repair status, repair pause, repair resume,
   repair after, group, group add, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
+  balancer, balancer status, balancer on, balancer off,
   shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
   shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh`
 /** Their output is a log, or that of another program. */

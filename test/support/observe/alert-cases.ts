@@ -1,5 +1,6 @@
 // The cases of all alerts.
 
+import { BALANCER_CASES } from './alert-cases-balancer.ts'
 import { TOKEN_CASES } from './alert-cases-clients.ts'
 import { QUORUM_CASES, RELEASE_CASES, REPLICA_CASES } from './alert-cases-groups.ts'
 import { LINK_CASES } from './alert-cases-links.ts'
@@ -11,6 +12,7 @@ export const CASES = [
   ...QUORUM_CASES,
   ...REPLICA_CASES,
   ...MACHINE_CASES,
+  ...BALANCER_CASES,
   ...LINK_CASES,
   ...RELEASE_CASES,
   ...SERVICE_CASES,

@@ -21,6 +21,7 @@ export const STORIES: readonly string[] = [
 /** In-process clusters, long randomized tests, and files that need other programs or root. */
 export const CI: readonly string[] = [
   // Files start in this order. The longest come first, so that no core idles at the end.
+  'test/cluster/balancer.test.ts',
   'test/cluster/cluster.test.ts',
   'test/cluster/clients/outages.test.ts',
   'test/ops/observe/alert-cases.test.ts',
@@ -36,6 +37,7 @@ export const CI: readonly string[] = [
   'test/server/telemetry/completeness.test.ts',
   'test/dashboard/trace-pages.test.ts',
   'test/dashboard/many-shards.test.ts',
+  'test/server/shardmaster/balancer/days.test.ts',
   // The others, by path.
   'test/cluster/api/bulk-work.test.ts',
   'test/cluster/api/many-keys.test.ts',

@@ -1,0 +1,169 @@
+// The balancer over virtual days, with seeded workloads.
+
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { Random } from '../../../support/random.ts'
+import { sized } from '../../../support/size.ts'
+import { DAY, HOUR, MIB, ModelCluster } from './model-cluster.ts'
+
+const test = suite('the balancer over days')
+const SEEDS = sized(2, 20)
+/** At full size, the rest outlasts the week in which a shard may not return. */
+const REST = sized(1, 8) * DAY
+
+/** `spread` gives each shard a steady factor from 0.5 to 1.5, and `noise` a fresh one near 1. */
+function eachSeed(play, seeds = SEEDS): void {
+  for (let seed = 1; seed <= seeds; seed++) {
+    const random = new Random(seed, 'balancer')
+    const groups = 2 + ((seed - 1) % 4)
+    const cluster = new ModelCluster({ groups, shardCount: 16 * groups }).turnOn()
+    cluster.workSeconds = random.between(5, 300)
+    const spread = () => cluster.homes.map(() => random.between(50, 150) / 100)
+    const noise = () => random.between(80, 120) / 100
+    try {
+      play(cluster, { seed, random, spread, noise })
+    } catch (error) {
+      assert.fail(`seed ${seed}: ${error.message} (${cluster.view.balancer.reason})`)
+    }
+  }
+}
+
+/** Also across a change of leader. */
+function assertRests(cluster: ModelCluster): void {
+  const { moves } = cluster
+  const { length } = moves
+  cluster
+    .run(REST)
+    .elect()
+    .run(1.2 * DAY)
+  assert.equal(moves.length, length, `${moves.length - length} moves follow the first ${length}`)
+  const returns = moves.filter((move, index) =>
+    moves.slice(0, index).some(({ shard, from }) => shard === move.shard && from === move.to),
+  )
+  assert.deepEqual(returns, [])
+}
+
+function assertEven(cluster: ModelCluster, weightOf): void {
+  const skew = cluster.skewOf(weightOf)
+  assert.ok(skew <= 0.2, `a group is ${skew} from even`)
+}
+
+test('a group with all bytes and all requests ends even in both, and then rests', () => {
+  eachSeed((cluster, { spread, noise }) => {
+    const [sizes, loads] = [spread(), spread()]
+    const load = shard => (cluster.homes[shard] === 1 ? 200 * loads[shard] : 0)
+    cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 300 * MIB * sizes[shard] : 0)
+    cluster.loadOf = shard => load(shard) * noise()
+    assertEven(cluster.run(2 * HOUR), cluster.bytesOf)
+    assertEven(cluster.run(1.2 * DAY), load)
+    assertRests(cluster)
+    assertEven(cluster, cluster.bytesOf)
+  })
+})
+
+test('a daytime load is evened out after a day, and sizes stay even throughout', () => {
+  eachSeed((cluster, { spread, noise }) => {
+    const loads = spread()
+    const load = shard => (cluster.homes[shard] === 1 ? 400 : 20) * loads[shard]
+    cluster.bytesOf = () => 100 * MIB
+    cluster.loadOf = shard => (cluster.seconds % DAY < 10 * HOUR ? load(shard) * noise() : 0)
+    assert.deepEqual(cluster.run(23 * HOUR).moves, [])
+    while (cluster.seconds < 30 * HOUR) assertEven(cluster.run(100, 100), cluster.bytesOf)
+    assertEven(cluster, load)
+    assertRests(cluster)
+  })
+})
+
+test('one group with the bytes and another with the requests do not make size and load fight', () => {
+  eachSeed((cluster, { spread }) => {
+    const [sizes, loads] = [spread(), spread()]
+    cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 200 : 20) * MIB * sizes[shard]
+    cluster.loadOf = shard => (cluster.homes[shard] === 2 ? 200 : 20) * loads[shard]
+    assertRests(cluster.run(1.3 * DAY))
+    assertEven(cluster, cluster.bytesOf)
+    assertEven(cluster, cluster.loadOf)
+  })
+})
+
+test('the shard of a hot key stays where it is', () => {
+  eachSeed((cluster, { seed, random, noise }) => {
+    const hot = random.pick([...cluster.homes.keys()])
+    cluster.bytesOf = () => (seed % 2) * 100 * MIB
+    cluster.loadOf = shard => (shard === hot ? 5_000 : 20) * noise()
+    assertRests(cluster.run(1.3 * DAY))
+    assert.ok(cluster.moves.every(({ shard }) => shard !== hot))
+    assert.equal(cluster.view.balancer.loadSkew, 0)
+  })
+})
+
+test('a nightly burst of requests moves nothing', () => {
+  eachSeed((cluster, { seed, random, noise }) => {
+    const length = random.between(HOUR / 2, 3 * HOUR)
+    const isBurst = shard => cluster.homes[shard] === 1 && cluster.seconds % DAY < length
+    cluster.loadOf = shard => (isBurst(shard) ? 3_000 : (seed % 2) * 30) * noise()
+    assertRests(cluster)
+  })
+})
+
+test('data that comes and goes each night moves shards only in the first', () => {
+  eachSeed((cluster, { seed, spread }) => {
+    const sizes = spread()
+    const filled = cluster.shardsOf(1).slice(0, seed % 2 === 1 ? 1 : 8)
+    const isFilled = shard => filled.includes(shard) && cluster.seconds % DAY < 3 * HOUR
+    cluster.bytesOf = shard => (isFilled(shard) ? 1_500 : 100 * sizes[shard]) * MIB
+    assert.notDeepEqual(cluster.run(3 * HOUR).moves, [])
+    assertRests(cluster.run(HOUR / 2))
+  })
+})
+
+test('two loads that alternate move no shard back and forth, whatever their period', () => {
+  const minutes = [720, 3, 420, 50, 360, 17, 300, 60, 540, 150, 660]
+  eachSeed(
+    (cluster, { seed, random, noise }) => {
+      const turn = 60 * minutes[(seed - 1) % minutes.length]
+      const width = random.pick([1, 1, 4, 16])
+      const sets = [1, 2].map(gid => cluster.shardsOf(gid).slice(0, width))
+      const isBusy = shard => sets[Math.floor(cluster.seconds / turn) % 2].includes(shard)
+      cluster.bytesOf = () => (seed % 3) * 50 * MIB
+      cluster.loadOf = shard => (30 + (isBusy(shard) ? 2_000 / width : 0)) * noise()
+      assertRests(cluster.run(3 * DAY))
+    },
+    sized(4, 44),
+  )
+})
+
+test('no step fills a disk, however the replicas share them', () => {
+  let [moved, blocked] = [0, 0]
+  eachSeed(
+    (cluster, { seed, random, spread }) => {
+      const sizes = spread()
+      const volumes = [1, 3, 4][seed % 3]
+      cluster.workSeconds = 20
+      cluster.volumeOf = (gid, replica) => String((gid + replica) % volumes)
+      cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 100 * MIB * sizes[shard] : 0)
+      const capacities = Array.from({ length: volumes }, () => random.between(300, 5_000) * MIB)
+      for (const { gid, replica, file } of cluster.run(3).stores)
+        capacities[cluster.volumeOf(gid, replica)] += file
+      cluster.capacityOf = volume => capacities[volume]
+      moved += Math.sign(cluster.run(HOUR / 2, 10).moves.length)
+      blocked += Number(cluster.view.balancer.state === 'blocked')
+    },
+    sized(12, 120),
+  )
+  assert.ok(moved > 0 && blocked > 0, `${moved} seeds move shards, and ${blocked} end blocked`)
+})
+
+test('changes of leader at any moment cause no second step, and no further move', () => {
+  eachSeed((cluster, { random }) => {
+    cluster.workSeconds = 80
+    cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 600 * MIB : 60 * MIB)
+    while (cluster.seconds < HOUR) cluster.run(random.between(3, 90)).elect()
+    assertEven(cluster, cluster.bytesOf)
+    assert.equal(new Set(cluster.moves.map(({ shard }) => shard)).size, cluster.moves.length)
+    assert.equal(cluster.view.balancer.isOn, true)
+    const [first, ...others] = cluster.masters.replicas.map(member => member.dump())
+    for (const other of others) assert.deepEqual(other, first)
+  })
+})
+
+test.run()
