@@ -1,10 +1,12 @@
 // Reads and shows one page of the key listing.
 
+import { caveatsOf, keysText, marked } from '../../ops/views/sizes-text.ts'
 import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
+import { type FolderSizes, readFolderSizes } from '../model/folder-sizes.ts'
 import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
 import { keyUrl } from '../model/key-form.ts'
-import { seconds } from './format.ts'
+import { bytes, seconds } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Panel, Table } from './layout.tsx'
 
@@ -18,11 +20,19 @@ export type KeyList = ListView & {
   /** The last key of this page if more follow, otherwise null. */
   readonly next: string | null
   readonly problem: string | null
+  /** The key after which this page starts. */
+  readonly after: string
+  /** Null unless the query asks for sizes, and the page has folders. */
+  readonly sizes: FolderSizes | null
 }
 
 const PAGE = 50
 /** Each link repeats the folders before it, so a very deep prefix would make a large page. */
 const PARENTS_MAX = 32
+const SIZE_COLUMNS = [
+  ['Keys', 'num'],
+  ['Size', 'num'],
+] as const
 
 export async function listKeys(
   query: URLSearchParams,
@@ -34,8 +44,13 @@ export async function listKeys(
     delimiter: query.get('delimiter') ?? '',
     reverse: query.get('reverse') === 'true',
   }
-  const page = await readList(access, { ...view, after: query.get('after') ?? '' })
-  return { ...view, root, ...page }
+  const after = query.get('after') ?? ''
+  const page = await readList(access, { ...view, after })
+  const folders = page.keys.filter(({ isFolder }) => isFolder).map(({ key }) => key)
+  if (view.reverse) folders.reverse()
+  const hasSizes = query.get('sizes') === 'true' && folders.length > 0
+  const sizes = hasSizes ? await readFolderSizes(access, { ...view, folders }) : null
+  return { ...view, root, after, ...page, sizes }
 }
 
 async function readList(
@@ -79,6 +94,7 @@ async function readList(
 
 export function KeyBrowser({ list }: { readonly list: KeyList }) {
   const { keys, next, problem } = list
+  const hasFolders = keys.some(({ isFolder }) => isFolder)
   return (
     <Panel title="All keys" note={list.reverse ? 'in reverse byte order' : 'in byte order'}>
       <ListForm list={list} />
@@ -86,7 +102,15 @@ export function KeyBrowser({ list }: { readonly list: KeyList }) {
       {problem === null ? null : <p class="dim">{visible(problem)}</p>}
       {problem === null && keys.length === 0 ? <p class="dim">No keys found.</p> : null}
       {keys.length === 0 ? null : (
-        <Table label="Keys" head={['Key', ['Version', 'num'], ['Expires in', 'num']]}>
+        <Table
+          label="Keys"
+          head={[
+            'Key',
+            ...(hasFolders ? SIZE_COLUMNS : []),
+            ['Version', 'num'],
+            ['Expires in', 'num'],
+          ]}
+        >
           {keys.map(({ key, version, ttlMs, isFolder }) => (
             <tr>
               <td class="wrap">
@@ -95,15 +119,52 @@ export function KeyBrowser({ list }: { readonly list: KeyList }) {
                 </a>
                 {isFolder ? <span class="dim"> folder</span> : null}
               </td>
+              {hasFolders ? <SizeCells name={key} sizes={isFolder ? list.sizes : null} /> : null}
               <td class="num">{isFolder ? '' : version}</td>
               <td class="num">{ttlMs === null ? '' : seconds(ttlMs / 1000)}</td>
             </tr>
           ))}
         </Table>
       )}
+      {hasFolders ? <SizesNote list={list} /> : null}
       {next === null ? null : <a href={listUrl(list, list.prefix, next)}>Next page</a>}
     </Panel>
   )
+}
+
+/** assets/sizes.js finds these cells by `data-size`. */
+function SizeCells({ name, sizes }: { readonly name: string; readonly sizes: FolderSizes | null }) {
+  const folders = sizes === null || 'problem' in sizes ? [] : sizes.folders
+  const size = folders.find(({ prefix }) => prefix === name)
+  const none = sizes === null ? '' : '–'
+  return (
+    <>
+      <td class="num" data-size={`keys ${encodeURIComponent(name)}`}>
+        {size === undefined ? none : keysText(size)}
+      </td>
+      <td class="num" data-size={`bytes ${encodeURIComponent(name)}`}>
+        {size === undefined ? none : marked(size, bytes(size.bytes))}
+      </td>
+    </>
+  )
+}
+
+function SizesNote({ list }: { readonly list: KeyList }) {
+  const { sizes, prefix, after } = list
+  return (
+    <p id="sizes" class="dim" role="status">
+      {sizes === null ? (
+        <a href={`${listUrl(list, prefix, after)}&sizes=true`}>Show sizes</a>
+      ) : (
+        noteOf(sizes)
+      )}
+    </p>
+  )
+}
+
+function noteOf(sizes: FolderSizes): string {
+  if ('problem' in sizes) return `No sizes: ${visible(sizes.problem)}.`
+  return ['A size counts keys and values, in one copy.', ...caveatsOf(sizes)].join(' ')
 }
 
 function ListForm({ list }: { readonly list: KeyList }) {

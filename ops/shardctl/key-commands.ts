@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { type AtomicFlags, atomic } from './atomic.ts'
 import { addBackupCommand } from './backup-command.ts'
 import { deleteKeys, type PrefixFlags } from './delete-prefix.ts'
+import { addDuCommand } from './du.ts'
 import { exportDirectory } from './export-directory.ts'
 import { addImportCommand } from './import-command.ts'
 import { addKeyHistoryCommand } from './key-history.ts'
@@ -19,6 +20,7 @@ export function addKeyCommands(program: Command, run: Run): void {
   addKeyHistoryCommand(program, run)
   addCoordinationCommands(program, run)
   addListCommands(program, run)
+  addDuCommand(program, run)
   addImportCommand(program, run)
   addBackupCheck(addBackupCommand(program, run), run)
   addRestoreCommand(program, run)

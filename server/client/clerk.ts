@@ -52,6 +52,7 @@ import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
+import { readSizes, type Sizes, type SizesOptions } from './sizes.ts'
 import {
   type Counter,
   counterOf,
@@ -87,6 +88,7 @@ export {
   ShardmasterClient,
   type ShardmasterClientOptions,
 } from './shardmaster-client.ts'
+export type { FolderSize, Size, Sizes, SizesOptions } from './sizes.ts'
 export type { Counter, Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
@@ -368,6 +370,14 @@ export class Clerk {
   /** Counts the keys that `list` would return. */
   count(options: CountOptions = NO_OPTIONS): Promise<number> {
     return countKeys(options, this.sources())
+  }
+
+  /**
+   * The keys and bytes of the largest folders below a prefix. A large prefix is estimated, and takes
+   * a few seconds. Needs cluster version 5.
+   */
+  sizes(options: SizesOptions = NO_OPTIONS): Promise<Sizes> {
+    return readSizes(options, this.sources())
   }
 
   /**

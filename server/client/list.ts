@@ -5,7 +5,8 @@ import { isRecord } from '../base/json.ts'
 import { SNAPSHOT_KEYS_MAX } from '../base/limits.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from './arguments.ts'
 import { type Answer, type Connections, failure } from './connections.ts'
-import { errorOf, noGroup, notUnderstood, readProblem } from './problem.ts'
+import { PROBE_AFTER_MS } from './liveness.ts'
+import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from './problem.ts'
 import {
   type Attempt,
   abortedRead,
@@ -88,6 +89,8 @@ const PAGE_KEYS = 1_000
  */
 const NODE_TIMEOUT_STEP_MS = 2_000
 const NODE_TIMEOUT_MS_MAX = 30_000
+/** The longest timeout that a node accepts. */
+const LONG_TIMEOUT_MS_MAX = 60_000
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
@@ -203,8 +206,18 @@ export function queryOf(parameters: Readonly<Record<string, string | number | bo
  */
 let firstTurn = 0
 
-function fetchPage<T>(
-  { path, shard }: { readonly path: string; readonly shard: number | undefined },
+type PageCall = {
+  readonly path: string
+  readonly shard: number | undefined
+  /** The node gets all the time that is left, and is probed while it works. */
+  readonly isLong?: boolean
+  /** The error text with which the call ends once no node has known the route. */
+  readonly ifUnknown?: string
+}
+
+/** Gets a path from any node, and tries the next one after a failure. */
+export function fetchPage<T>(
+  { path, shard, isLong = false, ifUnknown }: PageCall,
   sources: ListSources,
   time: CallTime,
   decode: (body: Buffer) => T | null,
@@ -213,6 +226,8 @@ function fetchPage<T>(
   let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
   let nodeTimeoutMs = 0
   let turn = firstTurn
+  let probeMs = PROBE_AFTER_MS
+  let unknowing = 0
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const nodes = await sources.nodes({ ...time.remaining(), shard })
     const timeoutMs = Math.max(1, time.leftMs())
@@ -222,13 +237,23 @@ function fetchPage<T>(
       return { type: 'again', error: NO_GROUP }
     }
     nodeTimeoutMs = Math.min(timeoutMs, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS, NODE_TIMEOUT_MS_MAX)
+    if (isLong) nodeTimeoutMs = Math.min(timeoutMs, LONG_TIMEOUT_MS_MAX)
     const silenceMs = Math.min(silenceMsMax, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS / 4)
     silenceMsMax *= 2
-    const limits = { timeoutMs, silenceMs, signal: time.signal }
+    const limits = { timeoutMs, silenceMs, signal: time.signal, ...(isLong && { probeMs }) }
+    probeMs += PROBE_AFTER_MS
     const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(nodeTimeoutMs)) }
     const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
     const step = interpret(answer, base, decode)
     if (step.type !== 'again') return step
+    if (step.error.code === 'not-found') unknowing += 1
+    if (ifUnknown !== undefined && unknowing >= nodes.length) {
+      const { code, outcome, status } = step.error
+      return {
+        type: 'failed',
+        error: new ShardglassError({ code, outcome, status, detail: ifUnknown }),
+      }
+    }
     turn += 1
     firstTurn = turn
     sources.refresh()

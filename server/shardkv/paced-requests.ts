@@ -1,5 +1,5 @@
-// Holds the requests of backups, restores and prefix deletes until the host's pacer gives them a
-// turn. A sender keeps a few requests in flight and needs no pauses of its own.
+// Holds the requests of backups, restores, prefix deletes and sizes until the host's pacer gives
+// them a turn. A sender keeps a few requests in flight and needs no pauses of its own.
 //
 // To the rest of the machine a held request is one that arrived later, so safety depends on nothing
 // here. Each wait is shorter than the sender's timeout, so pacing fails no request.
@@ -7,7 +7,7 @@
 import { PACED_WAIT_MS_MAX } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import type { BulkKind, BulkWork } from '../base/pacer.ts'
-import { bytesOf, type ShardkvRequest } from './kv/operation.ts'
+import { asksForSizes, bytesOf, type ShardkvRequest } from './kv/operation.ts'
 import type { RestoreLoader } from './restore/loader.ts'
 import type { ShardkvReply } from './wire/reply.ts'
 
@@ -92,6 +92,7 @@ export class PacedRequests {
 
 /** Whether the request is bulk work, and so no client's traffic for the pacer. */
 export function isBulk(request: ShardkvRequest): boolean {
+  if (asksForSizes(request)) return true
   return request.type === 'backup' || request.type === 'restore' || 'pacedAs' in request
 }
 
@@ -101,6 +102,7 @@ function waitsAs(request: ShardkvRequest, { isLeader }: Context): BulkKind | nul
   if (request.type === 'backup')
     return request.step.op === 'read' && request.step.scan.length > 0 ? 'backup' : null
   if (!isLeader) return null
+  if (asksForSizes(request)) return 'scan'
   if (request.type === 'restore') return request.upTo > request.after ? 'restore' : null
   // A page over all shards takes many lists within one deadline. The writes behind them wait.
   if (request.type === 'list' && request.end - request.first > 1) return null

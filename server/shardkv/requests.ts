@@ -24,6 +24,7 @@ import { withCounterTtl } from './kv/counter-ttl.ts'
 import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
+  asksForSizes,
   fingerprintOf,
   hasGet,
   isRead,
@@ -158,9 +159,10 @@ export class Requests {
     return isKept ? unlabelled(request, client) : unlabelled(request)
   }
 
-  /** Below cluster version 4, another group's leader might ignore the order of a list. */
+  /** At an older cluster version, another group's leader might ignore an option of the list. */
   private onList(id: number, request: ListRequest, context: Context): void {
-    const isTooNew = context.rules.current.number < 4 && needsVersion4(request)
+    const { number } = context.rules.current
+    const isTooNew = (number < 4 && needsVersion4(request)) || (number < 5 && asksForSizes(request))
     if (isTooNew) context.reply(id, this.versionLag.refusal(context))
     else onList(id, request, this.dependencies.state, context)
   }

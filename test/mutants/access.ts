@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.ts'
 const TOKENS = 'test/server/shardmaster/tokens.test.ts'
 const AUTH = 'test/server/http/gate/auth.test.ts'
 const KV_LIST = 'test/server/http/routes/kv-list.test.ts'
+const SIZES = 'test/server/http/sizes/sizes-route.test.ts'
 const RELOADED_FILE = 'test/server/credentials/reloaded-file.test.ts'
 const ARCHIVE_ROUTES = 'test/ops/archive/archive-routes.test.ts'
 const REMOVED_PEER_TOKEN = 'test/server/credentials/removed-peer-token.test.ts'
@@ -109,6 +110,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: 'if (denied !== null) return denied',
     replace: '',
     by: { file: KV_LIST, test: 'a token of a prefix' },
+  },
+  {
+    name: 'sizes-for-any-token',
+    file: 'server/http/sizes/sizes-route.ts',
+    find: 'pageRequestOf(exchange,',
+    replace: 'pageRequestOf({ ...exchange, grant: null },',
+    by: { file: SIZES, test: 'a token of a prefix' },
+  },
+  {
+    name: 'sizes-total-leaves-its-prefix',
+    file: 'server/shardkv/kv/list-sizes.ts',
+    find: "to === '' ? prefixRange(start).to : start + to",
+    replace: 'prefixRange(start).to',
+    by: { file: SIZES, test: 'a token of a prefix' },
   },
   {
     name: 'range-leaves-its-prefix',

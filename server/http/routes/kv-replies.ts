@@ -46,6 +46,8 @@ export type KvRoutesOptions = {
 export type ClusterLayout = {
   readonly shards: number
   readonly gids: readonly number[]
+  /** How keys are assigned to shards; default `hash`. */
+  readonly partitioner?: Config['partitioner'] | undefined
   /** shard → gid, as far as this replica knows. */
   readonly owners?: readonly number[]
   /**
@@ -116,8 +118,21 @@ export class KeyLocations {
   }
 
   cluster(): ClusterLayout {
-    const { shards, groups, epoch = 0, identity } = this.config() ?? { shards: [], groups: {} }
-    return { shards: shards.length, gids: gidsOf(groups), owners: shards, epoch, identity }
+    const {
+      shards,
+      groups,
+      epoch = 0,
+      identity,
+      partitioner,
+    } = this.config() ?? { shards: [], groups: {} }
+    return {
+      shards: shards.length,
+      gids: gidsOf(groups),
+      owners: shards,
+      epoch,
+      identity,
+      partitioner,
+    }
   }
 
   of(key: ByteString): KeyLocation {

@@ -26,6 +26,7 @@ import type { OnOutcome } from '../gateway/context.ts'
 import { lockRoutes } from '../locks/lock-routes.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import type { OperationDoc, Route } from '../route.ts'
+import { sizesRoute } from '../sizes/sizes-route.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
@@ -48,6 +49,7 @@ export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
     atomicRoute(options, snapshots),
     batchRoute(options),
     listRoute(options, snapshots),
+    sizesRoute(options),
     deletePrefixRoute(options),
     restoreRoute(options),
     ...watchRoutes(watches),

@@ -28,6 +28,8 @@ function object(properties: Readonly<Record<string, object>>, optional: readonly
   return { type: 'object', required, properties }
 }
 
+const SIZE = { keys: natural, bytes: natural, isEstimate: { type: 'boolean' } }
+
 const OPTIONAL_PROBLEM_FIELDS = {
   outcomeScope: {
     type: 'string',
@@ -243,6 +245,17 @@ export const SHARDKV_SCHEMAS = {
       type: ['string', 'null'],
       description: 'pass as after= to count the rest; null: complete',
     },
+  }),
+  Sizes: object({
+    prefix: text,
+    delimiter: text,
+    isEstimate: { type: 'boolean', description: 'of any figure, or of the choice of folders' },
+    total: object(SIZE),
+    folders: { type: 'array', items: object({ prefix: text, ...SIZE }) },
+    others: { ...object(SIZE), description: 'the folders beyond the limit' },
+    direct: { ...object(SIZE), description: 'the keys in no folder' },
+    unavailableGroups: { ...naturals, description: 'their shards are estimated from the others' },
+    lostShards: { ...naturals, description: 'they count as empty' },
   }),
   get Atomic() {
     return requestSchema(ATOMIC_SCHEMA)

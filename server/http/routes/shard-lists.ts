@@ -4,6 +4,7 @@
 // queried again.
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { SIZES_NEED_UPGRADE } from '../../client/sizes.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedReply } from '../../shardkv/wire/reply.ts'
@@ -19,6 +20,8 @@ const RETRY_MS = 20
 const ROUND_MS = 500
 
 export class ShardLists {
+  /** The groups whose replies cover a shard. */
+  readonly servedBy = new Set<number>()
   private readonly sources: Sources
   private readonly query: Query
   private readonly deadlineAt: number
@@ -50,17 +53,18 @@ export class ShardLists {
 
   /**
    * Queries the groups until their replies cover all shards. A shard that moved meanwhile may be in
-   * two replies.
+   * two replies. The groups in `likely` are asked at once, beside the shards' owners.
    */
-  async read(): Promise<readonly ListedReply[] | Problem> {
+  async read(likely: Iterable<number> = []): Promise<readonly ListedReply[] | Problem> {
     const { first, end } = this.query
     const { gids, owners } = this.sources.cluster()
     const expected = new Set(owners?.slice(first, end) ?? gids)
-    await this.round(gids.filter(gid => expected.has(gid)))
+    await this.round([...gids.filter(gid => expected.has(gid)), ...likely])
     while (!this.isCovered) {
       // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
-      if (this.needsUpgrade) return problem('conflict', NEEDS_UPGRADE)
+      if (this.needsUpgrade)
+        return problem('conflict', this.query.sizes ? SIZES_NEED_UPGRADE : NEEDS_UPGRADE)
       if (this.retryAfterMs !== undefined) return shedProblem(this.retryAfterMs)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       await pause(RETRY_MS)
@@ -122,6 +126,7 @@ export class ShardLists {
     for (const source of reply.givers) this.handoffSources.add(source)
     if (reply.shards.every(shard => this.covered.has(shard))) return
     this.replies.push(reply)
+    this.servedBy.add(gid)
     for (const shard of reply.shards) this.covered.add(shard)
   }
 

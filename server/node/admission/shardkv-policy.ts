@@ -1,8 +1,13 @@
-// What the requests of a shardkv node cost, and which of them pass through admission. Watches,
+// What the requests of a shardkv node cost, and which of them pass through admission. Watches, sizes,
 // backups and restores have limits of their own, and a stale read is as cheap as its refusal.
 
 import { LIST_KEYS_MAX } from '../../base/limits.ts'
-import { bytesOf, type ShardkvRequest, type Write } from '../../shardkv/kv/operation.ts'
+import {
+  asksForSizes,
+  bytesOf,
+  type ShardkvRequest,
+  type Write,
+} from '../../shardkv/kv/operation.ts'
 import type { SnapshotStep } from '../../shardkv/snapshot/protocol.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { AdmissionPolicy } from './admission.ts'
@@ -23,8 +28,9 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
       case 'get':
         return request.consistency === 'stale' ? null : 'read'
       case 'gets':
-      case 'list':
         return 'read'
+      case 'list':
+        return asksForSizes(request) ? null : 'read'
       case 'snapshot':
         // Only the scan queues: paused writers may be waiting for the later steps.
         return request.step.op === 'poll' && request.step.after?.scan !== null ? 'read' : null

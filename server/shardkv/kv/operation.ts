@@ -22,6 +22,7 @@ import type { BackupRequest } from '../backup/protocol.ts'
 import type { RestoreRequest } from '../restore/batch.ts'
 import type { SnapshotRequest } from '../snapshot/protocol.ts'
 import type { ListOrder } from './list-order.ts'
+import type { SizesQuery } from './list-sizes.ts'
 
 const EMPTY = new Uint8Array(0)
 
@@ -148,6 +149,8 @@ export type ListRequest = ListOrder & {
    */
   readonly asOf?: number
   readonly pacedAs?: PacedKind
+  /** Asks for sizes in shard `first`, in place of keys. Needs cluster version 5. */
+  readonly sizes?: SizesQuery
 }
 
 /** Requests the changes after the given versions, for a watch. */
@@ -218,6 +221,11 @@ export function needsVersion4(request: ShardkvRequest): boolean {
   if (request.type === 'snapshot') return true
   if (request.type === 'list') return request.isReverse === true || request.folders !== undefined
   return request.type === 'atomic' && request.items.some(item => isTouch(item) || hasGet(item))
+}
+
+/** Whether the request measures folders, which is bulk work and not a client's load. */
+export function asksForSizes(request: ShardkvRequest): boolean {
+  return request.type === 'list' && request.sizes !== undefined
 }
 
 /** One single-key request for each key. */

@@ -10,10 +10,17 @@ import { dataKey, decodeVersioned } from '../keyspace.ts'
 import type { Loads } from '../load/loads.ts'
 import type { PacedRequests } from '../paced-requests.ts'
 import type { GroupState } from '../state.ts'
-import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
+import type { KeyReply, ListedReply, ShardkvReply } from '../wire/reply.ts'
 import { locksOnPage } from './list.ts'
+import {
+  PACED_BYTES_PER_COST,
+  type SizesQuery,
+  sizesIn,
+  VALUE_BYTES_PER_COST,
+} from './list-sizes.ts'
 import type { ListRequest, ReadRequest } from './operation.ts'
 import { pacedListIn } from './paced-list.ts'
+import { StepReads } from './step-reads.ts'
 
 type Context = MachineContext<ShardkvReply>
 
@@ -46,6 +53,8 @@ export function isBlocked(reply: ShardkvReply): boolean {
 
 export class Reads {
   private readonly dependencies: Dependencies
+  /** Sizes have their own limit per step, so that they never use up that of the clients. */
+  private readonly stepSizes = new StepReads()
 
   constructor(dependencies: Dependencies) {
     this.dependencies = dependencies
@@ -84,11 +93,24 @@ export class Reads {
     if (state.isRestoring) return { type: 'restoring' }
     const asOf = Math.min(view.asOf, request.asOf ?? state.slot)
     const page = pacedListIn(request, this.dependencies, context)
+    if (request.sizes !== undefined) return this.withSizes(page, request.sizes, context)
     const locks = locksOnPage({ ...request, asOf }, page, held, context.store)
     if (locks.length === 0) return page
     for (const lock of locks) view.blockers?.push(lock)
     // Nodes that do not know `lockedAsOf` see that shards are missing, and retry too.
     return { ...page, shards: [], entries: [], isWhole: true, lockedAsOf: asOf }
+  }
+
+  /** Sizes wait for no lock: they are no snapshot, and a stuck transaction must not hide them. */
+  private withSizes(page: ListedReply, query: SizesQuery, context: Context): ShardkvReply {
+    const [shard] = page.shards
+    if (shard === undefined || page.lost !== undefined) return page
+    if (this.stepSizes.isSpent(context)) return { type: 'overloaded' }
+    const timeMs = this.dependencies.state.timeAt(shard, context.now.micros)
+    const sizes = sizesIn({ shard, timeMs }, query, context)
+    this.stepSizes.add(sizes.cost * VALUE_BYTES_PER_COST, context)
+    this.dependencies.paced.charge('scan', { bytes: sizes.cost * PACED_BYTES_PER_COST }, context)
+    return { ...page, sizes }
   }
 
   /** Reads several keys. Those beyond a response's size limit get `overloaded`, and are retried. */

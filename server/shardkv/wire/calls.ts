@@ -36,6 +36,7 @@ import { gid, servers } from '../../shardmaster/config-schema.ts'
 import { backupResult, backupStep } from '../backup/protocol.ts'
 import type { Folders } from '../kv/list-order.ts'
 import {
+  asksForSizes,
   type Condition,
   type Item,
   type ItemGet,
@@ -53,6 +54,7 @@ import { snapshotRequest, snapshotResult } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
 import { shardkvCallForm } from './call-form.ts'
 import type { KeyReply, ListedEntry, RunReply, ServedShard, ShardkvReply } from './reply.ts'
+import { sizesPage, sizesQuery } from './sizes.ts'
 import { voucher } from './voucher.ts'
 
 const key = byteString(KEY_BYTES_MAX)
@@ -157,6 +159,7 @@ const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_RE
 
 /** The rejection of a request that a peer at cluster `version` would misread; otherwise null. */
 function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
+  if (version < 5 && asksForSizes(request)) return { type: 'olderRules' }
   if (version < 4 && needsVersion4(request)) return { type: 'olderRules' }
   if (version >= 3 || !needsVersion3(request)) return null
   if (request.type !== 'writes') return { type: 'olderRules' }
@@ -211,6 +214,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       pacedAs,
       isReverse: optional(flag),
       folders: optional(object<Folders>({ prefix: key, delimiter: key })),
+      sizes: optional(sizesQuery),
     }),
     backup: variant({ gid, step: backupStep }),
     atomic: variant({ session, items }),
@@ -235,6 +239,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
       isWhole: flag,
       lockedAsOf: optional(uint),
       lost: optional(list(uint, LIST_SHARDS)),
+      sizes: optional(sizesPage),
     }),
     changes: variant({
       served: list(object<ServedShard>({ shard: uint, version: uint }), SHARDS_MAX),

@@ -13,6 +13,7 @@ import {
 import type { Rules } from '../../base/rules.ts'
 import type { ReplyCodec } from '../../replica/session.ts'
 import type { BackupReply } from '../backup/protocol.ts'
+import type { SizesPage } from '../kv/list-sizes.ts'
 import type { RestoreReply } from '../restore/batch.ts'
 import type { SnapshotReply } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
@@ -110,6 +111,8 @@ export type ShardkvReply =
       readonly lockedAsOf?: number
       /** The shards among `shards` whose data was lost. None of their keys is listed. */
       readonly lost?: readonly number[]
+      /** Set if sizes were asked for, and the shard is served here with its data. */
+      readonly sizes?: SizesPage
     }
   /** The changes for a watch. `served` lists this group's shards, each with its newest version. */
   | {

@@ -66,6 +66,7 @@ steps.add('HTTP, the Clerk and shardctl need only that port', async cluster => {
     await served(cluster, url, '/v1/kv/port', 204, { method: 'PUT', body: url })
     assert.is(await served(cluster, url, '/v1/kv/port'), url)
     assert.match(await served(cluster, url, '/v1/keys?prefix=port'), '"port"')
+    assert.is(JSON.parse(await served(cluster, url, '/v1/sizes?prefix=port')).prefix, 'port')
     assert.match(await served(cluster, url, '/v1/machines'), cluster.host(SPARE))
     for (const path of ['/v1/kv/port', '/v1/config'])
       await served(cluster, url, path, 401, { headers: {} })

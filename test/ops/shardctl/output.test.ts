@@ -58,7 +58,7 @@ const chosen = cases =>
     cases,
   )
 /** They print a result for people, or its JSON, as `config` and `init` do. */
-const SUMMARIES = `put, touch, add, del, atomic, lock-info, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
+const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
   plan leave, plan move, plan cancel, plan balance, history, status, upgrade, upgrade finish, members, members scheme,
   members add, members remove, members replace, members address, recover, reopen, abandon, top, clients, network, health, drain, leader,
   machines, machine, machine drain, machine decommission, machine admit, repair, repair status, repair pause, repair resume,

@@ -45,6 +45,7 @@ const CLERK_CALLS = {
   'transact, writing': (clerk, options) => clerk.transact(async t => t.put('k', 'v'), options),
   list: (clerk, options) => clerk.list(options).next(),
   count: (clerk, options) => clerk.count(options),
+  sizes: (clerk, options) => clerk.sizes(options),
   lock: (clerk, options) => clerk.lock('k', options),
   lockInfo: (clerk, options) => clerk.lockInfo('k', options),
   waitForChange: (clerk, options) => clerk.waitForChange('k', 1, options),

@@ -28,7 +28,7 @@ const ACCESS = {
   ],
   'reader writer': [
     ...['GET /v1/kv', 'GET /v1/kv/{key}', 'GET /v1/keys', '/v1/watch', '/v1/batch', '/v1/atomic'],
-    ...['/v1/changes', '/v1/clients/locks', 'GET /v1/locks', 'GET /v1/locks/{key}'],
+    ...['/v1/changes', '/v1/clients/locks', 'GET /v1/locks', 'GET /v1/locks/{key}', '/v1/sizes'],
     ...['/v1/top', '/v1/key-hash', '/v1/history', '/v1/instances', '/v1/instances/{slot}'],
     ...['/v1/traces/{traceId}', '/v1/requests/{traceId}', '/v1/instances/{gid}/{slot}'],
     ...['/v1/handoffs', '/v1/handoffs/{config}/{shard}', '/v1/timeline', '/v1/spans'],

@@ -59,6 +59,7 @@ export const CI: readonly string[] = [
   'test/cluster/recovery/mistakes.test.ts',
   'test/cluster/recovery/old-copies.test.ts',
   'test/cluster/recovery/recover.test.ts',
+  'test/cluster/sizes.test.ts',
   'test/cluster/stable-shapes.test.ts',
   'test/cluster/transaction-reads.test.ts',
   'test/cluster/watch-outages.test.ts',
