@@ -69,6 +69,43 @@ export type Input<Request> =
    * as for a snapshot.
    */
   | { readonly type: 'lent'; readonly replica: number; readonly copied?: Copied }
+  | LogRead
+  | StoreCopied
+
+/** The retained values that were read for a peer (catch-up-io.ts); none if they are lost. */
+export type LogRead = {
+  readonly type: 'logRead'
+  readonly replica: number
+  readonly from: Slot
+  readonly values: readonly Uint8Array[]
+}
+
+/** A peer's store file on its way to this replica. */
+export interface StoreCopy {
+  /** Null until a donor has agreed. */
+  readonly progress: {
+    readonly from: number
+    readonly bytes: number
+    readonly total: number
+  } | null
+  /** Ends the copy and deletes it. */
+  abort(): void
+}
+
+/** A copy has ended. `store` is null if it has failed. */
+export type StoreCopied = {
+  readonly type: 'storeCopied'
+  readonly copy: StoreCopy
+  readonly store: CopiedStore | null
+}
+
+/** A peer's store as of `slot`. A release must support cluster version `rules` to open it. */
+export type CopiedStore = CopiedFrom & {
+  readonly slot: Slot
+  readonly rules: number
+  /** Makes it this replica's store, atomically and durably. */
+  commit(): void
+}
 
 /** Statistics of a copy of a store's file between replicas; `startedAt` is in µs. */
 export type Copied = { readonly startedAt: number; readonly chunks: number; readonly bytes: number }

@@ -275,6 +275,10 @@ export const FETCH_TIMEOUT_MIN_MS = 80
 /** The timeout of a catch-up request doubles with each attempt, up to this. */
 export const FETCH_TIMEOUT_MS = 500
 export const FETCH_BYTES_MAX = 1024 * 1024
+/** Chunks of the retained log in flight to one peer, so that disk, network and peer all work. */
+export const FETCH_WINDOW_CHUNKS = 4
+/** The approximate memory that a log entry takes in addition to its value. */
+export const ENTRY_OVERHEAD_BYTES = 100
 /**
  * Slots between a membership change and the first slot that it governs. Existing logs depend on it,
  * so it never changes.
@@ -304,7 +308,7 @@ export const LEADER_CALL_MS = 500
  * contacts in a row.
  */
 export const LEADER_UNCALLED_MS = 2_000
-/** Decided slots kept for lagging peers; further behind, a snapshot is cheaper. */
+/** Decided slots kept in memory for lagging peers. The retained log on disk has older ones. */
 export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024
 /** Slots kept for a peer that is fetching a snapshot, which needs everything decided meanwhile. */
@@ -359,11 +363,6 @@ export const COPY_BYTES_MIN = 32 * 1024 * 1024
 export const COPY_USED_SHARE_MIN = 0.25
 /** The piece of the file that is requested, written and synced at once. */
 export const COPY_PIECE_BYTES = 1024 * 1024
-/**
- * While the replica being copied has clients, the copy pauses for this multiple of its working
- * time.
- */
-export const COPY_REST = 0.1
 /**
  * An abandoned file copy is closed after this time, since it keeps the store from reusing pages.
  */

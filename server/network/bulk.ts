@@ -49,7 +49,7 @@ export class BulkChannels {
     const carrier = main.link?.carrier ?? locator.find(main.to.url, 'main')?.connection
     if (carrier?.lane !== 'main') return main
     const known = this.dialled.get(main)
-    // A small chunk must not overtake the large ones of its copy. Entries are fetched one by one.
+    // A small chunk must not overtake the large ones of its copy. Small entries are sent alone.
     if (size < BULK_BYTES_MIN && (known === undefined || type === 'entries')) return main
     const channel = known ?? this.create(main)
     main.open()

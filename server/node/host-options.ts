@@ -64,6 +64,8 @@ export type HostOptions<Request, Reply> = {
   /** The slot that a record belongs to, 0 for none. */
   slotOf(record: LogRecord): Slot
   onEvents(events: readonly Event[], now: Now): void
+  /** Called after the last step, to end the background I/O that the core has asked for. */
+  onHalt?(): void
   /** Reports an error after which the replica must stop at once. Called once; no step follows. */
   onFatal(error: unknown): void
 }

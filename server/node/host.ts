@@ -7,7 +7,16 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backend, NodeStatus, Requester } from '../base/backend.ts'
-import type { Copied, Input, Message, Now, Output, Sender } from '../base/contract.ts'
+import type {
+  Copied,
+  Input,
+  LogRead,
+  Message,
+  Now,
+  Output,
+  Sender,
+  StoreCopied,
+} from '../base/contract.ts'
 import {
   STOP_FINISH_MS,
   STORE_FLUSH_LOG_BYTES,
@@ -233,6 +242,11 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   async lend(replica: number, copied?: Copied): Promise<void> {
     this.feed({ type: 'lent', replica, ...(copied && { copied }) })
     await nextTurn()
+  }
+
+  /** Passes on the result of background I/O that the core has asked for. */
+  complete(input: LogRead | StoreCopied): void {
+    this.feed(input)
   }
 
   /** Stops the replica after a fatal error, such as a broken invariant. */
@@ -540,6 +554,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     this.isStepDue = false
     this.onReplayed?.()
     this.turns.leave(this.stepper)
+    this.options.onHalt?.()
     this.waiters.clear()
     this.inputs = []
   }

@@ -102,10 +102,14 @@ export function onAccept(state: PeerState, from: Sender, message: Accept): void 
  * memory until the gap closes, which can take hours if a snapshot is needed. So do entries that
  * wait to be applied.
  */
-function isTooFarAhead({ log, catchUp, settings, applyLag }: PeerState, slot: Slot): boolean {
+function isTooFarAhead({ log, catchUp, settings, applyLag, io }: PeerState, slot: Slot): boolean {
   if (applyLag?.isFull && slot > log.highest) return true
   if (slot > log.decided + settings.retainedSlots) return true
-  return catchUp.snapshot !== null && log.bytes >= settings.snapshotLogBytes
+  if ((catchUp.snapshot ?? catchUp.copy) !== null) return log.bytes >= settings.snapshotLogBytes
+  // The write-ahead log is trimmed in order, so this record would keep all that is fetched for the
+  // gap before it, and a restart would load that.
+  const gapSlotsMax = settings.pipelineSlots + settings.snapshotLogBytes / settings.batchBytes
+  return io !== null && slot > log.highest + gapSlotsMax
 }
 
 /**

@@ -1,28 +1,25 @@
-// Catch-up: a replica that knows of decided slots that it lacks fetches them from a peer, one
-// request at a time. If the peer has already trimmed those slots, the replica fetches a snapshot
-// instead (snapshot.ts). A request that times out goes to another peer. The rest of the group never
-// waits for a replica that is catching up.
+// Catch-up: a replica that knows of decided slots that it lacks fetches them from a peer, which has
+// them in memory or on disk (log-stream.ts). If no peer has them, the replica fetches the whole
+// state instead (store-copy.ts, snapshot.ts). A request that times out goes to another peer. The
+// rest of the group never waits for a replica that is catching up.
 
 import type { Sender } from '../base/contract.ts'
 import { learnValue } from './learner.ts'
+import { streamLog } from './log-stream.ts'
 import type { PaxosMessage, Slot } from './message.ts'
-import {
-  beginSnapshot,
-  endFetching,
-  onLogFetched,
-  requestSnapshot,
-  type SnapshotTarget,
-} from './snapshot.ts'
+import { endFetching, onLogFetched, requestSnapshot, type SnapshotTarget } from './snapshot.ts'
 import { noteDecided, type PeerState, randomPeerExcept } from './state.ts'
+import { beginStateTransfer, type CopyTarget } from './store-copy.ts'
+
+/** A fetch waits this much longer per expected byte, since a needless retry doubles its cost. */
+const MICROS_PER_BYTE = 1
 
 export type CatchUp = {
   /** The highest slot that any peer has reported as decided. */
   knownDecided: Slot
   /** The peer to fetch from: initially the one that reported `knownDecided`. */
   source: number
-  /**
-   * The peer that sent the last snapshot. It retains the log after that snapshot; others may not.
-   */
+  /** The peer that sent the last snapshot, or was chosen because another lacks the log. */
   preferredSource: number | null
   /** When this replica fell behind, µs; null while it is caught up. */
   behindSince: number | null
@@ -30,15 +27,29 @@ export type CatchUp = {
   fetch: { readonly from: Slot; readonly at: number; readonly source: number } | null
   /** The timeout of the fetch in flight, µs. */
   timeout: number
+  /** The size of a whole chunk if the sender of the last one had more, else 0. */
+  expectedBytes: number
   /** The snapshot being received; null if there is none. */
   snapshot: SnapshotTarget | null
+  /** The store file being received; null if there is none. */
+  copy: CopyTarget | null
+  /** The peers that were asked in turn for a slot that the first of them has trimmed. */
+  asked: readonly number[]
   /** When the last probe was sent, µs: see `probeIfLeaderless`. */
   probedAt: number
 }
 
 export function newCatchUp(): CatchUp {
-  const idle = { preferredSource: null, behindSince: null, fetch: null, snapshot: null }
-  return { knownDecided: 0, source: 0, timeout: 0, ...idle, probedAt: Number.NEGATIVE_INFINITY }
+  const idle = { preferredSource: null, behindSince: null, fetch: null, snapshot: null, copy: null }
+  return {
+    knownDecided: 0,
+    source: 0,
+    timeout: 0,
+    expectedBytes: 0,
+    asked: [],
+    ...idle,
+    probedAt: Number.NEGATIVE_INFINITY,
+  }
 }
 
 /** Fetches once a gap has lasted for `fetchDelay`, and retries a fetch that has timed out. */
@@ -46,11 +57,13 @@ export function tickCatchUp(state: PeerState): void {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.knownDecided) {
     catchUp.behindSince = null
-    if ((catchUp.fetch ?? catchUp.snapshot ?? catchUp.preferredSource) !== null) endFetching(state)
+    catchUp.expectedBytes = 0
+    if ((catchUp.fetch ?? catchUp.snapshot ?? catchUp.copy ?? catchUp.preferredSource) !== null)
+      endFetching(state)
     if (state.role === 'stranger') probeIfLeaderless(state)
     return
   }
-  if (state.applyLag !== null) return
+  if (state.applyLag !== null || catchUp.copy !== null) return
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)
   if (catchUp.fetch !== null) {
     if (state.now - catchUp.fetch.at < catchUp.timeout) return
@@ -87,6 +100,7 @@ function nextProbeAt({ role, others, catchUp, leaderContactAt, settings }: PeerS
 export function catchUpWakeAt(state: PeerState): number {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.knownDecided) return nextProbeAt(state)
+  if (catchUp.copy !== null) return Number.POSITIVE_INFINITY
   if (catchUp.snapshot !== null) return catchUp.snapshot.requestedAt + settings.fetchTimeout
   if (catchUp.fetch !== null) return catchUp.fetch.at + catchUp.timeout
   return (catchUp.behindSince ?? state.now) + settings.fetchDelay
@@ -98,7 +112,8 @@ function sendFetch(state: PeerState): void {
     catchUp.source = randomPeerExcept(state, catchUp.source)
   catchUp.source = catchUp.preferredSource ?? catchUp.source
   const from = state.log.decided + 1
-  if (catchUp.fetch === null) catchUp.timeout = state.settings.fetchTimeoutMin
+  if (catchUp.fetch === null)
+    catchUp.timeout = state.settings.fetchTimeoutMin + MICROS_PER_BYTE * catchUp.expectedBytes
   catchUp.fetch = { from, at: state.now, source: catchUp.source }
   state.effects.send(catchUp.source, { type: 'fetch', from })
 }
@@ -109,6 +124,7 @@ export function onFetch(
   message: Extract<PaxosMessage, { type: 'fetch' }>,
 ): void {
   const { log, settings } = state
+  if (streamLog(state, from.replica, message.from)) return
   const entries =
     message.from >= log.first ? log.decidedFrom(message.from, settings.fetchBytes) : []
   if (entries.length > 0 && message.from + entries.length <= log.decided)
@@ -138,6 +154,8 @@ export function onEntries(
     bytes += value.length
   }
   if (log.decided > before) {
+    catchUp.asked = []
+    catchUp.expectedBytes = log.decided < message.decided ? state.settings.fetchBytes : 0
     const slots = { from: before + 1, to: log.decided, bytes }
     const isLevel = log.decided >= catchUp.knownDecided
     const { replica } = from
@@ -150,14 +168,31 @@ export function onEntries(
       isLevel,
     })
   }
-  if (catchUp.fetch?.source !== from.replica || catchUp.fetch.from !== message.from) return
+  if (catchUp.fetch?.source !== from.replica) return
+  if (catchUp.fetch.from !== message.from && log.decided === before) return
   catchUp.fetch = null
   if (log.decided >= catchUp.knownDecided || state.applyLag !== null) return
-  if (message.first > log.decided + 1) return beginSnapshot(state, from.replica)
+  if (message.first > log.decided + 1) return onTrimmed(state, from.replica)
   // After progress, fetch the next chunk at once. Without progress, the peer has restarted and lost
   // decisions that it reported earlier. Try another peer after a delay, to avoid a busy loop.
   if (log.decided > before) return sendFetch(state)
   catchUp.preferredSource = null
   catchUp.source = randomPeerExcept(state, from.replica)
   catchUp.behindSince = state.now
+}
+
+/**
+ * Handles a peer's reply that it lacks the next slot. Another voter may retain more on its disk, so
+ * each is asked before the whole state is fetched.
+ */
+function onTrimmed(state: PeerState, source: number): void {
+  const { catchUp, membership, self } = state
+  const asked = [...new Set([...catchUp.asked, source])]
+  const voters = state.io === null || state.applied === 0 ? [] : (membership?.members ?? [])
+  const next = voters.find(({ replica }) => replica !== self.replica && !asked.includes(replica))
+  catchUp.expectedBytes = 0
+  catchUp.asked = next === undefined ? [] : [...asked, next.replica]
+  if (next === undefined) return beginStateTransfer(state, asked[0] ?? source)
+  catchUp.preferredSource = next.replica
+  sendFetch(state)
 }

@@ -2,14 +2,17 @@
 // `decided` are final. Slots below `first` have been applied and trimmed.
 
 import { assert } from '../base/assert.ts'
+import { ENTRY_OVERHEAD_BYTES } from '../base/limits.ts'
 import type { Ballot } from './ballot.ts'
 import type { AcceptedEntry, DecidedEntry, Slot } from './message.ts'
 import { SlotMap } from './slot-map.ts'
 
 export type LogEntry = { readonly ballot: Ballot; readonly value: Uint8Array }
 
-/** The approximate memory that an entry takes in addition to its value. */
-const ENTRY_OVERHEAD_BYTES = 100
+/** The size of entries as `decidedFrom` counts it. */
+export function sizeOfEntries(entries: readonly DecidedEntry[]): number {
+  return entries.reduce((sum, { value }) => sum + value.length + ENTRY_OVERHEAD_BYTES, 0)
+}
 
 export class Log {
   /** The lowest slot that has not been trimmed. */

@@ -14,6 +14,7 @@ import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type NewMembers, newMembersIn, readNewMembers } from './batch.ts'
 import type { Member, Membership, Slot } from './message.ts'
 import { delayElection, includesSelf, loseElection, type PeerState } from './state.ts'
+import { recordValue } from './version-marker.ts'
 
 /** A decided membership change. `from` is the first slot in which the new members vote. */
 export type MembersChange = NewMembers & { readonly from: Slot }
@@ -72,7 +73,7 @@ export function decideNext(state: PeerState): void {
   const { membership } = state
   trackDecided(state, slot, value)
   // Persist the decision: the outgoing voters may soon be gone, and only they could confirm it.
-  if (state.membership !== membership) state.effects.record({ type: 'learn', slot, value })
+  if (state.membership !== membership) recordValue(state, { type: 'learn', slot, value })
 }
 
 /** Updates the membership for a decided value. Must be called in slot order. */

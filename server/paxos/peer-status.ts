@@ -10,7 +10,7 @@ export function peerStatus(
   now: Now,
 ): Omit<ReplicaStatus, 'machine' | 'rules' | 'waiting'> {
   const { log, leadership, self, role, membership } = peer
-  const { snapshot } = peer.catchUp
+  const { snapshot, copy } = peer.catchUp
   return {
     gid: peer.gid,
     replica: self.replica,
@@ -36,6 +36,7 @@ export function peerStatus(
     }),
     isReady: peer.now - peer.readyAt <= peer.settings.electionMax,
     log: { entries: log.size, bytes: log.bytes, inFlight: leadership?.inFlight.size ?? 0 },
+    ...(copy?.copy.progress && { snapshot: copy.copy.progress }),
     ...(snapshot !== null && {
       snapshot: { from: snapshot.source, bytes: snapshot.received.bytes },
     }),

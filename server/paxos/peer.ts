@@ -3,6 +3,7 @@
 // incarnation, and a leader or candidate may send only under its own ballot.
 
 import { assert, unreachable } from '../base/assert.ts'
+import type { CatchUpIo } from '../base/catch-up-io.ts'
 import type { CopiedFrom, Sender } from '../base/contract.ts'
 import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import { Pacer } from '../base/pacer.ts'
@@ -27,6 +28,7 @@ import { forceRecovery, type RecoveryTicket } from './forced-recovery.ts'
 import { onHandOver } from './hand-over.ts'
 import { leaderWakeAt, onHeartbeat, onHeartbeatReply, tickLeader } from './leader-duties.ts'
 import { isDiskBehind, stepDown } from './leadership.ts'
+import { isRetained, type LogStream, retainApplied } from './log-stream.ts'
 import { isKnownMember, restoreMembership } from './members.ts'
 import type { Member, PaxosMessage, Slot } from './message.ts'
 import { onLearnerProgress, onLearnerReject } from './promotion.ts'
@@ -84,11 +86,13 @@ export type PeerOptions = {
   readonly machine?: TailFilter
   /** Set if the store was just copied from another replica as a file. */
   readonly copied?: CopiedFrom | null
+  /** Without it, peers catch up from the log in memory or by a snapshot. */
+  readonly io?: CatchUpIo | null
 }
 
 export function createPeer(options: PeerOptions): PeerState {
   const { gid, self, peers, settings, random, store, records, applied, nowMicros } = options
-  const { membership, promised, marked, log } =
+  const { membership, promised, marked, log, unconfirmed } =
     'log' in records ? records : recover(records, applied)
   const state: PeerState = {
     ...initialFields(),
@@ -104,6 +108,8 @@ export function createPeer(options: PeerOptions): PeerState {
     pacer: options.pacer ?? new Pacer(),
     store,
     log,
+    unconfirmed,
+    io: options.io ?? null,
     effects: new Effects(gid),
     now: nowMicros,
     role: 'forming',
@@ -117,11 +123,8 @@ export function createPeer(options: PeerOptions): PeerState {
     // The replica may have granted a lease just before it restarted, and must honour that lease.
     leaseHeldUntil: promised.round === 0 ? 0 : nowMicros + settings.leaseHold,
     highestRound: promised.round,
-    electionAt: 0,
     applied,
     flushed: applied,
-    installed: 0,
-    durable: 0,
     durableAt: nowMicros,
   }
   if (membership !== null) state.role = includesSelf(membership, state) ? 'follower' : 'stranger'
@@ -157,6 +160,10 @@ function initialFields() {
     formerLeadership: null,
     catchUp: newCatchUp(),
     snapshotSource: null,
+    logStreams: new Map<number, LogStream>(),
+    installed: 0,
+    durable: 0,
+    electionAt: 0,
     applyLag: null,
     withheldReplies: [],
     trimmedBelow: 0,
@@ -391,12 +398,16 @@ export function durableState({
 }
 
 /**
- * Trims applied slots to the retention limits, which are higher while a peer needs the log after a
- * snapshot. A replica that falls further behind gets a snapshot.
+ * Retains the applied slots on disk, and trims those in memory to their limits. The limits are
+ * higher while a peer needs the log after a snapshot and the disk has no room for that.
  */
 export function trimLog(state: PeerState): void {
   const { log, settings, applied, flushed, trimmedBelow, effects } = state
-  const upTo = retainedSnapshotSlot(state) ?? applied
+  const viewSlot = retainedSnapshotSlot(state)
+  retainApplied(state, viewSlot)
+  const hasRoom = (state.io?.retained.roomBytes ?? 0) >= settings.snapshotLogBytes
+  const upTo =
+    viewSlot === null || (hasRoom && isRetained(state, viewSlot + 1)) ? applied : viewSlot
   log.keepWithin({ slots: settings.retainedSlots, bytes: settings.retainedBytes, upTo })
   if (upTo < applied) {
     log.keepWithin({

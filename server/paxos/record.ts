@@ -24,8 +24,8 @@ export type LogRecord =
   /** A value that is known to be decided, usually from catch-up. */
   | { readonly type: 'learn'; readonly slot: Slot; readonly value: Uint8Array }
   /**
-   * A snapshot taken at this slot replaced the store. Earlier entries up to this slot that were not
-   * known to be decided may hold values that never were.
+   * The store reached this slot without the log, as by a snapshot. Earlier entries up to this slot
+   * that were not known to be decided may hold values that never were.
    */
   | { readonly type: 'installed'; readonly slot: Slot }
   /**

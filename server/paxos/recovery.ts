@@ -16,6 +16,11 @@ export type Recovered = {
   /** The cluster version that a release must support to start on this log (version-marker.ts). */
   readonly marked: number
   readonly log: Log
+  /**
+   * The store's slot if the records hold entries up to it that they do not show as decided, else 0.
+   * A crash may have lost the records that superseded those entries.
+   */
+  readonly unconfirmed: Slot
 }
 
 type Entry = {
@@ -61,7 +66,9 @@ export function* recoverInSlices(records: Iterable<LogRecord>, applied: Slot): S
     if (record.type === 'marked') marked = Math.max(marked, record.rules)
     if (record.type === 'installed') markDoubtful(entries, watermark + 1, record.slot)
   }
-  return { membership, promised, marked, log: yield* rebuild(entries, applied, watermark) }
+  const isAhead = [...entries.keys()].some(slot => slot > watermark && slot <= applied)
+  const log = yield* rebuild(entries, applied, watermark)
+  return { membership, promised, marked, log, unconfirmed: isAhead ? applied : 0 }
 }
 
 /**

@@ -55,6 +55,8 @@ export type Settings = {
   readonly fetchTimeoutMin: number
   readonly fetchTimeout: number
   readonly fetchBytes: number
+  /** The most chunks of the retained log in flight to one peer (log-stream.ts). */
+  readonly fetchWindow: number
   /** A candidate that lags by this many slots gets no promise. */
   readonly candidateLag: number
   /** The interval between hellos during bootstrap. */
@@ -144,6 +146,7 @@ export const DEFAULT_SETTINGS: Settings = {
   fetchTimeoutMin: limits.FETCH_TIMEOUT_MIN_MS * MS,
   fetchTimeout: limits.FETCH_TIMEOUT_MS * MS,
   fetchBytes: limits.FETCH_BYTES_MAX,
+  fetchWindow: limits.FETCH_WINDOW_CHUNKS,
   candidateLag: limits.CANDIDATE_LAG_SLOTS_MAX,
   hello: limits.HELLO_MS * MS,
   leaderPing: limits.LEADER_CALL_MS * MS,

@@ -12,6 +12,7 @@ import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
 import { decodeChunk, encodeChunk } from './chunk.ts'
 import { stepDown } from './leadership.ts'
+import { isRetained } from './log-stream.ts'
 import { readChange, updateMembership } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
@@ -118,8 +119,10 @@ function addProgress(progress: Progress, entries: readonly StoreEntry[]): void {
 }
 
 /** The slot of the open view; null if there is none, or if the log after it was trimmed. */
-export function retainedSnapshotSlot({ snapshotSource: current, log }: PeerState): Slot | null {
-  return current !== null && current.slot + 1 >= log.first ? current.slot : null
+export function retainedSnapshotSlot(state: PeerState): Slot | null {
+  const slot = state.snapshotSource?.slot
+  if (slot === undefined) return null
+  return slot + 1 >= state.log.first || isRetained(state, slot + 1) ? slot : null
 }
 
 /**
@@ -228,11 +231,14 @@ function sendSnapshotFetch(state: PeerState, target: SnapshotTarget): void {
 }
 
 /**
- * Abandons the fetch or snapshot in progress. A leftover snapshot would keep its files and limit
+ * Abandons the fetch, snapshot or copy in progress. A leftover one would keep its files and limit
  * accepts forever (`isTooFarAhead` in acceptor.ts).
  */
 export function endFetching({ catchUp }: PeerState): void {
   catchUp.snapshot?.replacement?.abort()
+  catchUp.copy?.copy.abort()
+  catchUp.copy = null
+  catchUp.asked = []
   catchUp.preferredSource = null
   catchUp.snapshot = null
   catchUp.fetch = null
@@ -273,13 +279,28 @@ export function onSnapshotChunk(state: PeerState, from: Sender, chunk: Chunk): b
 
 function install(state: PeerState, target: SnapshotTarget): boolean {
   assert(target.replacement !== null, 'a snapshot is installed from its chunks')
+  installStore(state, target.replacement, target)
+  return true
+}
+
+/** A snapshot or a copied store that has arrived whole. */
+type Arrived = Pick<SnapshotTarget, 'slot' | 'source' | 'startedAt'> & {
+  readonly received: Omit<Progress, 'keys'>
+}
+
+/** Replaces the store. The promise and the entries above its slot stay. */
+export function installStore(
+  state: PeerState,
+  replacement: Pick<StoreReplacement, 'commit'>,
+  target: Arrived,
+): void {
   assert(target.slot > state.applied, 'no applied slot is undone', target.slot)
   const from = state.log.decided + 1
   const behindSince = state.catchUp.behindSince ?? target.startedAt
   // Any slots in flight here were decided elsewhere, perhaps with other values.
   stepDown(state, 'ballot')
   abandonDecidedWaiters(state)
-  target.replacement?.commit()
+  replacement.commit()
   state.catchUp.snapshot = null
   state.catchUp.fetch = null
   state.catchUp.preferredSource = target.source
@@ -290,12 +311,11 @@ function install(state: PeerState, target: SnapshotTarget): boolean {
   state.change = readChange(state.store) ?? state.change
   updateMembership(state)
   emitInstalled(state, target, { from, behindSince })
-  return true
 }
 
 function emitInstalled(
   state: PeerState,
-  target: SnapshotTarget,
+  target: Arrived,
   before: { readonly from: Slot; readonly behindSince: number },
 ): void {
   const { slot, source: replica, startedAt, received } = target

@@ -3,6 +3,7 @@
 // in µs on the monotonic clock.
 
 import { assert, isStrict } from '../base/assert.ts'
+import type { CatchUpIo } from '../base/catch-up-io.ts'
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
 import type { Pacer } from '../base/pacer.ts'
 import type { Store } from '../base/store.ts'
@@ -13,6 +14,7 @@ import type { Candidate } from './election.ts'
 import type { ElectionLoss, RejectReason, VotePhase } from './event.ts'
 import type { FormerLeadership, Leadership } from './leadership.ts'
 import type { Log } from './log.ts'
+import type { LogStream } from './log-stream.ts'
 import type { MembersChange } from './members.ts'
 import type { Member, Membership, Slot } from './message.ts'
 import type { LogRecord } from './record.ts'
@@ -136,6 +138,12 @@ export type PeerState = {
   formerLeadership: FormerLeadership | null
   catchUp: CatchUp
   snapshotSource: SnapshotSource | null
+  /** Null with storage in memory. */
+  readonly io: CatchUpIo | null
+  /** The peers that are being served from the retained log, by replica id. */
+  readonly logStreams: Map<number, LogStream>
+  /** See `Recovered.unconfirmed`; 0 once an `installed` record says so. */
+  unconfirmed: Slot
   applied: Slot
   /** Set while the store is backlogged, or the last slice has left decided slots unapplied. */
   applyLag: ApplyLag | null

@@ -39,6 +39,9 @@ export function recordValue(
   record: Extract<LogRecord, { value: Uint8Array }>,
 ): number {
   writeMarker(state, versionIn(record.value))
+  // This record's watermark must not make the next restart take unconfirmed entries as decided.
+  if (state.unconfirmed > 0) state.effects.record({ type: 'installed', slot: state.unconfirmed })
+  state.unconfirmed = 0
   return state.effects.record(record)
 }
 

@@ -26,6 +26,7 @@ import { handOver } from '../paxos/hand-over.ts'
 import { assertPeer } from '../paxos/invariants.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
 import type { LogEntry } from '../paxos/log.ts'
+import { onLogRead } from '../paxos/log-stream.ts'
 import { setDesiredVoters } from '../paxos/members.ts'
 import { isPaxosMessage, type Slot } from '../paxos/message.ts'
 import {
@@ -46,6 +47,7 @@ import { addRead, newReads, type Reads, readAhead, readsReady } from '../paxos/r
 import type { LogRecord } from '../paxos/record.ts'
 import { onStoreCopyServed } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
+import { installCopyIfReady, onStoreCopied } from '../paxos/store-copy.ts'
 import { issueVoucher } from '../paxos/voucher.ts'
 import { attest } from './attestation.ts'
 import { CommandQueue } from './command-queue.ts'
@@ -146,6 +148,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.peer.now = now.micros
     const { length } = this.queue
     for (const input of inputs) this.onInput(input)
+    if (installCopyIfReady(this.peer)) this.load()
     this.isGrowing = this.queue.length > length
     tickPeer(this.peer)
     this.dispatchRequests()
@@ -212,6 +215,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         return handOver(this.peer, input.to)
       case 'lent':
         return onStoreCopyServed(this.peer, input.replica, input.copied)
+      case 'logRead':
+        return onLogRead(this.peer, input)
+      case 'storeCopied':
+        return onStoreCopied(this.peer, input)
       case 'tick':
         return
     }

@@ -43,6 +43,7 @@ import { networkOf } from './peer-network.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
 import { SharedPart } from './shared-part.ts'
 import type { Storage } from './storage.ts'
+import { DiskCatchUp } from './store-copy/disk-catch-up.ts'
 import { Donor } from './store-copy/donor.ts'
 
 /** Time for the leadership transfer at shutdown. */
@@ -58,6 +59,7 @@ export class HostedReplica<Request, Reply> {
   private readonly storage: Storage
   /** Serves copies of the store file to new replicas; null with storage in memory. */
   private readonly donor: Donor | null
+  private readonly catchUp: DiskCatchUp | null
   private readonly placement: LeaderPlacement
   private readonly stopPlacement: () => void
   private readonly disk: ReplicaDisk | null
@@ -82,6 +84,7 @@ export class HostedReplica<Request, Reply> {
     const { store, onDisk, records, incarnation, isForcedRecovery } = storage
     const { replica, cluster } = options
     this.recordWrites()
+    this.catchUp = this.createCatchUp()
     const core = createReplica<Request, Reply>({
       gid,
       self: { replica, incarnation },
@@ -95,7 +98,7 @@ export class HostedReplica<Request, Reply> {
       defersReplay: true,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
-      ...{ store, records, machine, isForcedRecovery, copied },
+      ...{ store, records, machine, isForcedRecovery, copied, io: this.catchUp },
     })
     this.core = core
     this.disk = this.createDisk()
@@ -109,7 +112,9 @@ export class HostedReplica<Request, Reply> {
     )
     this.reporter = this.startReporter()
     this.donor =
-      onDisk === null ? null : new Donor({ cluster, store: onDisk, core, host: this.host })
+      onDisk === null
+        ? null
+        : new Donor({ cluster, store: onDisk, core, host: this.host, pacer: pacerOf(process.run) })
     process.run.onAbort(() => this.silence())
     process.run.defer(() => this.release())
   }
@@ -168,6 +173,7 @@ export class HostedReplica<Request, Reply> {
     this.deadlines.expireAll()
     this.deadlines.close()
     this.disk?.close()
+    await this.catchUp?.close()
     await this.donor?.close()
   }
 
@@ -179,13 +185,28 @@ export class HostedReplica<Request, Reply> {
     this.parts.observeWrites?.({ onWrite, tokenOf: id => this.host.tokenOf(id) })
   }
 
+  private createCatchUp(): DiskCatchUp | null {
+    const { onDisk: store, retained, directory } = this.storage
+    if (store === null || retained === null || directory === null) return null
+    const { run, peerTokens, telemetry } = this.process
+    return new DiskCatchUp({
+      ...{ store, retained, pacer: pacerOf(run), onFatal: run.onFatal },
+      complete: input => this.host.complete(input),
+      copier: () => ({
+        ...{ ...directory.identity, folders: directory, peerTokens, log: run.log },
+        urls: this.parts.addresses.of(this.parts.gid) ?? [],
+        onChunk: telemetry.storage.onCopied,
+      }),
+    })
+  }
+
   private createDisk(): ReplicaDisk | null {
     const { gid, options } = this.parts
     const { data: dir, replica, diskReserve: reserveMib } = options
-    const { onDisk: store, wal, incarnation, startCounts } = this.storage
-    if (store === null || wal === null || dir === undefined) return null
+    const { onDisk: store, wal, retained, incarnation, startCounts } = this.storage
+    if (store === null || wal === null || retained === null || dir === undefined) return null
     return new ReplicaDisk({
-      ...{ dir, store, wal, reserveMib, log: this.process.run.log },
+      ...{ dir, store, wal, retained, reserveMib, log: this.process.run.log },
       self: { replica, incarnation },
       count: startCounts.count,
       status: () => this.host.status(),
@@ -260,6 +281,7 @@ export class HostedReplica<Request, Reply> {
       },
       onMessage: (from, message) => {
         if (strays.intercepts(from, message) || this.reporter.intercepts(from, message)) return
+        telemetry.storage.onMessage(message)
         if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
       },
       onCall: (request, done, _, requester) => this.host.submit(request, done, requester),
@@ -281,6 +303,8 @@ export class HostedReplica<Request, Reply> {
         flush: () => telemetry.storage.timed(() => store.flush()),
         close: async () => {
           await this.donor?.close()
+          await this.catchUp?.close()
+          await this.storage.retained?.close()
           await store.close()
         },
       },
@@ -297,6 +321,7 @@ export class HostedReplica<Request, Reply> {
       tailOf,
       slotOf,
       onEvents: fanOut([...this.sinks(), this.directoryEvents()]),
+      onHalt: () => void this.catchUp?.close(),
       onFatal: run.onFatal,
     })
   }

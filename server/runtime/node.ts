@@ -119,7 +119,7 @@ async function waitIfDuplicate<Request, Reply>(
 async function copyIfNew<Request, Reply>(
   { options, addresses, found }: NodeParts<Request, Reply>,
   directory: DataDirectory | null,
-  { auth, peerTokens, run }: NodeProcess,
+  { auth, peerTokens, run, telemetry }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   await dropPart(directory)
@@ -131,6 +131,7 @@ async function copyIfNew<Request, Reply>(
   try {
     return await copyStore({
       ...{ ...identity, folders: directory, urls, peerTokens, log, signal },
+      onChunk: telemetry.storage.onCopied,
       onProgress: progress => {
         run.isCopying = true
         run.status = () => ({ ...statusOf(identity), snapshot: progress })

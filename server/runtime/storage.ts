@@ -2,17 +2,19 @@
 // memory` nothing is kept, and each start is a new incarnation.
 
 import { randomBytes } from 'node:crypto'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { NO_START_COUNTS, type StartCounts } from '../network/transport.ts'
 import { type DataDirectory, openDataDirectory } from '../node/identity.ts'
 import { decodeRecord, type LogRecord } from '../paxos/record.ts'
 import { type Recovered, recover, recoverInSlices } from '../paxos/recovery.ts'
+import { describe } from '../process/lifecycle.ts'
 import { readApplied } from '../replica/store-meta.ts'
 import type { DurableStore } from '../storage/durable-store.ts'
 import { inTurns } from '../storage/in-turns.ts'
 import { type LmdbStore, openLmdbStore, WriterThreads } from '../storage/lmdb/lmdb-store.ts'
 import { openWal, SyncTurns, type Wal } from '../storage/log/log-writer.ts'
 import { MemoryStore } from '../storage/memory.ts'
+import { type DiskRetainedLog, openRetainedLog } from '../storage/retained/retained-log.ts'
 import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
 import { hasAmpleSpace } from './disk/disk-monitor.ts'
@@ -39,6 +41,9 @@ export type Storage = {
   readonly onDisk: LmdbStore | null
   /** The write-ahead log; null with storage in memory. */
   readonly wal: Wal | null
+  /** The log for lagging peers, and the data directory; null with storage in memory. */
+  readonly retained: DiskRetainedLog | null
+  readonly directory: DataDirectory | null
   /** What the log's records held at startup. */
   readonly records: Recovered
   /** Moves a diverged store aside, so that the next start is without it. */
@@ -103,10 +108,13 @@ export async function openStorage(
   metrics.folder = dir
   metrics.quarantinedAt = watchQuarantine(storeDir)
   refuseIfDivergedTwice(storeDir)
+  let retained: DiskRetainedLog | null = null
   // The store comes first: its own thread opens it while this thread reads the log.
   const openingStore = openLmdbStore(storeDir, {
     threads: WRITER_THREADS.of(run, () => new WriterThreads()),
     onFailure: run.onDiskFailure,
+    // A restart replays only the slots after the flush, so the earlier ones must be in the files.
+    onFlushing: () => retained?.flush(),
     onFlush: flush => {
       metrics.onRound(flush)
       lines.onRound()
@@ -138,13 +146,37 @@ export async function openStorage(
     store.halt()
     wal.halt()
   })
+  retained = await openRetained(directory, run, readApplied(store))
+  metrics.retained = retained
   return {
+    ...{ retained, directory },
     ...{ incarnation: identity.incarnation, store, onDisk: store, wal, startCounts },
     records: await inTurns(recoverInSlices(drain(recovered), readApplied(store))),
     isForcedRecovery: isRecoveryPending(dir),
     quarantineStore: () => quarantineStore(storeDir),
     quarantine: cause => quarantineDirectory(dir, cause),
   }
+}
+
+/** The retained log has a folder inside the log's, where earlier releases do not look. */
+async function openRetained(
+  { logDir, identity }: DataDirectory,
+  run: NodeRun,
+  applied: number,
+): Promise<DiskRetainedLog> {
+  run.signal.throwIfAborted()
+  const retained = await openRetainedLog({
+    dir: join(logDir, 'retained'),
+    incarnation: identity.incarnation,
+    applied,
+    onLoss: error => {
+      const text = 'gave up retained log: a lagging replica may have to copy the store'
+      run.log('warn', text, { event: 'retainedLogLost', reason: describe(error) })
+    },
+  })
+  run.onAbort(() => retained.halt())
+  run.defer(() => retained.close())
+  return retained
 }
 
 /** Decodes the payloads, and empties their list, which would keep whole segments in memory. */
@@ -158,6 +190,8 @@ function inMemory(): Storage {
     ...{ incarnation: randomBytes(8).toString('hex'), store: new MemoryStore(), wal: null },
     ...{
       onDisk: null,
+      retained: null,
+      directory: null,
       records: recover([], 0),
       startCounts: NO_START_COUNTS,
       isForcedRecovery: false,

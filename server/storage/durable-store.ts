@@ -127,10 +127,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
       },
       commit: () => {
         assertOpen()
-        this.assertNoTransaction('no replacement within a transaction')
-        this.current = filled
-        this.replacement = null
-        this.deferred.onReplaced()
+        this.replaceState(filled)
         this.onReplaced()
       },
       abort: () => {
@@ -139,6 +136,13 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
         this.onAborted(filled)
       },
     }
+  }
+
+  protected replaceState(state: State): void {
+    this.assertNoTransaction('no replacement within a transaction')
+    this.current = state
+    this.replacement = null
+    this.deferred.onReplaced()
   }
 
   protected assertNoTransaction(claim: string): void {

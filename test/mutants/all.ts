@@ -2,6 +2,7 @@
 
 import { ACCESS_MUTANTS } from './access.ts'
 import { BALANCER_MUTANTS } from './balancer.ts'
+import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
@@ -15,6 +16,7 @@ import { WRITES_MUTANTS } from './writes.ts'
 export const ALL_MUTANTS: readonly Mutant[] = [
   ...CONSENSUS_MUTANTS,
   ...DURABILITY_MUTANTS,
+  ...CATCH_UP_MUTANTS,
   ...READS_MUTANTS,
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,

@@ -224,7 +224,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-known-in-memory-alone',
     file: 'server/paxos/members.ts',
-    find: "if (state.membership !== membership) state.effects.record({ type: 'learn', slot, value })",
+    find: "if (state.membership !== membership) recordValue(state, { type: 'learn', slot, value })",
     replace: '',
     by: { file: MEMBERS, test: 'sole voter stays so' },
   },

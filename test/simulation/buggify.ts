@@ -80,6 +80,7 @@ function drawRetention(draw: Draw): Partial<Settings> {
     snapshotChunkBytes: draw('snapshotChunk', [100, 2_000, usual.snapshotChunkBytes]),
     snapshotIdle: draw('snapshotIdle', [300_000, usual.snapshotIdle]),
     fetchBytes: draw('fetchBytes', [200, usual.fetchBytes]),
+    fetchWindow: draw('fetchWindow', [2, usual.fetchWindow]),
   }
 }
 

@@ -312,6 +312,13 @@ export class Cluster {
       coreRandom: new Random(seed, `core ${place}`),
       disk: new Disk(this.world, new Random(seed, `disk ${place}`), this.options),
       store: new ObservedStore(),
+      catchUp: new Random(seed, 'retains').chance(0.75)
+        ? {
+            world: this.world,
+            random: new Random(seed, `catch-up ${place}`),
+            donors: () => this.donorsOf(node),
+          }
+        : undefined,
       watcher: this.options.audit?.around(watcher, this.world) ?? watcher,
       makeCore,
       transmit: (from, fromPlace, to, message) => this.transmit(from, fromPlace, to, message),
@@ -325,6 +332,11 @@ export class Cluster {
     this.nodes.push(node)
     this.byAddress.set(nameOf(address), node)
     return node
+  }
+
+  private donorsOf(node: AnyNode): readonly AnyNode[] {
+    const peers = this.nodes.filter(one => one !== node && one.address.gid === node.address.gid)
+    return peers.filter(peer => this.hooks?.isConnected(node, peer) !== false)
   }
 
   private readonly watcher = {
@@ -415,6 +427,7 @@ export class Cluster {
     this.machines.set(store, machine)
     return createReplica({
       ...boot.special,
+      io: boot.io ?? null,
       gid: address.gid,
       self: { replica: address.replica, incarnation },
       peers: [...Array(Math.max(size, address.replica + 1)).keys()],

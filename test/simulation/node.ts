@@ -2,6 +2,7 @@
 // of its own, a process that can be paused or killed at any time. Does for the core in virtual time
 // what the host does in real time.
 
+import type { CatchUpIo } from '../../server/base/catch-up-io.ts'
 import type {
   Address,
   Backlog,
@@ -18,6 +19,7 @@ import type { LogRecord } from '../../server/paxos/record.ts'
 import { GroupReplica, type ReplicaOptions } from '../../server/replica/replica.ts'
 import { WalDamageError } from '../../server/storage/log/segment.ts'
 import type { Random } from '../support/random.ts'
+import { type CatchUpOptions, SimulatedCatchUp } from './catch-up.ts'
 import { SimulatedClock } from './clock.ts'
 import type { Disk } from './disk.ts'
 import type { ObservedStore } from './observed-store.ts'
@@ -39,6 +41,7 @@ export type Boot = {
   readonly knows: number
   readonly random: () => number
   readonly special?: SpecialStart | undefined
+  readonly io?: CatchUpIo | null
 }
 
 /** Sees everything that a replica does; throws where it must not. */
@@ -68,6 +71,8 @@ export type NodeOptions<Request, Reply> = {
   readonly disk: Disk
   readonly store: ObservedStore
   readonly watcher: Watcher
+  /** Without it, the replica retains no log on disk and copies no store. */
+  readonly catchUp?: CatchUpOptions | undefined
   readonly makeCore: (boot: Boot) => Replica<Request, Reply>
   readonly transmit: (from: Sender, place: number, to: Address, message: Message) => void
   /** Clock against world time: offset in µs, and rate. */
@@ -109,6 +114,7 @@ export class SimulatedNode<Request, Reply> {
   starts = 0
   stepHooks: StepHooks<Reply> | null = null
   private readonly options: NodeOptions<Request, Reply>
+  private readonly io: SimulatedCatchUp | null
   private core: Replica<Request, Reply> | null = null
   private inbox: Input<Request>[] = []
   private waiters = new Map<number, (reply: Reply) => void>()
@@ -132,6 +138,7 @@ export class SimulatedNode<Request, Reply> {
     this.knows = options.knows
     this.store = options.store
     this.disk = options.disk
+    this.io = options.catchUp ? new SimulatedCatchUp(this, options.catchUp) : null
     this.clock = new SimulatedClock(options.world, options.clock)
     this.name = `${options.address.gid}/${options.address.replica}`
   }
@@ -182,7 +189,9 @@ export class SimulatedNode<Request, Reply> {
   private makeCore(records: readonly LogRecord[], store: ObservedStore): Replica<Request, Reply> {
     const { address, coreRandom, makeCore } = this.options
     const special = this.beforeStart?.()
+    this.io?.onStart()
     return makeCore({
+      io: this.io,
       special,
       address,
       incarnation: this.incarnation,

@@ -202,6 +202,10 @@ export class Oracle implements Watcher {
         this.check(node, isAtLeast(acceptor.promised, message.ballot), 'P4: ballot is durable')
         acceptor.toldPromise = maxBallot(acceptor.toldPromise, message.ballot)
         return
+      case 'entries':
+        for (const { slot, value } of message.entries)
+          this.checkLearned(node, slot, fnv1aBytes(value))
+        return
       case 'accepted':
         return this.checkAccepted(node, acceptor, message.slot, message.ballot)
       case 'accept':

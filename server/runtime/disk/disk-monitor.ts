@@ -12,6 +12,8 @@ import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import { isOutOfRoom } from '../../storage/log/files.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
 import { growReserve, reservedBytes, shrinkReserve } from '../../storage/reserve-file.ts'
+import type { DiskRetainedLog } from '../../storage/retained/retained-log.ts'
+import { retentionFor } from './retention.ts'
 import { SpaceGauge } from './space-gauge.ts'
 
 const MIB = 1024 * 1024
@@ -51,6 +53,7 @@ export type DiskMonitorOptions = {
   readonly reserveMib: number | undefined
   readonly store: LmdbStore
   readonly wal: Wal
+  readonly retained: Pick<DiskRetainedLog, 'bytes' | 'limit' | 'clear'>
   readonly log: Log
   readonly flushedSlot: () => number
   readonly onChange: (isFull: boolean) => void
@@ -108,11 +111,12 @@ export class DiskMonitor {
 
   /** Frees the space that a copy of this size needs. Returns how many bytes are still missing. */
   makeSpaceFor(bytes: number): number {
-    const { dir } = this.options
+    const { dir, retained } = this.options
     const { bavail, bsize } = statfsSync(dir)
-    const missing = bytes - bavail * bsize
+    const missing = bytes - bavail * bsize - retained.bytes
     const releasable = Math.max(0, reservedBytes(dir) - FILE_BYTES.segment)
     if (missing > releasable) return missing - releasable
+    if (bytes > bavail * bsize) void retained.clear()
     if (missing > 0) shrinkReserve(dir, FILE_BYTES.segment)
     return 0
   }
@@ -123,7 +127,7 @@ export class DiskMonitor {
 
   /** Returns the time until the next check. */
   private check(): number {
-    const { dir, store, reserveMib } = this.options
+    const { dir, store, retained, reserveMib } = this.options
     const { bavail, bsize, blocks } = statfsSync(dir)
     const freeBytes = bavail * bsize
     const byDefault = Math.min(RESERVE_BYTES, Math.floor((blocks * bsize) / 4))
@@ -131,7 +135,7 @@ export class DiskMonitor {
     const isWalBlocked = this.checkWal()
     const isBlocked = isWalBlocked || store.isFull
     this.isExhausted = isWalBlocked || (store.isFull && store.unflushedBytes > BACKLOG_BYTES)
-    const hasChanged = this.measure(freeBytes + reservedBytes(dir), isBlocked)
+    const hasChanged = this.measure(freeBytes + reservedBytes(dir) + retained.bytes, isBlocked)
     const hasReleased = this.adjustReserve(freeBytes, isBlocked)
     if (hasChanged || hasReleased) store.setLowOnSpace(this.gauge.isLow)
     const isAmple = freeBytes >= AMPLE_BYTES && !this.gauge.isLow
@@ -152,14 +156,16 @@ export class DiskMonitor {
     return isBlocked
   }
 
-  /** Updates the gauge, and reports a change of `isFull`. Returns whether its state changed. */
+  /** Updates the gauge and the retention, and reports `isFull`. Returns whether the gauge changed. */
   private measure(freeBytes: number, isBlocked: boolean): boolean {
     const { gauge, reserveBytes } = this
-    const { store, log, onChange } = this.options
+    const { store, retained, log, onChange } = this.options
     const { isFull, isLow } = gauge
     const space = store.space()
     this.reclaimableBytes = Math.max(0, space.fileBytes - space.usedBytes)
     gauge.update({ ...space, freeBytes, reserveBytes, isBlocked })
+    const storeBytes = space.usedBytes
+    retained.limit(retentionFor({ storeBytes, freeBytes, reserveBytes, isLow: gauge.isLow }))
     if (gauge.isFull === isFull) return gauge.isLow !== isLow
     onChange(gauge.isFull)
     if (gauge.isFull) {

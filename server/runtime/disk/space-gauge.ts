@@ -4,7 +4,7 @@
 import type { StoreSpace } from '../../storage/lmdb/lmdb-store.ts'
 
 export type Measurement = StoreSpace & {
-  /** Free space in the file system, plus the size of the reserve file. */
+  /** Free space in the file system, plus the sizes of the reserve file and the retained log. */
   readonly freeBytes: number
   /** The space that is kept back for elections and deletes; 0 keeps none. */
   readonly reserveBytes: number

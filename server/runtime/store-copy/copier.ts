@@ -1,16 +1,17 @@
-// The new replica's side of a store copy (protocol.ts). Before its log and store are opened, the
-// replica fetches the store file of a peer, the donor. If the copy fails, the replica starts anyway
-// and catches up from a snapshot. Only a Refusal, such as a port in use, stops the start.
+// The receiving side of a store copy (protocol.ts): fetches the store file of a peer, the donor. A
+// new replica does so before its log and store are opened, and a lagging one while it runs
+// (disk-catch-up.ts). If the copy fails, the replica catches up from a snapshot. Only a Refusal,
+// such as a port in use, stops a start.
 
 import { statfsSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { CopiedFrom } from '../../base/contract.ts'
-import { COPY_REST, COPY_TRIES } from '../../base/limits.ts'
+import { COPY_TRIES } from '../../base/limits.ts'
 import { RULES } from '../../base/rules.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { systemClock } from '../../process/clock.ts'
 import { describe, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { writeInPlace } from '../../storage/in-place.ts'
 import { FILE_FORM } from '../../storage/lmdb/lmdb-store.ts'
 import { DonorClient, DonorError, type DonorOffer } from './donor-client.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
@@ -23,10 +24,22 @@ export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly urls: readonly string[]
   readonly peerTokens: PeerTokens
   readonly log: Log
+  /** How long to look for a donor; by default about one election. */
+  readonly donorWaitMs?: number
   /** Makes the copy fail at its next request. */
   readonly signal?: AbortSignal
   /** Called before the first chunk, and after each chunk. */
   readonly onProgress: (progress: Progress) => Promise<void> | void
+  /** Called with the size of each chunk, for metrics. */
+  readonly onChunk?: (bytes: number) => void
+}
+
+/** What becomes of the file. `records` are those with which the donor's log segments begin. */
+export type Destination = {
+  /** Called before the first chunk. Throws to refuse the donor. */
+  prepare(records: readonly Uint8Array[]): Promise<void>
+  /** Called when the whole file is durable. */
+  install(part: PartFile, records: readonly Uint8Array[]): Promise<void>
 }
 
 /** The progress of a copy: `bytes` of the `total` file size have arrived from replica `from`. */
@@ -41,8 +54,21 @@ const FALLBACK_TEXT = 'cannot copy the store of another replica: falling back to
  * copy did not complete.
  */
 export async function copyStore(options: CopierOptions): Promise<CopiedFrom | null> {
-  const { cluster, gid, replica, folders, log } = options
+  const { folders } = options
   if (!isUnused(folders)) return null
+  return await fetchStore(options, {
+    prepare: () => writeInPlace(folders.storeDir),
+    install: (part, records) => part.install(records),
+  })
+}
+
+/** Fetches a donor's store if it is large. Returns null unless the copy is complete. */
+export async function fetchStore(
+  options: CopierOptions,
+  destination: Destination,
+): Promise<CopiedFrom | null> {
+  const { cluster, gid, replica, log } = options
+  if (options.signal?.aborted) return null
   const rules = Math.max(...RULES.map(({ number }) => number))
   const client = new DonorClient(
     { cluster, gid, replica, form: FILE_FORM, rules },
@@ -50,10 +76,11 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
   )
   options.signal?.addEventListener('abort', () => void client.close())
   try {
-    return await copyFromGroup(client, options)
+    return await copyFromGroup(client, { ...options, ...destination })
   } catch (error) {
     if (error instanceof Refusal) throw error
-    log('warn', FALLBACK_TEXT, { event: 'copyFailed', reason: describe(error) })
+    if (!options.signal?.aborted)
+      log('warn', FALLBACK_TEXT, { event: 'copyFailed', reason: describe(error) })
     return null
   } finally {
     await client.close()
@@ -62,16 +89,17 @@ export async function copyStore(options: CopierOptions): Promise<CopiedFrom | nu
 
 async function copyFromGroup(
   client: DonorClient,
-  options: CopierOptions,
+  options: CopierOptions & Destination,
 ): Promise<CopiedFrom | null> {
   for (let tries = 1; ; tries++) {
-    const donor = await client.chooseDonor(options.urls)
+    const donor = await client.chooseDonor(options.urls, options.donorWaitMs)
     if (donor === null && tries > 1) throw new DonorError('no replica is ready')
     if (donor === null || !donor.offer.isLarge) return null
     if (donor.offer.unfit !== null) throw new DonorError(donor.offer.unfit)
     try {
       return await copyFrom(client, donor, options)
     } catch (error) {
+      options.signal?.throwIfAborted()
       if (!(error instanceof DonorError) || tries === COPY_TRIES) throw error
       const fields = { event: 'copyBroken', reason: error.message }
       options.log('warn', 'store copy was interrupted: starting over', fields)
@@ -82,11 +110,13 @@ async function copyFromGroup(
 async function copyFrom(
   client: DonorClient,
   donor: DonorOffer,
-  { folders, log, onProgress }: CopierOptions,
+  { folders, log, onProgress, onChunk, prepare, install }: CopierOptions & Destination,
 ): Promise<CopiedFrom> {
   const startedAt = systemClock.now().micros
   const { replica: from } = donor
   const grant = await client.begin(donor)
+  const records = grant.records.map(record => Buffer.from(record, 'base64'))
+  await prepare(records)
   requireFreeSpace(folders, grant)
   log('info', 'copying the store of another replica', {
     event: 'copyBegun',
@@ -101,17 +131,15 @@ async function copyFrom(
     const chunkAt = (at: number) => (at < grant.bytes ? client.chunk(donor, grant, at) : null)
     await report()
     for (let chunk = await chunkAt(0); chunk !== null; await report()) {
-      const requestedAt = performance.now()
-      const { bytes, isBusy } = chunk
+      const bytes: Buffer = chunk
+      onChunk?.(bytes.length)
       // Fetch the next chunk while this one is written.
       const [next] = await Promise.all([chunkAt(part.bytes + bytes.length), part.append(bytes)])
       chunk = next
       chunks += 1
       if (chunks % CHUNKS_PER_GC === 0) collect()
-      // If the donor is serving clients, pause in proportion to the time that the chunk took.
-      if (isBusy) await sleep(COPY_REST * (performance.now() - requestedAt))
     }
-    await part.install(grant.records.map(record => Buffer.from(record, 'base64')))
+    await install(part, records)
     const decided = await client.finish(donor, grant)
     return { from, decided, startedAt, chunks, bytes: grant.bytes }
   } finally {

@@ -1,4 +1,4 @@
-// The client with which a new replica chooses a peer, the donor, and fetches its store file
+// The client with which a replica chooses a peer, the donor, and fetches its store file
 // (protocol.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -9,7 +9,6 @@ import { PEER_PREFIX } from '../../http/peer-endpoint.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import {
   BEGIN,
-  BUSY_HEADER,
   CHECKSUM_HEADER,
   CHUNK,
   type CopyGrant,
@@ -25,7 +24,6 @@ import {
 } from './protocol.ts'
 
 export type DonorOffer = { readonly replica: number; readonly url: string; readonly offer: Offer }
-export type Chunk = { readonly bytes: Buffer; readonly isBusy: boolean }
 
 /** The copy cannot continue. The message says why. */
 export class DonorError extends Error {
@@ -61,8 +59,8 @@ export class DonorClient {
    * Asks the other replicas for offers and picks one. `urls` is indexed by replica id, with '' for
    * unused ids. Returns null if no peer is ready.
    */
-  async chooseDonor(urls: readonly string[]): Promise<DonorOffer | null> {
-    const giveUpAt = performance.now() + ELECTION_MS
+  async chooseDonor(urls: readonly string[], waitMs = ELECTION_MS): Promise<DonorOffer | null> {
+    const giveUpAt = performance.now() + waitMs
     for (;;) {
       const donor = await this.bestOffer(urls)
       const isOver = performance.now() >= giveUpAt || this.connections.isClosed
@@ -111,14 +109,14 @@ export class DonorClient {
    * Fetches the chunk at offset `at`. It has at least one byte, and none beyond the end of the
    * file. Rejects with DonorError.
    */
-  async chunk({ url }: DonorOffer, { loan, bytes }: CopyGrant, at: number): Promise<Chunk> {
+  async chunk({ url }: DonorOffer, { loan, bytes }: CopyGrant, at: number): Promise<Buffer> {
     for (let tries = 1; ; tries++) {
       const answer = await this.post(url, CHUNK, { loan, at }, CHUNK_LIMITS)
       if (answer.type === 'answer' && answer.status === 200) {
         const { body, headers } = answer
         const fits = body.length > 0 && at + body.length <= bytes
         const isWhole = fits && headers[CHECKSUM_HEADER] === checksumOf(body, at)
-        if (isWhole) return { bytes: body, isBusy: BUSY_HEADER in headers }
+        if (isWhole) return body
       }
       if (tries === CHUNK_TRIES) throw new DonorError(faultOf(answer) ?? 'a chunk arrived damaged')
       await sleep(PAUSE_MS)

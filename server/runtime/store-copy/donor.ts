@@ -1,4 +1,4 @@
-// The side of a store copy (protocol.ts) that sends its store file to a new replica. For each
+// The side of a store copy (protocol.ts) that sends its store file to another replica. For each
 // copying replica, this donor pins the file at one commit and has the core retain the log from
 // there on, until the copy ends or falls idle.
 
@@ -12,13 +12,12 @@ import {
   SNAPSHOT_IDLE_MS,
 } from '../../base/limits.ts'
 import type { PeerResponse } from '../../http/peer-endpoint.ts'
-import type { HostCounters } from '../../node/host.ts'
+import type { HostPacer } from '../../node/host-pacer.ts'
 import { encodeRecord } from '../../paxos/record.ts'
 import { systemClock } from '../../process/clock.ts'
 import { FILE_FORM, type FileImage, type LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import {
   BEGIN,
-  BUSY_HEADER,
   CHECKSUM_HEADER,
   CHUNK,
   type CopyGrant,
@@ -40,8 +39,8 @@ export type DonorOptions = {
     status(): Pick<ReplicaStatus, 'gid' | 'role' | 'isReady' | 'slots'>
     /** Resolves once the core retains its log for this replica. */
     lend(replica: number, copied?: Copied): Promise<void>
-    readonly counters: Pick<HostCounters, 'requests' | 'records'>
   }
+  readonly pacer: Pick<HostPacer, 'pace'>
   /** Overrides COPY_IDLE_MS in tests. */
   readonly idleMs?: number
 }
@@ -63,8 +62,6 @@ type CopySession = {
   /** The operation in progress on the image. Never rejects. */
   work: Promise<unknown> | null
   chunks: number
-  /** The value of `Donor.served` at the previous chunk. */
-  served: number
 }
 
 export class Donor {
@@ -157,7 +154,7 @@ export class Donor {
       buffer: Buffer.allocUnsafeSlow(COPY_PIECE_BYTES),
       renewal: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
       idle: setTimeout(() => this.end(replica), idleMs),
-      ...{ image: null, work: null, chunks: 0, served: this.served },
+      ...{ image: null, work: null, chunks: 0 },
     }
     this.sessions.set(replica, session)
     return session
@@ -169,15 +166,17 @@ export class Donor {
       return rejection(409, 'another read is in progress')
     if (at >= image.bytes) return rejection(400, 'the range is past the end of the file')
     session.idle.refresh()
-    const body = await this.tracked(session, () => image.read(at, buffer))
-    const isBusy = this.served > session.served
-    session.served = this.served
+    const body = await this.tracked(session, async () => {
+      const piece = await image.read(at, buffer)
+      await this.options.pacer.pace('repair', { bytes: piece.length })
+      return piece
+    })
     session.chunks += 1
     const checksum = {
       'content-type': 'application/octet-stream',
       [CHECKSUM_HEADER]: checksumOf(body, at),
     }
-    return { status: 200, headers: isBusy ? { ...checksum, [BUSY_HEADER]: '1' } : checksum, body }
+    return { status: 200, headers: checksum, body }
   }
 
   private finish(replica: number, { startedAt, chunks, image }: CopySession): End {
@@ -185,15 +184,6 @@ export class Donor {
     void host.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
     this.end(replica)
     return { decided: host.status().slots.decided }
-  }
-
-  /**
-   * A counter that grows while clients are active. It includes log records, because a follower sees
-   * client activity only through them.
-   */
-  private get served(): number {
-    const { requests, records } = this.options.host.counters
-    return requests + records
   }
 
   private async tracked<T>(session: CopySession, work: () => Promise<T>): Promise<T> {

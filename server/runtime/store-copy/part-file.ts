@@ -1,4 +1,4 @@
-// The store file that a new replica is copying from a peer. The file has a temporary name until all
+// The store file that a replica is copying from a peer. The file has a temporary name until all
 // of it, and the log that goes with it, is durable. The directory then looks as it would after a
 // crash that directly follows a snapshot.
 
@@ -6,7 +6,6 @@ import fs from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { DataDirectory } from '../../node/identity.ts'
-import { writeInPlace } from '../../storage/in-place.ts'
 import { DATA_FILE } from '../../storage/lmdb/lmdb-store.ts'
 import { syncDirectory } from '../../storage/log/files.ts'
 import { openWal } from '../../storage/log/log-writer.ts'
@@ -40,8 +39,11 @@ export class PartFile {
     this.file = file
   }
 
+  get path(): string {
+    return join(this.folders.storeDir, PART)
+  }
+
   static async create(folders: Folders): Promise<PartFile> {
-    await writeInPlace(folders.storeDir)
     return new PartFile(folders, await open(join(folders.storeDir, PART), 'w', 0o600))
   }
 

@@ -1,4 +1,4 @@
-// The protocol by which a new replica copies the store of a peer, the donor, as a file. A snapshot
+// The protocol by which a replica copies the store of a peer, the donor, as a file. A snapshot
 // (server/paxos/snapshot.ts) reads, sends and writes each key separately, which takes CPU from
 // clients. The copy is only an optimization: after any failure the replica falls back to a
 // snapshot.
@@ -21,8 +21,6 @@ export const END = 'storeEnd'
 
 /** The header with a chunk's checksum. */
 export const CHECKSUM_HEADER = 'shardglass-sum'
-/** Present if the donor has served clients since the previous chunk. */
-export const BUSY_HEADER = 'shardglass-busy'
 
 const count = z.int().nonnegative()
 

@@ -5,7 +5,10 @@
 
 import fs from 'node:fs'
 import path from 'node:path'
-import type { StoreTransaction } from '../../base/store.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { assert } from '../../base/assert.ts'
+import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import { syncFolder } from '../atomic-file.ts'
 import { DurableStore } from '../durable-store.ts'
 import { writeInPlace } from '../in-place.ts'
 import { syncDirectory } from '../log/files.ts'
@@ -17,7 +20,6 @@ import {
   mapBytesFor,
   openLmdbFile,
   type RunOptions,
-  type StateNumber,
 } from './file.ts'
 import { type Flush, FlushWriter } from './flushes.ts'
 import { FileImage } from './image.ts'
@@ -36,6 +38,8 @@ export { WriterThreads } from './writer-threads.ts'
 export type LmdbStoreOptions = {
   /** The store has failed and nothing more becomes durable. The process must stop. Called once. */
   readonly onFailure: (error: Error) => void
+  /** Called when a flush begins. */
+  readonly onFlushing?: () => void
   /** Called after each flush, for metrics. */
   readonly onFlush?: (flush: { readonly ms: number; readonly bytes: number }) => void
   /** Called after each flush that failed for lack of disk space, for metrics. */
@@ -58,6 +62,9 @@ export type LmdbStoreOptions = {
    */
   readonly runs?: Partial<RunOptions>
 }
+
+/** Another replica's file, open and ready to replace the store's own. */
+export type StagedFile = { readonly state: StoreReader; readonly commit: () => void }
 
 type Waiter = { readonly resolve: () => void; readonly reject: (error: Error) => void }
 
@@ -91,9 +98,10 @@ const FULL_SHARES = 4
 const SHARE_MIN = 1 / 8
 const RETRY_MS = 1000
 const RUNS: RunOptions = { isAlways: false, countMax: 128 }
-/** The subfolder that holds the new file during a defragmentation. */
+/** The subfolder that holds the new file during a defragmentation, or a staged one. */
 const REWRITE_DIR = 'defrag'
 const LOCK_FILE = 'lock.mdb'
+const POLL_MS = 10
 const SNAPSHOT = 'the replica is receiving a snapshot'
 
 /** Opens the store in its own folder `dir`, which is created if necessary. */
@@ -123,7 +131,13 @@ async function openFile(
     onCommitted: (flush, ms) => store()?.onCommitted(flush, ms),
     runs: { ...RUNS, ...options.runs },
     onFull: () => store()?.onFull(),
-    onMerged: state => store()?.onMerged(state),
+    onMerged: number => {
+      // A file compacts its runs even before and after it is the store's current one.
+      file.root.resetReadTxn()
+      for (const one of store()?.statesIn(file) ?? [layers])
+        if (one.number === number) one.base?.refresh()
+      writer.forget(number)
+    },
     onFailure: error => store()?.onFailure(error),
   })
   const file = openLmdbFile({ dir, mapBytes })
@@ -134,6 +148,10 @@ async function openFile(
 async function closeFile({ writer, file }: Pick<Parts, 'writer' | 'file'>): Promise<void> {
   await writer.close()
   await file.root.close()
+}
+
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await sleep(POLL_MS)
 }
 
 type Parts = {
@@ -149,6 +167,8 @@ export class LmdbStore extends DurableStore<Layers> {
   /** The running defragmentation, if any. */
   private rewrite: Rewrite | null = null
   private defragmenting: Promise<void> = Promise.resolve()
+  /** Set from `stageFile` until the file that is left over is closed. Never rejects. */
+  private staging: Promise<void> | null = null
   /** Prevents new flushes while the file is about to be replaced. */
   private isPaused = false
   private isLowOnSpace = false
@@ -222,6 +242,7 @@ export class LmdbStore extends DurableStore<Layers> {
       this.rewrite.abort('the store was closed')
       await Promise.allSettled([this.defragmenting])
     }
+    if (this.staging !== null) await this.staging
     const { writer } = this.parts
     try {
       if (!writer.isFull && this.failure === null) await this.flush()
@@ -240,7 +261,9 @@ export class LmdbStore extends DurableStore<Layers> {
     const { file, writer, path } = this.parts
     const { release } = holdFile(file)
     try {
-      return new FileImage(path, await writer.head(), release)
+      const head = await writer.head()
+      if (file !== this.parts.file) throw new Error(SNAPSHOT)
+      return new FileImage(path, head, release)
     } catch (error) {
       release()
       throw error
@@ -285,7 +308,7 @@ export class LmdbStore extends DurableStore<Layers> {
     const { options, file, writer } = this.parts
     const { base } = this.current
     if (this.isClosing) throw new Error('the store was closed')
-    if (base === null || this.isSwitchPending || this.replacement !== null)
+    if (base === null || this.isSwitchPending || (this.replacement ?? this.staging) !== null)
       throw new Error(SNAPSHOT)
     const dir = path.join(path.dirname(this.parts.path), REWRITE_DIR)
     const rewrite = new Rewrite()
@@ -337,6 +360,69 @@ export class LmdbStore extends DurableStore<Layers> {
     await syncDirectory(dir)
   }
 
+  /**
+   * Takes over the synced store file at `source`, and opens it. Nothing is flushed until it is
+   * committed, or `signal` discards it; one of the two must precede `close`.
+   */
+  async stageFile(source: string, signal: AbortSignal): Promise<StagedFile> {
+    this.rewrite?.abort(SNAPSHOT)
+    return await new Promise((onStaged, reject) => {
+      const staging: Promise<void> = Promise.allSettled([this.defragmenting, this.staging])
+        .then(() => this.replaceFile(source, signal, onStaged))
+        .catch(reject)
+        .finally(() => {
+          if (this.staging === staging) this.staging = null
+        })
+      this.staging = staging
+    })
+  }
+
+  private async replaceFile(
+    source: string,
+    signal: AbortSignal,
+    onStaged: (staged: StagedFile) => void,
+  ): Promise<void> {
+    const old = this.parts
+    const dir = path.join(path.dirname(old.path), REWRITE_DIR)
+    // Closed last, as in `rewriteFile`.
+    const oldFile = await fs.promises.open(old.path)
+    let next: OpenFile | null = null
+    try {
+      fs.mkdirSync(dir, { mode: 0o700 })
+      fs.renameSync(source, path.join(dir, DATA_FILE))
+      const opened = await openFile(dir, old.options, () => this)
+      next = opened
+      this.isPaused = true
+      await until(() => !old.writer.isBusy || old.writer.isFull || signal.aborted)
+      signal.throwIfAborted()
+      if (old.writer.isBusy) throw new Error('the disk is full')
+      onStaged({ state: opened.layers, commit: () => this.commitFile(opened, dir) })
+      await until(() => this.parts !== old || signal.aborted)
+    } finally {
+      this.isPaused = false
+      this.write()
+      const unused = this.parts === old ? next : old
+      // Snapshots go on reading the old file.
+      await until(() => unused === null || unused.file.readers === 0 || this.isClosing)
+      if (unused !== null) await closeFile(unused)
+      await oldFile.close()
+      await fs.promises.rm(dir, { recursive: true, force: true })
+    }
+  }
+
+  /** The first rename is the commit: a crash leaves either the old file or the new one. */
+  private commitFile({ layers, ...opened }: OpenFile, from: string): void {
+    assert(this.isPaused && !this.parts.writer.isBusy, 'no flush spans two files')
+    const dir = path.dirname(this.parts.path)
+    for (const name of [DATA_FILE, LOCK_FILE])
+      fs.renameSync(path.join(from, name), path.join(dir, name))
+    syncFolder(dir)
+    this.replaceState(layers)
+    this.parts = { ...this.parts, ...opened }
+    this.isSwitchPending = false
+    this.setLowOnSpace(this.isLowOnSpace)
+  }
+
   get sizeBytes(): number {
     return fs.statSync(this.parts.path).size + this.layerBytes
   }
@@ -380,10 +466,9 @@ export class LmdbStore extends DurableStore<Layers> {
     if (this.laterWaiters.length > 0 || this.isSwitchPending || isLarge) this.write()
   }
 
-  onMerged(number: StateNumber): void {
-    this.parts.file.root.resetReadTxn()
-    for (const state of this.states()) if (state.number === number) state.base?.refresh()
-    this.parts.writer.forget(number)
+  /** The states that read this file; null unless it is the current one. */
+  statesIn(file: LmdbFile): readonly Layers[] | null {
+    return file === this.parts.file ? this.states() : null
   }
 
   onFull(): void {
@@ -442,6 +527,7 @@ export class LmdbStore extends DurableStore<Layers> {
     }
     this.bulkBytes = BULK_BYTES * (1 + Math.random())
     this.bulkAt = performance.now() + BULK_MS
+    this.parts.options.onFlushing?.()
     writer.send({
       parts: this.writing.flatMap(({ number, frozen }) =>
         frozen === null ? [] : [{ state: number, layer: frozen }],

@@ -129,6 +129,9 @@ export const PAXOS_FAMILIES = {
   paxos_catch_up_slots_total: counter(NODES, 'Slots learned through catch-up', {
     source: ['log', 'snapshot'],
   }),
+  paxos_catch_up_bytes_total: counter(NODES, 'Bytes received to catch up, including repeats', {
+    source: ['log', 'snapshot', 'copy'],
+  }),
   paxos_catch_up_duration_seconds: histogram(
     NODES,
     LONG,

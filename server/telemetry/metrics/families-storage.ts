@@ -17,6 +17,11 @@ export const STORAGE_FAMILIES = {
     NODES,
     '1 while the disk is too full for the log; records are kept and retried',
   ),
+  retained_log_bytes: gauge(
+    NODES,
+    'Size of the decided log that is kept on disk for lagging peers',
+  ),
+  retained_log_slots: gauge(NODES, 'Slots that a peer can miss and still fetch from this disk'),
   store_flush_duration_seconds: histogram(
     NODES,
     LATENCY,

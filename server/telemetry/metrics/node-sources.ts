@@ -11,7 +11,10 @@ import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
 type RequestName = 'watch_usage_ratio' | Extract<CommonName, `${'request' | 'response'}${string}`>
-type StorageName = Extract<Exclude<CommonName, HealthName>, `${'wal' | 'store' | 'disk'}_${string}`>
+type StorageName = Extract<
+  Exclude<CommonName, HealthName>,
+  `${'wal' | 'store' | 'disk' | 'retained'}_${string}`
+>
 type HostName = Extract<CommonName, `host_${string}` | `transport_${string}` | 'node_info'>
 type SpanName = Extract<CommonName, `trace_${string}`>
 
@@ -60,6 +63,8 @@ export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
     wal_segments: () => wal?.stats().segments ?? 0,
     wal_bytes: () => wal?.stats().bytes ?? 0,
     wal_is_full: () => Number(wal?.stats().isFull ?? false),
+    retained_log_bytes: () => storage.retained?.bytes ?? 0,
+    retained_log_slots: () => storage.retained?.slots ?? 0,
     store_flush_duration_seconds: () => storage.flushes,
     store_round_duration_seconds: () => storage.rounds,
     store_round_bytes_total: () => storage.roundBytes,

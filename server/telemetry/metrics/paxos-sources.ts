@@ -72,6 +72,7 @@ export function paxosSources(numbers: NodeNumbers): SourcesOf<PaxosName> {
     paxos_trimmed_slot: () => paxos.trimmedBelow,
     paxos_catch_ups_total: () => by('source', paxos.catchUps.entries()),
     paxos_catch_up_slots_total: () => by('source', paxos.catchUpSlots.entries()),
+    paxos_catch_up_bytes_total: () => by('source', Object.entries(numbers.storage.fetchedBytes)),
     paxos_catch_up_duration_seconds: () => paxos.catchUpDurations,
     paxos_ready_after_seconds: () => paxos.readyAfter / SECOND,
     snapshots_total: () => by('op', paxos.snapshots.entries()),

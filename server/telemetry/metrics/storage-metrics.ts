@@ -1,6 +1,7 @@
 // Counts the disk writes of the log and the store, in plain numbers.
 
 import { statfsSync } from 'node:fs'
+import type { Message } from '../../base/contract.ts'
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import type { WalWrite } from '../../storage/log/log-writer.ts'
 import { RecentSyncs } from './recent-syncs.ts'
@@ -29,6 +30,10 @@ export class StorageMetrics {
   roundBytes = 0
   /** The store flushes that failed because the disk was full. */
   fullRounds = 0
+  /** The retained log; null with storage in memory. */
+  retained: { readonly bytes: number; readonly slots: number } | null = null
+  /** The bytes that have arrived for catching up, whether or not they were used. */
+  readonly fetchedBytes = { log: 0, snapshot: 0, copy: 0 }
   private held: { readonly space: DiskSpace; readonly untilMs: number } | null = null
 
   onWrite({ ms, records, bytes }: WalWrite): void {
@@ -41,6 +46,20 @@ export class StorageMetrics {
   onRound({ ms, bytes }: { readonly ms: number; readonly bytes: number }): void {
     this.rounds.add(ms / 1000)
     this.roundBytes += bytes
+  }
+
+  onMessage(message: Message): void {
+    if (message.type === 'entries') {
+      for (const { value } of message.entries) this.fetchedBytes.log += value.length
+    } else if (message.type === 'snapshotChunk') {
+      this.fetchedBytes.snapshot += message.packed?.length ?? 0
+      for (const [key, value] of message.entries)
+        this.fetchedBytes.snapshot += key.length + value.length
+    }
+  }
+
+  readonly onCopied = (bytes: number): void => {
+    this.fetchedBytes.copy += bytes
   }
 
   onFull(): void {

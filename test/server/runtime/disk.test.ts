@@ -25,6 +25,33 @@ function gauge() {
   }
 }
 
+test('the retained log shrinks with the store, and is given up on a tight disk', () => {
+  const limits = []
+  const retained = { bytes: 0, limit: limit => limits.push(limit) }
+  const dir = mkdtempSync(join(tmpdir(), 'retention-'))
+  for (const [usedBytes, reserveMib] of [
+    [80e6, 0],
+    [8e6, 0],
+    [8e6, 2 ** 40],
+  ]) {
+    const space = { fileBytes: 80e6, usedBytes, tailBytes: 0, runBytes: 0, layerBytes: 0 }
+    const store = { space: () => space, setLowOnSpace() {}, defragmentedBytes: 0 }
+    const parts = { store, retained, wal: { stats: () => ({ bytes: 0 }) }, log() {}, onChange() {} }
+    const monitor = new DiskMonitor({ dir, reserveMib, ...parts })
+    monitor.start()
+    monitor.stop()
+  }
+  rmSync(dir, { recursive: true })
+  assert.equal(
+    limits.map(({ wantedBytes, roomBytes }) => [wantedBytes, roomBytes > 0]),
+    [
+      [40e6, true],
+      [4e6, true],
+      [4e6, false],
+    ],
+  )
+})
+
 test('on an ample disk the reserve file grows with the log, up to the reserve', async () => {
   if (!hasAmpleSpace(tmpdir())) return console.log('\nSKIPPED: reserve: less than 2 GiB are free')
   const MIB = 1024 * 1024
@@ -32,7 +59,14 @@ test('on an ample disk the reserve file grows with the log, up to the reserve', 
   const stats = { bytes: 2 * MIB, isFull: false, waiting: 0, writes: 0 }
   const space = { fileBytes: 0, usedBytes: 0, tailBytes: 0, runBytes: 0, layerBytes: 0 }
   const store = { space: () => space, setLowOnSpace() {}, defragmentedBytes: null }
-  const monitor = new DiskMonitor({ dir, reserveMib: 8, store, wal: { stats: () => stats } })
+  const retained = { bytes: 0, limit() {} }
+  const monitor = new DiskMonitor({
+    dir,
+    reserveMib: 8,
+    store,
+    retained,
+    wal: { stats: () => stats },
+  })
   monitor.startedAt -= 60_000
   const settledMib = async () => {
     for (let check = 0; check < 10; check++) {

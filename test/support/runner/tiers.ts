@@ -142,6 +142,7 @@ export const CI: readonly string[] = [
   'test/server/runtime/options.test.ts',
   'test/server/runtime/quarantine.test.ts',
   'test/server/runtime/restarts.test.ts',
+  'test/server/runtime/store-copy/absence.test.ts',
   'test/server/runtime/store-copy/cluster.test.ts',
   'test/server/runtime/store-copy/copier.test.ts',
   'test/server/runtime/store-copy/startup-server.test.ts',

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import type { Copied, ReplicaStatus } from '../../../server/base/contract.ts'
 import type { PeerResponse } from '../../../server/http/peer-endpoint.ts'
+import type { HostPacer } from '../../../server/node/host-pacer.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { Donor } from '../../../server/runtime/store-copy/donor.ts'
 import { type LmdbStore, openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
@@ -48,7 +49,7 @@ export class TestDonor {
   other: () => unknown = () => ({})
   /** What the core was told, and what the store was asked. */
   readonly calls: ('lend' | 'image' | 'close' | Copied)[] = []
-  readonly counters = { requests: 0, records: 0 }
+  pace: HostPacer['pace'] = async () => undefined
   readonly lender: Donor
   private readonly server: Server
 
@@ -67,8 +68,8 @@ export class TestDonor {
       host: {
         status: () => ({ gid: 1, role: this.role, isReady: this.isReady, slots }),
         lend: async (_, copied) => void this.calls.push(copied ?? 'lend'),
-        counters: this.counters,
       },
+      pacer: { pace: (kind, work) => this.pace(kind, work) },
       ...(idleMs !== undefined && { idleMs }),
     })
     this.server = createServer(async (incoming, outgoing) => {

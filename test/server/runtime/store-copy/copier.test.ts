@@ -7,15 +7,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COPY_PIECE_BYTES, COPY_REST } from '../../../../server/base/limits.ts'
+import { COPY_PIECE_BYTES } from '../../../../server/base/limits.ts'
 import type { PeerResponse } from '../../../../server/http/peer-endpoint.ts'
 import { decodeRecord } from '../../../../server/paxos/record.ts'
 import { type CopierOptions, copyStore } from '../../../../server/runtime/store-copy/copier.ts'
-import { BEGIN, BUSY_HEADER, CHUNK, OFFER } from '../../../../server/runtime/store-copy/protocol.ts'
+import { DiskCatchUp } from '../../../../server/runtime/store-copy/disk-catch-up.ts'
+import { BEGIN, CHUNK, OFFER } from '../../../../server/runtime/store-copy/protocol.ts'
 import { FILE_FORM, type LmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { openWal } from '../../../../server/storage/log/log-writer.ts'
 import { prepare } from '../../../support/prepare.ts'
-import { sized } from '../../../support/size.ts'
 import { list } from '../../../support/storage/both-stores.ts'
 import {
   DECIDED,
@@ -156,21 +156,26 @@ test('the next chunk is requested before the last one is reported as written', a
   assert.equal(askedAtProgress.slice(0, 3), [0, 2, 3])
 })
 
-test("while the leader has clients, the copy pauses for a share of each chunk's time", async () => {
-  const slowMs = sized(500, 3_000)
-  const { lender, counters } = await leaderWith()
-  const answer = lender.respond.bind(lender)
-  const answeredAt: number[] = []
-  lender.respond = async (type, body) => {
-    if (type === CHUNK && answeredAt.length === 1) await sleep(slowMs)
-    counters.requests += 1
-    const answered = await answer(type, body)!
-    if (type === CHUNK) answeredAt.push(performance.now())
-    return answered
-  }
-  await newcomer().copy()
-  const restMs = answeredAt[2]! - answeredAt[1]!
-  assert.ok(restMs > 0.9 * COPY_REST * slowMs, `${restMs} ms`)
+test("each chunk waits for the donor's pacer, as repair", async () => {
+  const leader = await leaderWith()
+  const { loan } = await begin(leader)
+  const paid = []
+  leader.pace = async (...step) => void paid.push(await sleep(0, step))
+  await ask(leader, CHUNK, { loan, at: 0 })
+  assert.equal(paid, [['repair', { bytes: COPY_PIECE_BYTES }]])
+})
+
+test('a running replica refuses the store of another log', async () => {
+  const { url } = await leaderWith()
+  const folders = newcomer()
+  const reasons = []
+  const log = (_, __, { reason }) => reasons.push(reason)
+  const copier = () => ({ ...WISH, folders, urls: [url], peerTokens: () => ['peer'], log })
+  const result = await new Promise((complete, onFatal) =>
+    new DiskCatchUp({ store, copier, complete, onFatal }).copyStore('test+1.0'),
+  )
+  assert.equal([result.store, folders.files()], [null, []])
+  assert.match(reasons.join(), 'belongs to another log')
 })
 
 test('a leader that is just being elected is waited for', async () => {
@@ -289,7 +294,7 @@ test('a donor refuses another group or kind of machine, or a cluster version tha
   assert.match(String((await ask(leader, BEGIN)).body), 'it is at cluster version 3')
 })
 
-test('chunks are served for the latest copy only, one at a time, and say whether there are clients', async () => {
+test('chunks are served for the latest copy only, one at a time', async () => {
   const leader = await leaderWith()
   const [former, { loan, bytes }] = [await begin(leader), await begin(leader)]
   const piece = (more: object) => ask(leader, CHUNK, { loan, at: 0, ...more })
@@ -298,11 +303,6 @@ test('chunks are served for the latest copy only, one at a time, and say whether
     answers.map(({ status }) => status),
     [410, 400, 200, 409],
   )
-  leader.counters.requests += 1
-  const isBusy = async () => BUSY_HEADER in ((await piece({})).headers ?? {})
-  assert.equal([await isBusy(), await isBusy()], [true, false])
-  leader.counters.records += 1
-  assert.ok(await isBusy())
   assert.equal(leader.calls.filter(call => call === 'close').length, 1)
 })
 
