@@ -168,14 +168,14 @@ export function openLmdbFile(
 }
 
 /**
- * Reading a mapped page beyond the file's end kills the process, and every replica in it. LMDB may
- * leave its last free pages unwritten, so only a file that lacks most of its pages is refused.
+ * Reading a mapped page beyond the file's end kills the process, and every replica in it. An intact
+ * file reaches its last page, since it is extended before each commit (reserve-space.ts).
  */
 function refuseIfTruncated(root: LmdbFile['root'], path: string): void {
   const stats: unknown = root.getStats()
   const expected = isRecord(stats) ? (Number(stats.lastPageNumber) + 1) * Number(stats.pageSize) : 0
   const { size } = fs.statSync(path)
-  if (!(size < expected / 2)) return
+  if (!(size < expected)) return
   void root.close()
   throw new Error(`${path} is truncated: it has ${size} of ${expected} bytes`)
 }

@@ -106,10 +106,13 @@ test('a truncated file is refused by name, and its neighbours go on', async () =
     Array.from({ length: 100 }, (_, at) => [`key${at}`, 'v'.repeat(1_000)]),
   )
   await store.flush()
+  const { fileBytes } = store.usage()
   await store.close()
-  fs.truncateSync(path.join(folder, 'truncated/data.mdb'), 32 * 1024)
-  const { message } = await open('truncated').catch(error => error)
-  assert.match(message, /data\.mdb is truncated/)
+  for (const bytes of [fileBytes - 1, (3 * fileBytes) / 4, 32 * 1024]) {
+    fs.truncateSync(path.join(folder, 'truncated/data.mdb'), bytes)
+    const { message } = await open('truncated').catch(error => error)
+    assert.match(message, /data\.mdb is truncated/)
+  }
   await assertAllFlush(neighbours, 'beside a truncated file')
 })
 
