@@ -19,6 +19,8 @@ export type SiteOptions = {
   /** µs between two flushes of a store, on average. */
   readonly flushEvery: number
   readonly settings: Settings
+  /** The operator turns the balancer on (balancing.ts). */
+  readonly balances?: boolean
 }
 
 export const SLOW_SETTINGS: Settings = {
@@ -48,6 +50,7 @@ export function drawSiteOptions(seed: number): SiteOptions {
     zones: random.pick([0, 0, 2, 3, 3]),
     groups: random.between(1, 2),
     shardCount: 4,
+    balances: seed % 7 === 0,
     repairAfterMs: random.between(4, 8) * 1000,
     flushEvery: random.pick([SECOND, 3 * SECOND]),
     settings: { ...settings, retainedSlots: random.pick([8, settings.retainedSlots]) },

@@ -11,7 +11,9 @@ import {
   INTRODUCE_EVERY_MS,
   silentAgents,
 } from '../../../server/runtime/discovery/introductions.ts'
+import type { DiskReporter } from '../../../server/runtime/disk/disk-reporter.ts'
 import { describe } from '../passing.ts'
+import { startDiskReporter, withLargeShards } from './balancing.ts'
 import { SECOND } from './options.ts'
 import type { Flags, Replica } from './replica.ts'
 import type { Site } from './site.ts'
@@ -33,6 +35,7 @@ export class Process {
   private readonly accepted = new Map<number, Link>()
   /** For each id, the process whose messages are taken. */
   private readonly present = new Map<number, Process>()
+  private readonly reporter: DiskReporter | null
   private refreshAt: number
 
   constructor(replica: Replica, { gid, peers, shardmasters }: Flags) {
@@ -46,6 +49,7 @@ export class Process {
     })
     this.refreshAt = this.site.world.now + REFRESH_EVERY
     this.keepPolling()
+    this.reporter = this.site.options.balances ? startDiskReporter(this) : null
     if (gid === 0) this.keepIntroducing()
   }
 
@@ -64,7 +68,9 @@ export class Process {
       world.trace?.(
         `${world.now} ${this.replica.name} → ${target.replica.name} ${describe(message)}`,
       )
-      target.replica.node.deliver({ type: 'message', from, message })
+      if (target.reporter?.intercepts(from, message)) return
+      const delivered = this.site.options.balances ? withLargeShards(message) : message
+      target.replica.node.deliver({ type: 'message', from, message: delivered })
     })
   }
 

@@ -80,7 +80,8 @@ export class MachinesRun {
 
   private async drawnScenario(): Promise<void> {
     const { random } = this
-    if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
+    if (this.site.options.balances) await this.startBalancer()
+    else if (random.chance(0.25)) await this.rebootBriefly(random.pick(REBOOTS))
     const isOverlapping = random.chance(0.5)
     if (!isOverlapping) await this.disturb()
     await this.dieDuringMoves(isOverlapping)
@@ -88,6 +89,19 @@ export class MachinesRun {
       await this.settle(0)
       await (random.chance(0.5) ? this.disturb() : this.bootTheDead())
     }
+  }
+
+  /** Gives group 1 all shards. Returns at the balancer's first move, which the next faults then meet. */
+  private async startBalancer(): Promise<void> {
+    const { site, terminal, operator } = this
+    await this.settle(0)
+    if (presentGids(site).length < 3) await operator.kinds.addGroup!()
+    await this.settle(0)
+    const moves = site.config!.shards.map((_, shard) => ({ shard, gid: 1 }))
+    await terminal.change({ op: 'moves', moves, pin: null })
+    await terminal.act({ op: 'balancer', isOn: true, holdMs: 0 })
+    if (await site.time.until(() => site.world.counters.has('step: move'), 120_000)) return
+    throw new Violation(`balance: no shard moves (${(await terminal.view())?.balancer?.reason})`)
   }
 
   /** Holds the moves up until the repair is complete, so a repair that waits for one never ends. */

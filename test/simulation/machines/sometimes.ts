@@ -46,6 +46,7 @@ export const WITH_MACHINES = [
   'step: forget',
   'step: join',
   'step: merge',
+  'step: move',
   'step: note',
   'step: place, to decommission',
   'step: place, to even-out',

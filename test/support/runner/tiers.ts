@@ -21,7 +21,6 @@ export const STORIES: readonly string[] = [
 /** In-process clusters, long randomized tests, and files that need other programs or root. */
 export const CI: readonly string[] = [
   // Files start in this order. The longest come first, so that no core idles at the end.
-  'test/cluster/balancer.test.ts',
   'test/cluster/cluster.test.ts',
   'test/cluster/clients/outages.test.ts',
   'test/ops/observe/alert-cases.test.ts',
@@ -181,6 +180,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/chaos/resources.test.ts',
   ],
   disks: [
+    'test/cluster/balancer.test.ts',
     'test/cluster/chaos/crash-points.test.ts',
     'test/cluster/chaos/disks.test.ts',
     'test/cluster/chaos/power-cuts.test.ts',
