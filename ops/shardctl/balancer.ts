@@ -56,7 +56,11 @@ async function read(
   session: Session,
   limit: number,
 ): Promise<BalancerView & { readonly history: readonly HistoryEntry[] }> {
-  const { balancer, history } = await readFleet(session, limit === 0 ? 0 : FLEET_HISTORY_MAX)
+  const { balancer, history } = await readFleet(
+    session,
+    limit === 0 ? 0 : FLEET_HISTORY_MAX,
+    NO_BALANCER_YET,
+  )
   if (balancer === undefined) throw conflict(NO_BALANCER_YET)
   return { ...balancer, history: history.filter(({ op }) => OWN_OPS.includes(op)).slice(0, limit) }
 }

@@ -23,9 +23,13 @@ const FLEET_VERSION = 4
 const NAMES_LISTED = 20
 
 /** Reads the fleet. Shardmasters of an earlier release lack the route. */
-export function readFleet(session: Session, historyLimit = 0): Promise<FleetView> {
+export function readFleet(
+  session: Session,
+  historyLimit = 0,
+  ifTooOld = NO_FLEET_YET,
+): Promise<FleetView> {
   return session.shardmasters.machines(historyLimit).catch((error: unknown) => {
-    throw error instanceof ShardglassError && error.status === 404 ? conflict(NO_FLEET_YET) : error
+    throw error instanceof ShardglassError && error.status === 404 ? conflict(ifTooOld) : error
   })
 }
 
