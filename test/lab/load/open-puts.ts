@@ -5,40 +5,51 @@ import { pause } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { newHistogram } from './recorder.ts'
 
-const VALUE = 'v'.repeat(1_000)
 const BATCH = 500
 const TICK_MS = 5
 /** The greatest rate is that of so many callers in so much time, after as long for warming up. */
 const CALLERS = 256
 const GREATEST_MS = 3_000
 
-const FLAGS = `  --megabytes N    of values that are there, 1 kB each (200)
+const FLAGS = `  --megabytes N    of values that are there (200)
+  --value-bytes N  the size of each (1000)
   --rate N|half    puts a second (1000); half: of the most that the group takes
-  --one            the first change alone`
+  --delay MS       between the nodes, each way (0)
+  --one            the first change alone
+  --speed          only compare moves of all shards without a client and beside --rate`
 
-/** So many values of 1 kB are there, and so many puts a second come. */
-export type PutsOptions = { readonly keys: number; readonly rate: number | 'half' }
+/** So many keys with this value are there, and so many puts a second come. */
+export type PutsOptions = {
+  readonly keys: number
+  readonly value: string
+  readonly rate: number | 'half'
+}
 
-type Switches = { readonly isOne: boolean; readonly has: (name: string) => boolean }
+type Switches = { readonly isOne: boolean; readonly isSpeed: boolean; readonly delayMs: number }
 
-/** Those of this program's command line. `switches`: name → meaning, of flags that it alone has. */
-export function putsOptions(
-  program: string,
-  switches: Readonly<Record<string, string>> = {},
-): PutsOptions & Switches {
-  const own = Object.entries(switches)
-  const lines = own.map(([name, meaning]) => `\n  --${name.padEnd(14)} ${meaning}`)
-  const { values } = flagsOf(`${program} -- [flags]\n\n${FLAGS}${lines.join('')}`, {
+/** Those of this program's command line. */
+export function putsOptions(program: string): PutsOptions & Switches {
+  const { values } = flagsOf(`${program} -- [flags]\n\n${FLAGS}`, {
     options: {
-      ...Object.fromEntries(own.map(([name]) => [name, { type: 'boolean' } as const])),
       megabytes: { type: 'string', default: '200' },
+      'value-bytes': { type: 'string', default: '1000' },
       rate: { type: 'string', default: '1000' },
+      delay: { type: 'string', default: '0' },
       one: { type: 'boolean', default: false },
+      speed: { type: 'boolean', default: false },
     },
   })
   const rate = values.rate === 'half' ? 'half' : Number(values.rate)
-  const has = (name: string): boolean => Object.hasOwn(values, name)
-  return { keys: Number(values.megabytes) * 1_000, rate, isOne: values.one, has }
+  const value = 'v'.repeat(Number(values['value-bytes']))
+  const keys = Math.round((Number(values.megabytes) * 1e6) / value.length)
+  return {
+    keys,
+    value,
+    rate,
+    isOne: values.one,
+    isSpeed: values.speed,
+    delayMs: Number(values.delay),
+  }
 }
 
 function keyAmong(keys: number): string {
@@ -46,12 +57,12 @@ function keyAmong(keys: number): string {
 }
 
 /** Puts a second, where each caller puts again as soon as it has its answer. */
-async function greatestRate(clerk: Clerk, keys: number): Promise<number> {
+async function greatestRate(clerk: Clerk, { keys, value }: PutsOptions): Promise<number> {
   const from = performance.now() + GREATEST_MS
   let puts = 0
   const call = async (): Promise<void> => {
     while (performance.now() < from + GREATEST_MS) {
-      await clerk.put(keyAmong(keys), VALUE)
+      await clerk.put(keyAmong(keys), value)
       if (performance.now() >= from) puts += 1
     }
   }
@@ -64,6 +75,7 @@ export const putsHead = ['', 's', 'puts', 'failed', 'p50 ms', 'p99 ms', 'max ms'
 export class OpenPuts {
   private latencies = newHistogram()
   private failed = 0
+  isPaused = false
   /** The next key to put. */
   draw = (): string => keyAmong(this.keys)
   /** Why puts have failed, and how many of them. */
@@ -72,11 +84,13 @@ export class OpenPuts {
   readonly rate: number
   private readonly clerk: Clerk
   private readonly keys: number
+  private readonly value: string
   private readonly timer: NodeJS.Timeout
   private dueAt = performance.now()
   private rowAt = performance.now()
 
-  private constructor(clerk: Clerk, keys: number, rate: number) {
+  private constructor(clerk: Clerk, { keys, value }: PutsOptions, rate: number) {
+    this.value = value
     this.clerk = clerk
     this.keys = keys
     this.rate = rate
@@ -84,16 +98,17 @@ export class OpenPuts {
   }
 
   /** Writes all keys once, then begins. */
-  static async begin(clerk: Clerk, { keys, rate }: PutsOptions): Promise<OpenPuts> {
+  static async begin(clerk: Clerk, options: PutsOptions): Promise<OpenPuts> {
+    const { keys, value, rate } = options
     for (let from = 0; from < keys; from += BATCH) {
       const count = Math.min(BATCH, keys - from)
       const puts = Array.from({ length: count }, (_, index) => {
-        return { op: 'put', key: `key ${from + index}`, value: VALUE } as const
+        return { op: 'put', key: `key ${from + index}`, value } as const
       })
       for (const result of await clerk.batch(puts)) if (result.type === 'failed') throw result.error
     }
-    if (rate !== 'half') return new OpenPuts(clerk, keys, rate)
-    return new OpenPuts(clerk, keys, Math.round((await greatestRate(clerk, keys)) / 2))
+    if (rate !== 'half') return new OpenPuts(clerk, options, rate)
+    return new OpenPuts(clerk, options, Math.round((await greatestRate(clerk, options)) / 2))
   }
 
   /** Latencies count from when a put was due. */
@@ -101,11 +116,12 @@ export class OpenPuts {
     const { rate } = this
     if (rate === 0) return
     for (const now = performance.now(); this.dueAt <= now; this.dueAt += 1_000 / rate) {
+      if (this.isPaused) continue
       const { dueAt } = this
       const onGood = (): void => {
         this.latencies.recordValue(Math.max(1, Math.round((performance.now() - dueAt) * 1_000)))
       }
-      this.clerk.put(this.draw(), VALUE).then(onGood, error => {
+      this.clerk.put(this.draw(), this.value).then(onGood, error => {
         this.failed += 1
         const reason = String(error)
         this.reasons.set(reason, (this.reasons.get(reason) ?? 0) + 1)

@@ -1,11 +1,14 @@
 // npm run lab -- handoff [--megabytes 200] [--rate 1000|half] [--one]: what clients feel while half of the shards move. A
 // group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
 // some shards move there and back while both groups serve, and then one that gets all puts.
+// With --speed, all shards move back and forth, without a client and beside one.
 
 import { columns } from '../../../ops/views/cluster-view.ts'
+import { CONFIG_POLL_MS } from '../../../server/base/limits.ts'
 import type { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { shardOf } from '../../../server/shardmaster/config.ts'
 import type { Change, Plan } from '../../../server/shardmaster/operation.ts'
+import { costOf } from '../../support/cluster/process-cost.ts'
 import { inTransit } from '../../support/cluster/settled.ts'
 import type { ChaosCluster } from '../chaos/cluster.ts'
 import { eventually } from '../chaos/command.ts'
@@ -20,12 +23,14 @@ const QUIET_MS = 30_000
 const SETTLE_MS = 3_600_000
 /** Each look costs a node a connection and its status, which clients feel: rows without a move look as often. */
 const LOOK_MS = 1_000
+/** With --speed, where a move may take only seconds. */
+const SPEED_LOOK_MS = 100
 const HOT_SHARD = 0
 const SOME_SHARDS = 8
 /** More than a disk's cache takes at once. */
 const DISK_MB = 2_000
 const MACHINE_HEAD = [...coresHead, 'largest node, MB', 'one grows, MB']
-const HEAD = [...putsHead, ...MACHINE_HEAD, 'MB/s', 'forecast s', 'pause ms']
+const HEAD = [...putsHead, ...MACHINE_HEAD, 'MB/s', 'CPU ms/MB', 'forecast s', 'pause ms']
 
 const options = putsOptions('npm run lab -- handoff')
 
@@ -54,7 +59,8 @@ async function rowUntil(
     }
     return isOver()
   }
-  if (!(await eventually(look, SETTLE_MS, LOOK_MS))) throw new Error('the shards do not arrive')
+  const lookMs = options.isSpeed ? SPEED_LOOK_MS : LOOK_MS
+  if (!(await eventually(look, SETTLE_MS, lookMs))) throw new Error('the shards do not arrive')
   return [...load.row(name), ...cores(), largest.toFixed(0), grown.toFixed(0)]
 }
 
@@ -75,16 +81,22 @@ function quietRow(bench: Bench, name: string): Promise<Row> {
   })
 }
 
+function cpuMsOf({ cluster }: Bench): number {
+  return cluster.members.reduce((sum, { pid }) => sum + 10 * (costOf(pid)?.ticks ?? 0), 0)
+}
+
 async function rowOf(bench: Bench, name: string, change: Change): Promise<Row> {
   const { masters } = bench
   const { moves = [], forecast }: Partial<Plan> = await masters.plan(change)
+  const cpuBefore = cpuMsOf(bench)
   const startedAt = performance.now()
   const { num } = await masters.change(change)
   const row = await rowUntil(bench, name, () => haveSettled(bench, num))
   const bytes = moves.reduce((sum, move) => sum + (move.bytes ?? 0), 0)
   const pace = bytes / 1_000 / (performance.now() - startedAt)
+  const cpu = (cpuMsOf(bench) - cpuBefore) / (bytes / 1e6)
   const told = [forecast?.seconds, forecast?.pauseMs].map(figure => String(figure ?? ''))
-  return [...row, pace.toFixed(1), ...told]
+  return [...row, pace.toFixed(1), cpu.toFixed(0), ...told]
 }
 
 /** A join and a leave also change how many replicas share the cores; these moves do not. */
@@ -117,22 +129,52 @@ async function hotRows(bench: Bench): Promise<readonly Row[]> {
   return rows
 }
 
-await onCluster(async (cluster, folder) => {
-  const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
-  console.log(`${options.keys / 1_000} MB, ${load.rate} puts a second`)
-  const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
-  await load.during(WARM_UP_MS, 'warm up')
+function joinRow(bench: Bench): Promise<Row> {
+  return rowOf(bench, 'group 2 joins', { op: 'join', gid: 2, servers: bench.cluster.urls(2) })
+}
+
+async function speedRows(bench: Bench): Promise<readonly Row[]> {
+  const { masters, load } = bench
+  const { shards } = await masters.query()
+  const moveAll = async (gid: number, name: string): Promise<Row> => {
+    const moves = shards.map((_, shard) => ({ shard, gid }))
+    await load.during(2 * CONFIG_POLL_MS, 'the sizes are reported')
+    return rowOf(bench, `to group ${gid}, ${name}`, { op: 'moves', moves, pin: null })
+  }
+  const rows = [
+    await load.during(WARM_UP_MS, 'no move'),
+    await joinRow(bench),
+    await moveAll(2, 'the rest'),
+  ]
+  for (const isPaused of [true, false]) {
+    load.isPaused = isPaused
+    for (const gid of [1, 2]) rows.push(await moveAll(gid, isPaused ? 'idle' : 'beside puts'))
+  }
+  return rows
+}
+
+async function latencyRows(bench: Bench): Promise<readonly Row[]> {
+  await bench.load.during(WARM_UP_MS, 'warm up')
   const rows = [
     await quietRow(bench, 'one group'),
-    await rowOf(bench, 'group 2 joins', { op: 'join', gid: 2, servers: cluster.urls(2) }),
+    await joinRow(bench),
     await quietRow(bench, 'two groups'),
   ]
-  if (!options.isOne) {
-    if (load.rate > 0) rows.push(...(await someRows(bench)), ...(await hotRows(bench)))
-    rows.push(await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 }))
-  }
+  if (options.isOne) return rows
+  if (bench.load.rate > 0) rows.push(...(await someRows(bench)), ...(await hotRows(bench)))
+  return [...rows, await rowOf(bench, 'group 2 leaves', { op: 'leave', gid: 2 })]
+}
+
+async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
+  const load = await OpenPuts.begin(cluster.clerk(GIVE_UP_MS), options)
+  console.log(`${(options.keys * options.value.length) / 1e6} MB, ${load.rate} puts a second`)
+  const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
+  const rows = await (options.isSpeed ? speedRows(bench) : latencyRows(bench))
   load.stop()
   console.log(columns([HEAD, ...rows]))
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
+  if (options.isSpeed) return
   console.log(`the disk writes ${(await diskPace(folder, DISK_MB)).toFixed(0)} MB/s`)
-})
+}
+
+await onCluster(measure, [3, 3, 3], options.delayMs)

@@ -52,7 +52,7 @@ export class Bench {
   async startClient(): Promise<void> {
     const { data, rate } = this.options
     const clerk = this.deployment.cluster.clerk({ timeoutMs: undefined })
-    const puts = await OpenPuts.begin(clerk, { keys: CLIENT_KEYS, rate })
+    const puts = await OpenPuts.begin(clerk, { keys: CLIENT_KEYS, value: 'v'.repeat(1_000), rate })
     const onError = (error: unknown): void => {
       if (this.puts === puts) this.failures.push(`a get failed: ${error}`)
     }
