@@ -790,6 +790,18 @@ groups:
           action: "Check the network and addresses between the groups, or undo the move with shardctl cancel."
           panel: "shards-and-handoff: Age of the oldest handoff"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasshandoffstuck"
+      - alert: ShardglassBulkWorkHeld
+        expr: |
+          max by (cluster, group) ((shardglass_host_bulk_is_held unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 600s
+        labels:
+          severity: info
+        annotations:
+          summary: "Clients hold bulk work at its lowest rate on a host of group {{ $labels.group }}"
+          description: "Requests queue there, so moves, backups, restores and prefix deletes share 4 MiB/s. They still finish."
+          action: "Wait, or reduce the load until the work is done."
+          panel: "runtime-and-tracing: Rate left to bulk work"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassbulkworkheld"
       - alert: ShardglassMovedShardDiffers
         expr: |
           max by (cluster, group) ((shardglass_shards{phase="kept"} unless on (cluster, role, group, replica, instance) up == 0)) > 0

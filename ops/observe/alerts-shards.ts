@@ -16,7 +16,7 @@ const arrived = (counter: string): string =>
 
 /**
  * Silences an alert while shard data is still arriving anywhere in the cluster. Shards are copied
- * one by one at a throttled rate, so the last of a large move, and any later configuration, may
+ * one by one at a paced rate, so the last of a large move, and any later configuration, may
  * rightly wait for hours. Progress is measured at the destination, because the source's counters
  * include retransmissions.
  */
@@ -74,6 +74,19 @@ export const SHARD_ALERTS: readonly Alert[] = [
     page: '/configs?show=handoffs',
     explain: handoffStuck,
     panel: ['shards-and-handoff', 'Age of the oldest handoff'],
+  },
+  {
+    name: 'ShardglassBulkWorkHeld',
+    expr: 'max by (cluster, group) (shardglass_host_bulk_is_held) == 1',
+    forSeconds: 600,
+    kind: 'capacity',
+    severity: 'info',
+    summary: 'Clients hold bulk work at its lowest rate on a host of group {{ $labels.group }}',
+    description:
+      'Requests queue there, so moves, backups, restores and prefix deletes share 4 MiB/s. They still finish.',
+    action: 'Wait, or reduce the load until the work is done.',
+    isMerged: true,
+    panel: ['runtime-and-tracing', 'Rate left to bulk work'],
   },
   {
     name: 'ShardglassMovedShardDiffers',

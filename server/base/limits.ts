@@ -389,46 +389,27 @@ export const CONFIG_POLL_TIMEOUT_MS = CONFIG_POLL_MS + 500
 export const CONFIG_POLL_REPEAT_MS = 250
 /** Configurations in one answer to a poll. */
 export const CONFIGS_PER_POLL = 16
-/** One chunk of a frozen shard in a handoff: small enough not to delay other requests. */
+/** The largest chunk of a handoff: small enough not to delay other requests. */
 export const HANDOFF_CHUNK_BYTES = 256 * 1024
 /**
- * The first chunk of a shard that is served during its copy. It is small, since writes wait behind
- * each chunk.
+ * The unacknowledged chunks of live copies, for all that one group sends or receives. Each copy may
+ * have one chunk beyond it. It is half the lag at which a follower counts as a straggler.
  */
-export const COPY_PART_BYTES = 64 * 1024
-/** Chunks grow as long as the destination logs each within this time, about that of a put. */
-export const COPY_PART_MICROS = 2_500
+export const COPY_WINDOW_BYTES = 4 * 1024 * 1024
+/** The unacknowledged chunks of one live copy. */
+export const COPY_WINDOW_CHUNKS = 16
 /**
- * Replaces COPY_PART_MICROS while neither group has clients. Only the first new request can be
- * delayed that long.
- */
-export const COPY_PART_IDLE_MICROS = 50_000
-/**
- * Copying and deleting shards pause after each step for this multiple of its duration, to protect
- * clients' latency.
- */
-export const REST_SHARE = 6
-/** The longest pause after such a step, which may have been slow for lack of a CPU or a leader. */
-export const REST_MS_MAX = 120
-/** There is no pause if neither source nor destination has had a client request for this long. */
-export const IDLE_MS = 1_000
-/**
- * Copying and deleting also pause while a follower lags far behind, since its store may be
+ * Copying and deleting slow down while a follower lags far behind, since its store may be
  * overloaded. A follower that has been silent for this long is ignored.
  */
 export const STRAGGLER_SILENT_MS = 10_000
-/**
- * Without clients or a lagging follower, the steps of copying and deleting are this many times
- * larger. That saves slots, each of which costs as much as 100 keys in it.
- */
-export const IDLE_STRIDE = 4
 /**
  * The handoff speeds that forecasts assume until a handoff has been measured. They were taken on
  * two cores, idle and at 1,000 puts/s.
  */
 export const USUAL_PACES = {
   idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
-  busy: { bytesPerSecond: 1_000_000, pauseMicros: 30_000 },
+  busy: { bytesPerSecond: 2_500_000, pauseMicros: 30_000 },
 } as const
 /** Chunks in flight from one group to another, which bounds memory on both sides. */
 export const HANDOFFS_PARALLEL = 8
@@ -442,8 +423,8 @@ export const COPIES_PARALLEL = 1
 /** The source freezes a shard once its copy lacks at most this many changes. */
 export const GIVE_CHANGES_MAX = 64
 /**
- * The source also freezes a shard after this many catch-up chunks, since clients then write faster
- * than the copy runs.
+ * The source also freezes a shard after this many catch-up chunks that gain nothing, since clients
+ * then write as fast as the copy runs.
  */
 export const GIVE_PARTS_MAX = 8
 /** Requests that a leader may hold back while their shard changes owner. */

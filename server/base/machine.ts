@@ -108,6 +108,8 @@ export interface MachineContext<Reply> {
    * come with this request.
    */
   read(id: number, request: unknown, count?: number, voucher?: Voucher): Taken
+  /** Tells the pacer how long this request of a client queues, beyond its `rounds` of Paxos. */
+  timeRequest(id: number, rounds: number): void
   /** Replies to a local request, once per id. */
   reply(id: number, reply: Reply | GroupReply): void
   send(to: readonly Address[], message: Message): void

@@ -37,15 +37,18 @@ const STEP_SECONDS = 0.004
 export const STEP_COST_MIN = 64 * 1024
 export const STEP_COST_MAX = 512 * 1024
 /** Unused time is credited up to this, so that coarse timers do not lower the rate. */
-const CREDIT_MICROS = 4_000
+export const CREDIT_MICROS = 4_000
 /** A kind counts as running for this long after its latest pause. */
 const RUNNING_MICROS = 500_000
 /** Requests are timed for this long after the latest pause of any kind. */
-const ACTIVE_MICROS = 5_000_000
+const ACTIVE_MICROS = 2_000_000
+/** A step waits at most this long for the turns of others, even if some did not pause. */
+const BACKLOG_MICROS_MAX = 2_000_000
+/** Clients count as busy for this long after an interval with twice the allowance in requests. */
+const BUSY_MICROS = 1_000_000
 
-/** The counters of one kind of work. */
-export type BulkTotals = { cost: number; pausedMicros: number }
-type Account = BulkTotals & { paidAt: number }
+/** What one kind of work has spent, and when that is paid. */
+type Account = { cost: number; paidAt: number }
 
 export function costOf({ bytes, keys = 0 }: BulkWork): number {
   return bytes + KEY_COST * keys
@@ -54,7 +57,10 @@ export function costOf({ bytes, keys = 0 }: BulkWork): number {
 export class Pacer {
   /** The requests that were late during bulk work. */
   lateRequests = 0
+  /** How long input waits for the host's thread at present. The host measures it. */
+  threadLagMicros = 0
   private rate = RATE_MAX
+  private busyUntil = Number.NEGATIVE_INFINITY
   private readonly accounts = new Map<BulkKind, Account>()
   private activeUntil = Number.NEGATIVE_INFINITY
   private intervalAt = Number.NEGATIVE_INFINITY
@@ -70,13 +76,14 @@ export class Pacer {
    */
   spend(kind: BulkKind, work: BulkWork, now: number): number {
     const cost = costOf(work)
-    const micros = Math.ceil((1e6 * cost) / this.rateOf(kind, now))
-    const account = this.accounts.get(kind) ?? { cost: 0, pausedMicros: 0, paidAt: now - micros }
+    const account = this.accounts.get(kind) ?? {
+      cost: 0,
+      paidAt: now - CREDIT_MICROS,
+    }
     this.accounts.set(kind, account)
-    const pausedUntil = Math.max(now, account.paidAt)
-    account.paidAt = Math.max(account.paidAt, now - CREDIT_MICROS) + micros
+    const after = Math.min(account.paidAt, now + BACKLOG_MICROS_MAX)
+    account.paidAt = paidAt({ after, cost, rate: this.rateOf(kind, now) }, now)
     account.cost += cost
-    account.pausedMicros += Math.max(0, account.paidAt - pausedUntil)
     this.activeUntil = Math.max(this.activeUntil, account.paidAt + ACTIVE_MICROS)
     return Math.max(now, account.paidAt)
   }
@@ -92,8 +99,8 @@ export class Pacer {
     if (kind === 'repair') return REPAIR_FACTOR * rate
     let shared = rate
     let sharers = 1
-    for (const [other, { paidAt }] of this.accounts) {
-      if (other === kind || now >= paidAt + RUNNING_MICROS) continue
+    for (const [other, account] of this.accounts) {
+      if (other === kind || now >= account.paidAt + RUNNING_MICROS) continue
       if (other === 'repair') shared = RATE_MIN
       else sharers += 1
     }
@@ -111,6 +118,16 @@ export class Pacer {
     return now < this.activeUntil
   }
 
+  /** Whether clients hold running work at its floor, or within one halving of it. */
+  isHeld(now: number): boolean {
+    return this.isActive(now) && this.rateAt(now) < 2 * RATE_MIN
+  }
+
+  /** Whether the host has enough requests that they could lower the rate. */
+  hasBusyClients(now: number): boolean {
+    return now < this.busyUntil
+  }
+
   /**
    * Counts a client's request. One that was not timed (null) counts as late, so work that begins
    * beside busy clients begins at the floor.
@@ -123,8 +140,8 @@ export class Pacer {
     if (queuedMicros !== null) this.lateRequests += 1
   }
 
-  totalsOf(kind: BulkKind): Readonly<BulkTotals> {
-    return this.accounts.get(kind) ?? { cost: 0, pausedMicros: 0 }
+  spentBy(kind: BulkKind): number {
+    return this.accounts.get(kind)?.cost ?? 0
   }
 
   /** Ends the current interval, and those without any request that have passed since. */
@@ -132,7 +149,9 @@ export class Pacer {
     const elapsed = now - this.intervalAt
     const earned = (LATE_PER_SECOND * elapsed) / 1e6
     const left = this.allowance + earned + LATE_SHARE * this.requests - this.late
-    const growth = this.requests > 2 * earned ? GROWTH_BUSY : GROWTH_LIGHT
+    const isBusy = left < 0 || this.requests > 2 * earned
+    if (isBusy) this.busyUntil = this.intervalAt + BUSY_MICROS
+    const growth = isBusy ? GROWTH_BUSY : GROWTH_LIGHT
     const adjusted = Math.max(RATE_MIN, this.rate * (left < 0 ? 0.5 : growth))
     const emptyIntervals = Math.floor(elapsed / INTERVAL_MICROS) - 1
     this.rate = Math.min(RATE_MAX, adjusted * GROWTH_LIGHT ** emptyIntervals)
@@ -141,6 +160,16 @@ export class Pacer {
     this.requests = 0
     this.late = 0
   }
+}
+
+/** When a step's `cost` is paid at `rate`, if the steps before it are paid at `after`. */
+export function paidAt(
+  { after, cost, rate }: { readonly after: number; readonly cost: number; readonly rate: number },
+  now: number,
+): number {
+  // A peer may report any rate, and the work must still end.
+  const micros = (1e6 * cost) / Math.max(rate, RATE_MIN / BULK_KINDS.length)
+  return Math.max(after, now - CREDIT_MICROS) + Math.ceil(micros)
 }
 
 /** The cost of one step at `rate`. */

@@ -129,6 +129,11 @@ export type Rules = {
   /** Machines run groups with ids above 99, on recorded ports (shardmaster/fleet/ports.ts). */
   readonly recordsPorts: boolean
   /**
+   * Moves take less CPU: one `sweep` may run several steps, the new keys of a copy are stored without
+   * a look-up, and checksums read large values by words.
+   */
+  readonly movesInBulk: boolean
+  /**
    * Members change while shards move: a group logs them ahead of the configurations that it has yet
    * to adopt (shardkv/config/members-config.ts), and may change them after it has left.
    */
@@ -187,6 +192,7 @@ const VERSION_0 = {
   defragsKept: 0,
   extendsLeases: false,
   recordsPorts: false,
+  movesInBulk: false,
   separatesMembers: false,
 } as const
 
@@ -248,6 +254,7 @@ const VERSION_5 = {
   defragsKept: 1_000,
   extendsLeases: true,
   recordsPorts: true,
+  movesInBulk: true,
   separatesMembers: true,
 } as const
 

@@ -7,6 +7,7 @@ import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import type { Clock } from '../process/clock.ts'
 import type { AdmissionPolicy } from './admission/admission.ts'
+import type { HostPacer } from './host-pacer.ts'
 import type { Turns } from './turns.ts'
 
 /** The part of the write-ahead log's writer that the host uses. */
@@ -46,6 +47,7 @@ export type HostOptions<Request, Reply> = {
   readonly clock: Clock
   /** Shared by the replicas of one process; default its own. */
   readonly turns?: Turns
+  readonly pacer?: HostPacer
   /** The reply to a request that is rejected because too many are pending. */
   readonly overloaded: Reply
   /** Without a policy, all requests enter the core at once. */

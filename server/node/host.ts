@@ -359,6 +359,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     const now = clock.now()
     this.isStepping = true
     this.requestsSinceStep = 0
+    this.options.pacer?.watchThread(now.micros)
     this.admission?.beforeStep(now.micros)
     let output = this.stepCore(now, this.takeInputs(now))
     while (!this.isOver && (output.isAwaited ? this.hasNewlyDurable : output.hasMore)) {

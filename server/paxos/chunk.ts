@@ -60,10 +60,10 @@ function listChecksum(entries: readonly StoreEntry[]): number {
  * Hashes 32-bit words. Multiplication spreads a flipped bit only upwards, so without the rotation
  * two flips of the top bit would cancel out.
  */
-function packedChecksum(bytes: Uint8Array): number {
+export function packedChecksum(bytes: Uint8Array, seed = SEED): number {
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = bytes.length - (bytes.length % 4)
-  let hash = SEED | 0
+  let hash = seed | 0
   for (let at = 0; at < end; at += 4) {
     const mixed = hash ^ words.getInt32(at, true)
     hash = Math.imul((mixed << 13) | (mixed >>> 19), 0x9e3779b1)

@@ -17,6 +17,13 @@ export type RoundTrip = {
 
 /** The floor follows a longer sample by this share, and a shorter one at once. */
 const FLOOR_RISE = 1 / 256
+/**
+ * Replies to a backlog of large slots are late, not lost, and a resend would only add to it. So the
+ * timeout's upper bound grows with the bytes in flight, at 4 MB/s, by up to a quarter second.
+ */
+const BACKLOG_BYTES_MIN = 64 * 1024
+const BACKLOG_BYTES_MAX = 1_000_000
+const BACKLOG_BYTES_PER_MICRO = 4
 
 export function unknownRoundTrip(): RoundTrip {
   return { mean: 0, deviation: 0, floor: 0, isKnown: false }
@@ -42,8 +49,11 @@ export function replyTimeout({ mean, deviation }: RoundTrip, min: number, max: n
 }
 
 /** After how many µs without a reply an accept is presumed lost. */
-function resendTimeout({ settings }: PeerState, { roundTrip }: Leadership): number {
-  return replyTimeout(roundTrip, settings.resendMin, settings.resend)
+function resendTimeout({ settings }: PeerState, leadership: Leadership): number {
+  const { roundTrip, inFlightBytes } = leadership
+  const backlog = Math.min(inFlightBytes - BACKLOG_BYTES_MIN, BACKLOG_BYTES_MAX)
+  const queued = Math.ceil(Math.max(0, backlog) / BACKLOG_BYTES_PER_MICRO)
+  return replyTimeout(roundTrip, settings.resendMin, settings.resend + queued)
 }
 
 /** Resends the oldest undecided slots to the followers that have not accepted them. */

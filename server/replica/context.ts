@@ -8,7 +8,7 @@ import type { PeerState } from '../paxos/state.ts'
 import { hasStraggler } from '../paxos/stragglers.ts'
 import { ProposalGate } from './proposal-gate.ts'
 
-type PassedThrough = 'self' | 'rules' | 'propose' | 'read' | 'reply' | 'send'
+type PassedThrough = 'self' | 'rules' | 'propose' | 'read' | 'timeRequest' | 'reply' | 'send'
 
 /** The parts of the context that the replica supplies, rather than the Paxos peer. */
 type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
@@ -18,7 +18,7 @@ type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
 
 export function createContext<Reply>(
   peer: PeerState,
-  { now, space, self, rules, propose, read, reply, send }: ReplicaParts<Reply>,
+  { now, space, self, rules, propose, read, timeRequest, reply, send }: ReplicaParts<Reply>,
 ): MachineContext<Reply> {
   const gate = new ProposalGate(peer, { propose, reply, space })
   return {
@@ -28,6 +28,7 @@ export function createContext<Reply>(
     propose: (command, waiter, isUrgent) => gate.propose(command, waiter, isUrgent),
     pauseProposals: isPaused => (isPaused ? gate.pause() : gate.resume()),
     read,
+    timeRequest,
     reply,
     send,
     event: event => peer.effects.event(event),

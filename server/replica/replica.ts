@@ -50,6 +50,7 @@ import type { PeerState } from '../paxos/state.ts'
 import { installCopyIfReady, onStoreCopied } from '../paxos/store-copy.ts'
 import { issueVoucher } from '../paxos/voucher.ts'
 import { attest } from './attestation.ts'
+import { ClientDelays } from './client-delays.ts'
 import { CommandQueue } from './command-queue.ts'
 import { Comparison } from './compare.ts'
 import { createContext } from './context.ts'
@@ -97,6 +98,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private readonly logTime: LogTime
   private readonly comparison: Comparison
   private readonly disks: DiskSpace
+  private readonly delays: ClientDelays
   /** The leadership that the state machine was last notified of. */
   private leading: Leadership | null = null
   private isApplying = false
@@ -109,6 +111,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.peer = createPeer({ ...options, applied: readApplied(options.store) })
     this.comparison = new Comparison(this.peer, this.machine)
     this.disks = new DiskSpace(this.peer)
+    this.delays = new ClientDelays(this.peer)
     this.rules = new GroupRules(this.peer, options.rules ?? RULES)
     this.context = this.makeContext({ gid: options.gid, replica: options.self.replica })
     options.store.completeBy(transaction => this.writeDeferredState(transaction))
@@ -418,6 +421,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {
     if (isStrict) this.assertStep()
+    this.delays.onReplies(this.replies)
     const { effects, applyLag, store } = this.peer
     const isSliceDue = applyLag !== null && !store.isBacklogged
     const output = {
@@ -458,6 +462,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       space: () => this.disks.space,
       propose: (command, waiter) => this.enqueue(command, waiter),
       read: (id, request, count, voucher) => this.enqueueRead(id, request, count, voucher),
+      timeRequest: (id, rounds) => this.delays.onRequest(id, rounds),
       reply: (id, reply) => this.replies.push({ id, reply }),
       send: (to, message) => this.sends.push({ to, message }),
     })

@@ -35,6 +35,7 @@ import { DueKeys } from './kv/expiry.ts'
 import { isRead, type ShardkvRequest } from './kv/operation.ts'
 import type { WriteObserver } from './kv/write-feed.ts'
 import { Writes } from './kv/writes.ts'
+import { countFollowed } from './load/client-requests.ts'
 import { Loads } from './load/loads.ts'
 import { ownershipOf } from './ownership.ts'
 import { partOfGroup } from './part.ts'
@@ -143,7 +144,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.configs = new ConfigTracker(this.state, shardmasters, this, mayBeginEmpty)
     this.reporter = new Reporter(this.state, () => this.configs.newest)
     this.moves = new Moves(this.state, this.changes)
-    this.destination = new HandoffDestination(this.state, this.arrivals, this.source.throttle)
+    this.destination = new HandoffDestination(this.state, this.arrivals, this.source.pace)
     this.sessionExpiry = new SessionExpiry(this.state)
     this.backups = new Backups(this.state, this.configs)
     this.held = new LockTable(this.state)
@@ -202,7 +203,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       },
       { tick: context => reporter.tick(context), wakeAt: () => reporter.wakeAt },
       { tick: context => configs.missing.tick(context), wakeAt: () => configs.missing.wakeAt },
-      { onAppliedAsLeader: context => source.throttle.onApplied(context) },
+      { onApplied: context => source.pace.onApplied(context) },
       {
         reset: () => destination.clear(),
         onAppliedAsLeader: context => destination.onApplied(context),
@@ -350,9 +351,11 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     if (REPLACES_DATA.has(command.type)) this.views.clear()
     switch (command.type) {
       case 'write':
+        countFollowed(applied, context)
         return this.writes.run(command, applied, transaction, context)
       case 'writes': {
         const { writes } = command
+        countFollowed(applied, context, writes.length)
         const replies = writes.map(write => this.writes.run(write, applied, transaction, context))
         return { type: 'each', replies }
       }
@@ -401,14 +404,15 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.moves.release(command, applied, context)
         return null
       case 'sweep':
-        this.source.onSwept(command.shard, context)
-        this.moves.sweep(command.shard, applied, transaction, context)
+        this.source.onSwept(command.shard)
+        this.moves.sweep(command, applied, transaction, context)
         return null
       case 'expire':
         this.sessionExpiry.apply(command, applied, transaction, context)
         return null
       case 'task': {
         const { task, time } = command
+        if (task.type === 'decide') countFollowed(applied, context)
         const result = this.applier.apply(task, time, { applied, transaction }, context)
         this.runner.note(task, result, context)
         this.views.onTask(task, result)
@@ -492,6 +496,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         return this.destination.onChunk(from, message, context)
       case 'copyPart':
         return this.destination.onCopyChunk(from, message, context)
+      case 'moveRate':
+        if (from.gid !== this.state.gid) return
+        return this.source.pace.onReport(from.replica, message.rate, context.now.micros)
       case 'receiveShardReply':
         if (!isLeader || !this.reconciler.mayHandOver) return
         this.configs.cancellations.onResponse(from.gid, message, context.now.micros)

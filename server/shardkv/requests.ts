@@ -42,6 +42,7 @@ import {
 } from './kv/operation.ts'
 import { isBlocked, Reads } from './kv/reads.ts'
 import { storedReply } from './kv/write.ts'
+import { timeClient } from './load/client-requests.ts'
 import type { Loads } from './load/loads.ts'
 import { isBulk, PacedRequests } from './paced-requests.ts'
 import type { RestoreLoader } from './restore/loader.ts'
@@ -106,10 +107,10 @@ export class Requests {
         return this.dependencies.loader.onRequest(id, request, context)
       return context.reply(id, this.versionLag.refusal(context))
     }
-    const { state, feeds, source } = this.dependencies
+    const { state, feeds } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
-    if (!isBulk(request)) source.throttle.onRequest(context.now.micros)
+    if (!isBulk(request)) timeClient(id, request, context)
     if (request.type === 'list') return this.onList(id, request, context)
     if (request.type === 'snapshot') return this.onSnapshot(id, request, context)
     if (request.type === 'gets' || request.type === 'writes') {

@@ -220,6 +220,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'clusterRules':
       case 'configs':
       case 'copyPart':
+      case 'moveRate':
       case 'dataMissing':
       case 'locateShards':
       case 'receiveShard':

@@ -3,6 +3,8 @@
 import type { Mutant } from './mutant.ts'
 
 const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
+const COPY_WINDOW = 'test/server/shardkv/handoff/copy-window.test.ts'
+const PACING = 'test/server/shardkv/handoff/pacing.test.ts'
 const COPYING = 'test/server/shardkv/handoff/copying.test.ts'
 const HANDOFF_CHANCE = 'test/server/shardkv/handoff/handoff-chance.test.ts'
 const CANCEL = 'test/server/shardkv/handoff/cancel.test.ts'
@@ -120,7 +122,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   {
     name: 'installed-before-logged',
     file: 'server/shardkv/handoff/destination.ts',
-    find: "if (context.propose(encodeCommand(command), null) !== 'taken') this.requesters.delete(shard)",
+    find: "if (context.propose(encodeCommand(command), null) !== 'taken') return",
     replace:
       "if (context.propose(encodeCommand(command), null) === 'taken') respond(from, { config, shard }, { type: 'installed' }, context)",
     by: { file: OWNERSHIP, test: 'nothing is deleted before' },
@@ -154,6 +156,55 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     by: { file: COPYING, test: 'a key that is deleted behind the cursor' },
   },
   {
+    name: 'copy-forgets-changes-in-flight',
+    file: 'server/shardkv/handoff/source.ts',
+    find: 'forget(shard, position.upTo)',
+    replace: 'forget(shard, transfer.sentTo.upTo)',
+    by: { file: COPY_WINDOW, test: 'a lost chunk' },
+  },
+  {
+    name: 'copy-rewound-by-a-late-response',
+    file: 'server/shardkv/handoff/transfer.ts',
+    find: 'if (this.credit !== null && isPast(this.position, position)) return true',
+    replace: '',
+    by: { file: COPY_WINDOW, test: 'late duplicates' },
+  },
+  {
+    name: 'check-ended-by-a-late-response',
+    file: 'server/shardkv/handoff/departures.ts',
+    find: "if (result.type === 'copied') return",
+    replace: '',
+    by: { file: COPY_WINDOW, test: 'late duplicates' },
+  },
+  {
+    name: 'copy-drops-early-chunks',
+    file: 'server/shardkv/handoff/destination.ts',
+    find: 'if (!isPast(state, chunk.at)) this.early.add(from, chunk)',
+    replace: '',
+    by: { file: COPY_WINDOW, test: 'that overtake' },
+  },
+  {
+    name: 'copy-takes-a-sent-key-for-new',
+    file: 'server/shardkv/handoff/destination.ts',
+    find: 'const isNew = key > lastKey',
+    replace: 'const isNew = true',
+    by: { file: COPYING, test: 'a key that is deleted behind the cursor' },
+  },
+  {
+    name: 'move-outruns-a-straggler',
+    file: 'server/shardkv/handoff/move-pace.ts',
+    find: 'hasStraggler ? STRAGGLER_RATE :',
+    replace: 'false ? STRAGGLER_RATE :',
+    by: { file: PACING, test: 'a slow follower' },
+  },
+  {
+    name: 'large-slots-resent-early',
+    file: 'server/paxos/resend.ts',
+    find: ' + queued)',
+    replace: ')',
+    by: { file: PACING, test: 'slow replicas' },
+  },
+  {
     name: 'copy-forgets-deletes',
     file: 'server/shardkv/handoff/copy.ts',
     find: 'if (value === null) this.deleted.push(key)',
@@ -176,7 +227,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'copy-from-any-place',
-    file: 'server/shardkv/handoff/destination.ts',
+    file: 'server/shardkv/handoff/copy-window.ts',
     find: 'return cursor === at.cursor && upTo === at.upTo',
     replace: 'return cursor === at.cursor',
     by: { file: COPYING, test: 'a late duplicate chunk' },

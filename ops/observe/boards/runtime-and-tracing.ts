@@ -298,12 +298,37 @@ const traces: readonly Panel[] = [
   },
 ]
 
+const bulk: readonly Panel[] = [
+  {
+    kind: 'lines',
+    title: 'Bulk work',
+    question: 'Which copies, moves, backups and deletes run, and how fast?',
+    description: 'The fastest process for each kind of work. Each key counts as 256 further bytes.',
+    unit: 'bytesPerSecond',
+    width: 12,
+    page: '/nodes',
+    queries: [{ expr: maxBy('kind', rateOf('host_bulk_bytes_total')), legend: '{{kind}}' }],
+  },
+  {
+    kind: 'lines',
+    title: 'Rate left to bulk work',
+    question: 'Whose clients slow bulk work down?',
+    description: 'Between 4 MiB/s and 1 GiB/s. It falls while requests queue in that process.',
+    unit: 'bytesPerSecond',
+    width: 12,
+    page: '/nodes',
+    alerts: ['ShardglassBulkWorkHeld'],
+    queries: [{ expr: selected('host_bulk_rate_bytes'), legend: WHO }],
+  },
+]
+
 export const RUNTIME_AND_TRACING: Board = {
   name: 'runtime-and-tracing',
   title: 'Shardglass: runtime and tracing',
   description: 'Event loops, memory, peer traffic and tracing.',
   rows: [
     { title: 'Processes', panels: loop },
+    { title: 'Pacing', panels: bulk },
     FAULTS,
     LINKS,
     { title: 'Between nodes', panels: transport },

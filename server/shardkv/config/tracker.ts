@@ -225,13 +225,13 @@ export class ConfigTracker {
 
   private extendedFields(
     after: number,
-    { life, now, answerMicros, rules }: MachineContext<ShardkvReply>,
+    { life, now, answerMicros, rules, pacer }: MachineContext<ShardkvReply>,
   ): object {
     const { rates } = this.sources.source
     rates.noteRoundTrip(answerMicros)
     const takesDeltas = rules.current.hasConfigDeltas && canBeBase(this.newest) && !this.needsWhole
     return {
-      pace: rates.at(now.micros),
+      pace: rates.at(pacer.hasBusyClients(now.micros) ? 'busy' : 'idle'),
       ...(this.newest === null ? {} : { at: this.newest.at }),
       ...(life === null ? {} : { life }),
       ...(after <= 0 && this.mayBeginEmpty ? { isNew: true } : {}),

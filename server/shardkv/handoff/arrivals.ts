@@ -2,6 +2,7 @@
 // requests the checksum and compares it with its own (departures.ts). A leader that has not applied
 // all chunks of a shard has no checksum for it.
 
+import type { Rules } from '../../base/rules.ts'
 import type { ReceiveResult } from '../wire/message.ts'
 import { ShardChecksum } from './shard-checksum.ts'
 
@@ -18,10 +19,10 @@ export class ArrivalChecksums {
   }
 
   /** The checksum to add the shard's next chunk to; null if this leader missed an earlier chunk. */
-  checksumFor(shard: number, config: number, isFirst: boolean): ShardChecksum | null {
+  checksumFor(shard: number, config: number, isFirst: boolean, rules: Rules): ShardChecksum | null {
     if (isFirst) {
       this.arrivals.delete(shard)
-      this.arrivals.set(shard, { config, sum: new ShardChecksum() })
+      this.arrivals.set(shard, { config, sum: new ShardChecksum(rules) })
       const [oldest] = this.arrivals.keys()
       if (this.arrivals.size > ARRIVALS_MAX && oldest !== undefined) this.arrivals.delete(oldest)
     }
@@ -33,6 +34,6 @@ export class ArrivalChecksums {
   resultOf(shard: number, config: number): ReceiveResult {
     const arrival = this.arrivals.get(shard)
     if (arrival?.config !== config) return { type: 'installed' }
-    return { type: 'installed', sum: arrival.sum.value }
+    return { type: 'installed', [arrival.sum.field]: arrival.sum.value }
   }
 }

@@ -1,7 +1,7 @@
 // Verifies released shards, on the source's leader. Before a shard's data is deleted, its checksum
 // is compared with the destination's (arrivals.ts). If they differ, the data is retained and an
 // event reports it. The check is skipped if the destination has no checksum or does not respond, or
-// if the leader changes.
+// if the leader or the checksum's algorithm changes meanwhile.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
@@ -10,7 +10,6 @@ import { encodeCommand } from '../wire/command.ts'
 import { COPY_END, type ReceiveResult } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import { ShardChecksum } from './shard-checksum.ts'
-import type { Throttle } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Departure = {
@@ -27,9 +26,8 @@ type Departure = {
   isRetained: boolean
 }
 
-/** The pause between two steps of the checksum, so that clients are still served. */
-const SUM_PAUSE_MICROS = 20_000
-const IDLE_PAUSE_MICROS = 2_000
+/** Reading an entry for the checksum takes about this share of the work of moving it. */
+const SUM_COST_SHARE = 1 / 4
 const RETRY_MICROS = 200_000
 /** The check is skipped if the destination does not respond for this long. */
 const TIMEOUT_MICROS = 10_000_000
@@ -39,20 +37,17 @@ export const PROBE = { after: COPY_END, entries: [], total: null } as const
 
 export class DepartureChecks {
   private readonly departures = new Map<number, Departure>()
-  private readonly throttle: Throttle
-
-  constructor(throttle: Throttle) {
-    this.throttle = throttle
-  }
+  /** When the next step of any checksum may run, µs. */
+  private sumAt = 0
 
   clear(): void {
     this.departures.clear()
   }
 
   /** Starts the check of a shard that was just released. */
-  begin(shard: number, config: number, to: Address, { now }: Context): void {
+  begin(shard: number, config: number, to: Address, { now, rules }: Context): void {
     const start = { after: '', nextAt: now.micros, queriedAt: null, isRetained: false }
-    this.departures.set(shard, { config, to, sum: new ShardChecksum(), ...start })
+    this.departures.set(shard, { config, to, sum: new ShardChecksum(rules.current), ...start })
   }
 
   /** Runs the next step. Returns when to call again, µs, or null if the data may be deleted. */
@@ -63,12 +58,8 @@ export class DepartureChecks {
     const { micros } = context.now
     if (micros < departure.nextAt) return departure.nextAt
     if (departure.isRetained) this.retain(shard, departure, context)
-    else if (departure.after !== null) {
-      const steps = this.throttle.stride(micros)
-      departure.after = departure.sum.addFrom(context.store, shard, departure.after, steps)
-      departure.nextAt =
-        micros + (this.throttle.isIdle(micros) ? IDLE_PAUSE_MICROS : SUM_PAUSE_MICROS)
-    } else {
+    else if (departure.after !== null) return this.sumMore(shard, departure, context)
+    else {
       departure.queriedAt ??= micros
       if (micros >= departure.queriedAt + TIMEOUT_MICROS) {
         this.departures.delete(shard)
@@ -80,6 +71,21 @@ export class DepartureChecks {
     return departure.nextAt
   }
 
+  /** Runs a step of the checksum if one is due, and returns when the next is. */
+  private sumMore(shard: number, departure: Departure, { store, pacer, now }: Context): number {
+    const { micros } = now
+    if (micros < this.sumAt) return this.sumAt
+    const costMax = pacer.stepCost('move', micros)
+    const { last, cost } = departure.sum.addFrom(store, shard, departure.after ?? '', costMax)
+    departure.after = last
+    const paidAt = pacer.spend('move', { bytes: Math.ceil(SUM_COST_SHARE * cost) }, micros)
+    // One step of the replica runs at most one full step of a checksum.
+    const nextAt = Math.max(paidAt, micros + 1)
+    this.sumAt = last === null ? paidAt : nextAt
+    departure.nextAt = nextAt
+    return nextAt
+  }
+
   onReply(
     from: Sender,
     { shard, config, result }: { shard: number; config: number; result: ReceiveResult },
@@ -88,7 +94,9 @@ export class DepartureChecks {
     const departure = this.departures.get(shard)
     if (departure === undefined || departure.after !== null || departure.isRetained) return
     if (departure.config !== config || departure.to.gid !== from.gid) return
-    const remote = result.type === 'installed' ? result.sum : undefined
+    // A late response to a chunk of the copy says nothing about the checksum.
+    if (result.type === 'copied') return
+    const remote = result.type === 'installed' ? result[departure.sum.field] : undefined
     if (remote !== undefined) {
       const isEqual = remote === departure.sum.value
       const checksums = { source: departure.sum.value, destination: remote }

@@ -3,12 +3,15 @@
 // continues, so a late or duplicate chunk changes nothing.
 //
 // A frozen shard arrives in `receiveShard` messages, which only add keys. A live copy arrives in
-// `copyPart` messages, which can also overwrite and delete keys sent earlier.
+// `copyPart` messages, which can also overwrite and delete keys sent earlier. A chunk of a live copy
+// is proposed behind those that it continues, and its position is checked again when it is applied.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
+import { COPY_WINDOW_BYTES, COPY_WINDOW_CHUNKS } from '../../base/limits.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
+import { RATE_MIN } from '../../base/pacer.ts'
 import { asBytes, type StoreTransaction } from '../../base/store.ts'
 import { decodeVersioned, isData, isSession, isTransactionEntry, shardPrefix } from '../keyspace.ts'
 import { countChange, matchesTotal } from '../kv/shard-counts.ts'
@@ -29,9 +32,12 @@ import {
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { ArrivalChecksums } from './arrivals.ts'
+import { bulkOf } from './copy.ts'
+import { isPast, isSamePosition } from './copy-window.ts'
+import { EarlyChunks } from './early-chunks.ts'
+import type { MovePace } from './move-pace.ts'
 import { isAwaitedFromAnybody } from './rebase.ts'
 import type { ShardChecksum } from './shard-checksum.ts'
-import type { Throttle } from './throttle.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Chunk = Extract<ShardkvMessage, { type: 'receiveShard' }>
@@ -44,6 +50,8 @@ type IncomingChunk = {
   readonly counts: ShardState
   readonly sum: ShardChecksum | null
   readonly transaction: StoreTransaction
+  /** The store has no key of the shard after this one. */
+  readonly lastKey: ByteString
 }
 
 /**
@@ -52,25 +60,40 @@ type IncomingChunk = {
  */
 const RECOVERED_COPY_MIN = 2 ** 40
 
-type Requester = { readonly from: Address; readonly config: number; readonly isCopy: boolean }
+/** A source spaces its own chunks. Only a longer backlog at the pacer is that of other moves. */
+const OWN_BACKLOG_MICROS = 20_000
+
+type Requester = {
+  readonly from: Address
+  readonly config: number
+  readonly isCopy: boolean
+  /** The shard's commands that are proposed and not yet applied. */
+  queued: number
+  /** The position after those commands; null if no chunk may follow them. */
+  readonly end: (CopyPosition & { readonly copy: number }) | null
+}
 
 export class HandoffDestination {
   private readonly state: GroupState
   private readonly arrivals: ArrivalChecksums
-  private readonly throttle: Throttle
+  private readonly pace: MovePace
+  private readonly early = new EarlyChunks()
+  /** When the chunks so far are paid to this host's pacer, µs. */
+  private paidAt = 0
   /** For each shard with a command in the log's queue: the sender that awaits the response. */
   private readonly requesters = new Map<number, Requester>()
   /** The shards whose commands were applied since the last `onApplied`. */
   private readonly applied = new Set<number>()
 
-  constructor(state: GroupState, arrivals: ArrivalChecksums, throttle: Throttle) {
+  constructor(state: GroupState, arrivals: ArrivalChecksums, pace: MovePace) {
     this.state = state
-    this.throttle = throttle
+    this.pace = pace
     this.arrivals = arrivals
   }
 
   clear(): void {
     this.requesters.clear()
+    this.early.clear()
     this.applied.clear()
   }
 
@@ -117,11 +140,23 @@ export class HandoffDestination {
         context,
       )
     }
-    if (!isAt(state, chunk.at)) return respond(from, chunk, this.resultOf(state, context), context)
+    const isNext = isSamePosition(state, chunk.at) || this.continuesQueue(chunk)
+    if (!isNext) {
+      if (!isPast(state, chunk.at)) this.early.add(from, chunk)
+      return respond(from, chunk, this.resultOf(state, context), context)
+    }
     // Ignore a deposed leader's chunk: it would undo changes that no later chunk would resend.
     if (chunk.next.upTo < chunk.at.upTo) return
     const total = this.withTime(chunk.total, context)
     this.proposeAndRespond(from, chunk, { ...chunk, type: 'storeCopyChunk', total }, context)
+    const following = this.early.takeAfter(chunk)
+    if (following !== null) this.onCopyChunk(following.from, following.chunk, context)
+  }
+
+  /** Whether the chunk begins where the shard's queued chunks end, and the queue has room for it. */
+  private continuesQueue({ shard, copy, at }: Pick<CopyChunk, 'shard' | 'copy' | 'at'>): boolean {
+    const { end = null, queued = 0 } = this.requesters.get(shard) ?? {}
+    return end?.copy === copy && isSamePosition(end, at) && queued < COPY_WINDOW_CHUNKS
   }
 
   /** Stamps the last chunk with this group's time, from which the shard's TTL clock resumes. */
@@ -153,8 +188,8 @@ export class HandoffDestination {
   }
 
   /**
-   * Proposes the command; `onApplied` sends the response. Only one command per shard is queued at a
-   * time, because the next one depends on its outcome.
+   * Proposes the command; `onApplied` sends the response. Unless it continues the queued chunks of
+   * its shard, it is dropped while there are any, because it depends on their outcome.
    */
   private proposeAndRespond(
     from: Sender,
@@ -162,15 +197,31 @@ export class HandoffDestination {
     command: Command,
     context: Context,
   ): void {
-    const isQueued = this.requesters.has(shard)
-    this.requesters.set(shard, { from, config, isCopy: command.type !== 'storeChunk' })
-    if (isQueued) return
-    if (context.propose(encodeCommand(command), null) !== 'taken') this.requesters.delete(shard)
+    const known = this.requesters.get(shard)
+    const chunk = command.type === 'storeCopyChunk' ? command : null
+    const requester = { from, config, isCopy: command.type !== 'storeChunk' }
+    if (known !== undefined && (chunk === null || !this.continuesQueue(chunk))) {
+      this.requesters.set(shard, { ...known, ...requester })
+      return
+    }
+    if (context.propose(encodeCommand(command), null) !== 'taken') return
+    const end = chunk?.total === null ? { ...chunk.next, copy: chunk.copy } : null
+    const queued = (known?.queued ?? 0) + 1
+    assert(queued <= COPY_WINDOW_CHUNKS, 'the queued chunks of a shard are bounded', shard)
+    this.requesters.set(shard, { ...requester, queued, end })
+    if (chunk === null) return
+    this.paidAt = context.pacer.spend('move', bulkOf(chunk.entries, chunk.at), context.now.micros)
+  }
+
+  private noteApplied(shard: number): void {
+    this.applied.add(shard)
+    const requester = this.requesters.get(shard)
+    if (requester !== undefined) requester.queued -= 1
   }
 
   /** Applies `discardCopy`: sweeps then delete the partial copy, and the new copy starts empty. */
   discardCopy({ config, shard, copy }: Extract<Command, { type: 'discardCopy' }>): void {
-    this.applied.add(shard)
+    this.noteApplied(shard)
     const state = this.state.shard(shard)
     if (state.phase !== 'awaited' || state.config !== config || copy <= state.copy) return
     this.state.setShard(shard, { ...state, phase: 'clearing', copy, cursor: '', upTo: 0 })
@@ -184,14 +235,17 @@ export class HandoffDestination {
     context: Context,
   ): void {
     const { config, shard, copy, next, entries, deleted, total } = command
-    this.applied.add(shard)
+    this.noteApplied(shard)
+    this.pace.onCommand()
     const state = this.state.shard(shard)
-    const isWanted = state.phase === 'awaited' && state.config === config && isAt(state, command.at)
+    const isWanted =
+      state.phase === 'awaited' && state.config === config && isSamePosition(state, command.at)
     const isSameCopy = copy === state.copy || (copy > state.copy && state.cursor === '')
     if (!isWanted || !isSameCopy) return
     const updated = { ...state, copy, ...next }
     const sum = this.checksumFor(shard, state, context)
-    const chunk = { shard, counts: updated, sum, transaction }
+    const lastKey = applied.rules.movesInBulk ? state.cursor : COPY_END
+    const chunk = { shard, counts: updated, sum, transaction, lastKey }
     for (const [key, value] of entries) this.put(chunk, key, value)
     for (const key of deleted) this.put(chunk, key, null)
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
@@ -215,18 +269,21 @@ export class HandoffDestination {
   private checksumFor(
     shard: number,
     { config, cursor }: ShardState,
-    { isLeader }: Context,
+    { isLeader, rules }: Context,
   ): ShardChecksum | null {
-    return isLeader ? this.arrivals.checksumFor(shard, config, cursor === '') : null
+    return isLeader ? this.arrivals.checksumFor(shard, config, cursor === '', rules.current) : null
   }
 
   private put(
-    { shard, counts, sum, transaction }: IncomingChunk,
+    { shard, counts, sum, transaction, lastKey }: IncomingChunk,
     key: ByteString,
     value: Uint8Array | null,
   ): void {
     const at = shardPrefix(shard) + key
-    const before = transaction.find(at)
+    const isNew = key > lastKey
+    if (isStrict && isNew)
+      assert(transaction.find(at) === undefined, 'a copy has no key beyond its cursor', shard)
+    const before = isNew ? undefined : transaction.find(at)
     if (before !== undefined) sum?.remove(key, asBytes(before))
     if (value !== null) sum?.add(key, value)
     // As for a put, the value refers to the log's bytes until the store is flushed.
@@ -252,7 +309,7 @@ export class HandoffDestination {
     context: Context,
   ): void {
     const { config, shard, after, entries, total } = command
-    this.applied.add(shard)
+    this.noteApplied(shard)
     const state = this.state.shard(shard)
     if (state.phase !== 'awaited' || state.config !== config || state.cursor !== after) return
     if (hasLiveCopy(state)) return
@@ -312,11 +369,12 @@ export class HandoffDestination {
 
   /** Reports the new progress to the sources whose commands were just applied. */
   onApplied(context: Context): void {
+    this.early.prune(this.state)
     if (this.applied.size === 0) return
     for (const shard of this.applied) {
       const requester = this.requesters.get(shard)
       if (requester === undefined) continue
-      this.requesters.delete(shard)
+      if (requester.queued <= 0) this.requesters.delete(shard)
       const state = this.state.shard(shard)
       const { from, config, isCopy } = requester
       const progress = isCopy
@@ -330,21 +388,22 @@ export class HandoffDestination {
 
   private resultOf(
     { copy, cursor, upTo, phase, config }: ShardState,
-    { now }: Context,
+    context: Context,
   ): ReceiveResult {
     if (phase === 'clearing') return { type: 'notReady', config }
-    const copied = { type: 'copied', copy, place: { cursor, upTo } } as const
-    return this.throttle.hasClients(now.micros) ? { ...copied, hasClients: true } : copied
+    const credit = {
+      rate: this.pace.rate(context),
+      window: Math.ceil(COPY_WINDOW_BYTES / Math.max(1, this.requesters.size)),
+      waitMicros: Math.max(0, Math.ceil(this.paidAt - context.now.micros) - OWN_BACKLOG_MICROS),
+    }
+    const copied = { type: 'copied', copy, place: { cursor, upTo }, credit } as const
+    return credit.rate <= RATE_MIN ? { ...copied, hasClients: true } : copied
   }
 }
 
 /** Whether the destination holds part of a live copy. */
 function hasLiveCopy({ copy, cursor }: ShardState): boolean {
   return copy > 0 && cursor !== ''
-}
-
-function isAt({ cursor, upTo }: CopyPosition, at: CopyPosition): boolean {
-  return cursor === at.cursor && upTo === at.upTo
 }
 
 function respond(

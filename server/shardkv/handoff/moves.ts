@@ -262,24 +262,25 @@ export class Moves {
 
   /** Deletes the next keys of a released shard or of a discarded copy. */
   sweep(
-    shard: number,
+    { shard, steps = 1 }: Extract<Command, { type: 'sweep' }>,
     { slot, wallMs: loggedMs, rules }: Applied,
     transaction: StoreTransaction,
     context: Context,
   ): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'releasing' && state.phase !== 'clearing') return
+    const keysMax = steps * rules.sweepKeys
     const keys: ByteString[] = []
     const left = shardRangeAfter(shard, this.sweptTo.get(state) ?? '')
     for (const [key] of transaction.range({ ...left, isForKeys: true })) {
       keys.push(key)
-      if (keys.length >= rules.sweepKeys) break
+      if (keys.length >= keysMax) break
     }
     for (const key of keys) transaction.delete(key)
     this.sweptTo.set(state, relativeKey(keys.at(-1) ?? ''))
     const sessions = keys.filter(key => isSession(relativeKey(key))).length
     this.state.sessions.add(shard, -sessions)
-    if (keys.length >= rules.sweepKeys) return
+    if (keys.length >= keysMax) return
     if (isStrict) assertSwept(shard, transaction)
     this.state.setShard(shard, afterSweep(state))
     if (state.phase === 'clearing') return

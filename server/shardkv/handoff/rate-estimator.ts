@@ -1,11 +1,10 @@
 // Estimates how fast this group hands off shards, so that the shardmasters can forecast how long a
-// rebalancing will take (shardmaster/forecast.ts). Copies are throttled while there are clients, so
-// busy and idle rates are averaged separately. Until a shard has moved, the busy rate is derived
-// from the group's round-trip time for a slot.
+// rebalancing will take (shardmaster/forecast.ts). Copies are slower beside busy clients, so busy
+// and idle rates are averaged separately. Until a shard has moved, the busy pause is derived from
+// the group's round-trip time for a slot.
 
-import { COPY_PART_BYTES, USUAL_PACES } from '../../base/limits.ts'
+import { USUAL_PACES } from '../../base/limits.ts'
 import type { Pace } from '../wire/message.ts'
-import { pauseAfter, type Throttle } from './throttle.ts'
 
 type Load = keyof typeof USUAL_PACES
 
@@ -20,26 +19,19 @@ const CHUNKS_PER_PAUSE = 2
 const SAMPLE_WEIGHT = 0.1
 
 export class RateEstimator {
-  private readonly throttle: Throttle
   private readonly means = new Map<Load, Pace>()
   /** The mean round trip of a slot, µs; 0 if unknown. */
   private roundTripMicros = 0
 
-  constructor(throttle: Throttle) {
-    this.throttle = throttle
-  }
-
   /** The expected rate of a handoff that starts now. */
-  at(micros: number): Pace {
-    const load = this.loadAt(micros)
+  at(load: Load): Pace {
     const rate = this.means.get(load) ?? this.expected(load)
     return load === 'idle' ? rate : { ...rate, hasClients: true }
   }
 
   /** Adds a finished handoff's rate to the mean, with a weight of one third. Null is ignored. */
-  note(micros: number, rate: Pace | null): void {
+  note(load: Load, rate: Pace | null): void {
     if (rate === null) return
-    const load = this.loadAt(micros)
     const before = this.means.get(load) ?? rate
     const mean = (one: number, other: number) => Math.round((2 * one + other) / 3)
     this.means.set(load, {
@@ -62,12 +54,8 @@ export class RateEstimator {
     if (load === 'idle' || this.roundTripMicros === 0) return USUAL_PACES[load]
     const chunkMicros = ROUND_TRIPS_PER_CHUNK * this.roundTripMicros
     return {
-      bytesPerSecond: Math.ceil((1e6 * COPY_PART_BYTES) / (chunkMicros + pauseAfter(chunkMicros))),
+      ...USUAL_PACES.busy,
       pauseMicros: Math.round(CHUNKS_PER_PAUSE * chunkMicros),
     }
-  }
-
-  private loadAt(micros: number): Load {
-    return this.throttle.isIdle(micros) ? 'idle' : 'busy'
   }
 }

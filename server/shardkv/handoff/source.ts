@@ -12,13 +12,17 @@
 // every shard at cluster version 0. The data is retained if the two sides' checksums differ
 // (departures.ts).
 //
+// Several chunks of a live copy are in flight (copy-window.ts), as fast as the pacers of both sides
+// allow. After a timeout the source goes back to the position that the destination has logged.
+//
 // The state in this file is lost with the leadership, and the next leader asks the destination for
 // its progress. Every step is safe to repeat.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
-import { GIVE_CHANGES_MAX, GIVE_PARTS_MAX } from '../../base/limits.ts'
+import { COPY_WINDOW_BYTES, GIVE_CHANGES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import { costOf } from '../../base/pacer.ts'
 import type { StoreEntry } from '../../base/store.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
@@ -35,11 +39,11 @@ import {
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { ChangeTracker } from './changes.ts'
-import { readCopyChunk } from './copy.ts'
+import { bulkOf, readCopyChunk } from './copy.ts'
 import { DepartureChecks, PROBE } from './departures.ts'
+import { MovePace } from './move-pace.ts'
 import { RateEstimator } from './rate-estimator.ts'
 import { Sweeps } from './sweeps.ts'
-import { Throttle } from './throttle.ts'
 import { START, Transfer } from './transfer.ts'
 
 type Context = MachineContext<ShardkvReply>
@@ -48,12 +52,14 @@ export class HandoffSource {
   private readonly state: GroupState
   private readonly changes: ChangeTracker
   private readonly transfers = new Map<number, Transfer>()
-  readonly throttle = new Throttle()
-  readonly rates = new RateEstimator(this.throttle)
-  private readonly departures = new DepartureChecks(this.throttle)
-  private readonly sweeps = new Sweeps(this.throttle)
+  readonly pace = new MovePace()
+  readonly rates = new RateEstimator()
+  private readonly departures = new DepartureChecks()
+  private readonly sweeps = new Sweeps(this.pace)
   /** gid → the destination's presumed leader: the replica that last responded as one. */
   private readonly leaders = new Map<number, number>()
+  /** gid → the window of the latest copy to that group, with which the next one starts. */
+  private readonly windows = new Map<number, number>()
   private wake = Number.POSITIVE_INFINITY
 
   constructor(state: GroupState, changes: ChangeTracker) {
@@ -67,6 +73,7 @@ export class HandoffSource {
     this.departures.clear()
     this.sweeps.clear()
     this.leaders.clear()
+    this.windows.clear()
     this.wake = Number.POSITIVE_INFINITY
   }
 
@@ -100,7 +107,7 @@ export class HandoffSource {
       if (!isSending(state)) continue
       const transfer = this.transferOf(shard, running, context)
       if (transfer === null || this.isAwaitingLog(shard, transfer, context)) continue
-      this.sendChunk(shard, transfer, context)
+      this.sendDue(shard, transfer, context)
     }
   }
 
@@ -143,7 +150,7 @@ export class HandoffSource {
     running.set(queue, count + 1)
     if (known !== undefined) return known
     const move = { config, to: gid, replica: this.leaders.get(gid) ?? 0 }
-    const transfer = new Transfer(move, context.now.micros)
+    const transfer = new Transfer({ ...move, window: this.windows.get(gid) }, context.now.micros)
     this.transfers.set(shard, transfer)
     return transfer
   }
@@ -169,7 +176,7 @@ export class HandoffSource {
     if (phase === 'leaving') return false
     const isNearlyWhole = count - transfer.position.upTo <= GIVE_CHANGES_MAX
     const isAtEnd = transfer.position.cursor === COPY_END && transfer.sentAt === null
-    if (!isAtEnd || !(isNearlyWhole || transfer.chunksAtEnd >= GIVE_PARTS_MAX)) return false
+    if (!isAtEnd || !(isNearlyWhole || transfer.hasStoppedGaining)) return false
     return this.propose(transfer, 'freeze', { type: 'freeze', config, shard, copy }, context)
   }
 
@@ -194,14 +201,25 @@ export class HandoffSource {
     return true
   }
 
-  private sendChunk(shard: number, transfer: Transfer, context: Context): void {
+  private sendDue(shard: number, transfer: Transfer, context: Context): void {
     const { micros } = context.now
-    const { timeoutAt, nextAt } = transfer
-    if (timeoutAt !== null) {
-      if (micros < timeoutAt) return this.wakeBy(timeoutAt)
+    if (transfer.timeoutAt !== null && micros >= transfer.timeoutAt)
       transfer.onTimeout(this.replicasOf(transfer.to))
+    // Clients wait for a frozen shard, so it is sent without pauses.
+    const isLive = this.state.shard(shard).phase === 'copying'
+    while (transfer.hasRoom(COPY_WINDOW_BYTES / this.transfers.size)) {
+      const dueAt = isLive ? transfer.liveChunkAt : transfer.nextAt
+      if (micros < dueAt) {
+        this.wakeBy(dueAt)
+        break
+      }
+      this.sendChunk(shard, transfer, context)
+      transfer.readAt = micros
     }
-    if (micros < nextAt) return this.wakeBy(nextAt)
+    if (transfer.timeoutAt !== null) this.wakeBy(transfer.timeoutAt)
+  }
+
+  private sendChunk(shard: number, transfer: Transfer, context: Context): void {
     const chunk = this.nextMessage(shard, transfer, context)
     const { cancelsMoves, number: rules } = context.rules.current
     const message = cancelsMoves ? { ...chunk, rules } : chunk
@@ -210,8 +228,7 @@ export class HandoffSource {
       ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid))
       : []
     context.send([to, ...unknown], message)
-    transfer.sentAt = micros
-    this.wakeBy(transfer.timeoutAt ?? micros)
+    transfer.sentAt ??= context.now.micros
   }
 
   private nextMessage(
@@ -261,18 +278,30 @@ export class HandoffSource {
     transfer: Transfer,
     context: Context,
   ): Extract<ShardkvMessage, { type: 'copyPart' }> {
-    const { config, position: at } = transfer
+    const { config, sentTo: at } = transfer
     const { copy, phase } = this.state.shard(shard)
-    const from = { store: context.store, changes: this.changes }
-    const max = this.state.settings.handoffChunkBytes * this.throttle.stride(context.now.micros)
-    const chunk = readCopyChunk({ shard, copy, at }, from, Math.min(transfer.chunkBytes, max))
-    const { next, entries, deleted, bytes } = chunk
+    const { store, pacer } = context
+    const { micros } = context.now
+    const max = {
+      cost: transfer.chunkCost(pacer.rateOf('move', micros)),
+      bytes: this.state.settings.handoffChunkBytes,
+    }
+    const chunk = readCopyChunk({ shard, copy, at }, { store, changes: this.changes }, max)
+    const { next, entries, deleted, bytes, cost } = chunk
     if (isStrict)
       assert(next.cursor >= at.cursor && next.upTo >= at.upTo, 'a copy only advances', shard)
+    if (micros >= transfer.pacedUntil) {
+      const work = bulkOf(entries, at)
+      transfer.pace({ cost: costOf(work), until: pacer.spend('move', work, micros) }, micros)
+    }
     transfer.isBehind = chunk.isBehind
-    if (at.cursor === COPY_END) transfer.chunksAtEnd += 1
+    const backlog = (this.changes.countOf(shard, copy) ?? Number.POSITIVE_INFINITY) - next.upTo
+    if (at.cursor === COPY_END) transfer.noteBacklog(backlog)
     this.noteSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
-    const isWhole = next.cursor === COPY_END && next.upTo === this.changes.countOf(shard, copy)
+    const isWhole = next.cursor === COPY_END && backlog === 0
+    // The window drains before the freeze, so that the last changes wait behind nothing.
+    const hasMore = !isWhole && (phase === 'leaving' || !transfer.hasStoppedGaining)
+    transfer.window.add({ next, cost, sentAt: micros, hasMore })
     const total = phase === 'leaving' && isWhole ? this.totalOf(shard, context) : null
     return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total }
   }
@@ -310,7 +339,10 @@ export class HandoffSource {
   ): void {
     const { shard, config, result } = message
     const transfer = this.transfers.get(shard)
-    if (transfer === undefined) this.departures.onReply(from, message, context)
+    if (transfer === undefined) {
+      this.departures.onReply(from, message, context)
+      if (this.state.shard(shard).phase === 'releasing') this.wakeBy(context.now.micros)
+    }
     if (transfer === undefined || transfer.config !== config || transfer.to !== from.gid) return
     if (result.type !== 'notLeader') this.leaders.set(from.gid, from.replica)
     const isFound = result.type !== 'notLeader' && from.replica >= this.replicasOf(from.gid)
@@ -336,7 +368,10 @@ export class HandoffSource {
           dropStaleCopy(shard, this.state.shard(shard), context)
         }
         transfer.hasArrived = true
-        this.rates.note(micros, transfer.rateAt(micros))
+        this.rates.note(
+          context.pacer.hasBusyClients(micros) ? 'busy' : 'idle',
+          transfer.rateAt(micros),
+        )
         this.propose(transfer, 'release', { type: 'release', config, shard }, context)
         context.event({ type: 'handoffAcknowledged', config, shard })
         return
@@ -344,17 +379,13 @@ export class HandoffSource {
         if (transfer.isDuplicate(result.cursor)) return
         return this.advanceTo(transfer, { cursor: result.cursor, upTo: 0 }, micros)
       case 'copied': {
-        if (result.hasClients === true) this.throttle.onDestinationBusy(micros)
         const isSameCopy = result.copy === this.state.shard(shard).copy
         const position = isSameCopy ? result.place : START
-        // Ignore a duplicate response, and the response to a duplicate chunk.
-        if (isSameCopy && transfer.isAt(position)) return
+        if (isSameCopy && transfer.isOutdated(position)) return
         this.changes.forget(shard, position.upTo)
-        const tookMicros = transfer.sentAt === null ? 0 : micros - transfer.sentAt
         this.advanceTo(transfer, position, micros)
-        if (this.state.shard(shard).phase !== 'copying') return
-        if (!transfer.isBehind) transfer.nextAt = this.throttle.nextStepAt(micros, tookMicros)
-        transfer.resize(tookMicros, this.throttle.isIdle(micros))
+        if (isSameCopy) transfer.onCredit(result, micros)
+        this.windows.set(transfer.to, transfer.window.size)
         return
       }
       case 'freezeFirst':
@@ -383,14 +414,15 @@ export class HandoffSource {
 
   /** Verifies a released shard (departures.ts), and then deletes its data in steps (sweeps.ts). */
   private sweep(shard: number, context: Context): void {
-    const { config } = this.state.shard(shard)
+    const { config, keys } = this.state.shard(shard)
     const awaitsUntil =
-      this.departures.tick(shard, config, context) ?? this.sweeps.tick(shard, context)
+      this.departures.tick(shard, config, context) ?? this.sweeps.tick({ shard, keys }, context)
     if (awaitsUntil !== null) this.wakeBy(awaitsUntil)
   }
 
-  onSwept(shard: number, context: Context): void {
-    this.sweeps.onApplied(shard, context)
+  onSwept(shard: number): void {
+    this.pace.onCommand()
+    this.sweeps.onApplied(shard)
   }
 
   private wakeBy(at: number): void {

@@ -1,23 +1,23 @@
 // Proposes the `sweep` commands that delete a released shard or a discarded copy, a few keys at a
-// time. The steps of all shards share one throttle, so that clients are still served.
+// time. The steps of all shards take turns, at the group's rate (move-pace.ts).
 
 import type { MachineContext } from '../../base/machine.ts'
+import { costOf, paidAt, stepCostAt } from '../../base/pacer.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Throttle } from './throttle.ts'
+import type { MovePace } from './move-pace.ts'
 
 type Context = MachineContext<ShardkvReply>
 
 export class Sweeps {
-  /**
-   * The sweeps in the log's queue: their shard, when they were proposed (µs), and how many remain.
-   */
-  private proposed: { readonly shard: number; readonly at: number; steps: number } | null = null
+  /** The sweeps in the log's queue: their shard, and how many remain. */
+  private proposed: { readonly shard: number; commands: number } | null = null
+  private latestShard: number | null = null
   private nextAt = 0
-  private readonly throttle: Throttle
+  private readonly pace: MovePace
 
-  constructor(throttle: Throttle) {
-    this.throttle = throttle
+  constructor(pace: MovePace) {
+    this.pace = pace
   }
 
   clear(): void {
@@ -27,24 +27,43 @@ export class Sweeps {
 
   /**
    * Proposes the next steps when they are due. Returns when to call again, µs, or null to wait
-   * until they are applied.
+   * until they are applied. `keys` is about how many the shard had.
    */
-  tick(shard: number, { now: { micros }, propose }: Context): number | null {
+  tick(
+    { shard, keys }: { readonly shard: number; readonly keys: number },
+    context: Context,
+  ): number | null {
     if (this.proposed !== null) return null
+    const { micros } = context.now
     if (micros < this.nextAt) return this.nextAt
-    // Extra steps are harmless: a sweep after the last key does nothing.
-    const step = encodeCommand({ type: 'sweep', shard })
-    let steps = 0
-    while (steps < this.throttle.stride(micros) && propose(step, null) === 'taken') steps += 1
-    if (steps > 0) this.proposed = { shard, at: micros, steps }
+    const { sweepKeys, movesInBulk } = context.rules.current
+    const rate = this.pace.rate(context)
+    // Sessions are not among `keys`, so a shard that outlasts its first sweep is charged in full.
+    const isFirst = shard !== this.latestShard
+    this.latestShard = shard
+    const fitting = Math.floor(stepCostAt(rate) / costOf({ bytes: 0, keys: sweepKeys }))
+    const steps = Math.max(1, isFirst ? Math.min(fitting, Math.ceil(keys / sweepKeys)) : fitting)
+    // Each command scans the store's unflushed changes, so one large command is cheaper than many.
+    const sweeps = movesInBulk
+      ? [{ shard, steps }]
+      : Array.from({ length: steps }, () => ({ shard }))
+    for (const sweep of sweeps)
+      if (context.propose(encodeCommand({ type: 'sweep', ...sweep }), null) !== 'taken') return null
+    this.proposed = { shard, commands: sweeps.length }
+    const work = {
+      bytes: 0,
+      keys: Math.min(isFirst ? keys : Number.POSITIVE_INFINITY, steps * sweepKeys),
+    }
+    this.nextAt = Math.max(
+      context.pacer.spend('move', work, micros),
+      paidAt({ after: 0, cost: costOf(work), rate }, micros),
+    )
     return null
   }
 
-  onApplied(shard: number, { now: { micros } }: Context): void {
+  onApplied(shard: number): void {
     if (this.proposed?.shard !== shard) return
-    this.proposed.steps -= 1
-    if (this.proposed.steps > 0) return
-    this.nextAt = this.throttle.nextStepAt(micros, micros - this.proposed.at)
-    this.proposed = null
+    this.proposed.commands -= 1
+    if (this.proposed.commands === 0) this.proposed = null
   }
 }

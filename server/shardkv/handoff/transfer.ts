@@ -2,16 +2,21 @@
 // the copy has come, and when the next chunk is due.
 
 import {
-  COPY_PART_BYTES,
-  COPY_PART_IDLE_MICROS,
-  COPY_PART_MICROS,
-  HANDOFF_CHUNK_BYTES,
+  GIVE_PARTS_MAX,
   HANDOFF_RETRY_MS,
   HANDOFF_TIMEOUT_MIN_MS,
   HANDOFF_TIMEOUT_MS,
-  IDLE_STRIDE,
+  WHOLE_SHARD_BYTES,
 } from '../../base/limits.ts'
-import type { CopyPosition, Pace, ReceiveResult } from '../wire/message.ts'
+import { paidAt, RATE_MAX, RATE_MIN, STEP_COST_MIN, stepCostAt } from '../../base/pacer.ts'
+import {
+  COPY_END,
+  type CopyCredit,
+  type CopyPosition,
+  type Pace,
+  type ReceiveResult,
+} from '../wire/message.ts'
+import { CopyWindow, isPast, isSamePosition } from './copy-window.ts'
 
 const MS = 1000
 /** The timeout is this multiple of the previous chunk's round trip. */
@@ -28,14 +33,8 @@ export class Transfer {
   position = START
   /** The number of the copy that `position` refers to; it changes when the copy restarts. */
   copy = 0
-  /** The chunks sent since the cursor passed the last key. */
-  chunksAtEnd = 0
-  /** The size of the live copy's next chunk. */
-  chunkBytes = COPY_PART_BYTES
-  /**
-   * Whether changes did not fit into the last chunk. The next is then not throttled, because a
-   * backlog would have to be sent while the shard is frozen.
-   */
+  readonly window: CopyWindow
+  /** Whether changes did not fit into the last chunk. */
   isBehind = false
   /** Whether the destination has confirmed that it awaits the shard. The freeze waits for this. */
   isAwaited = false
@@ -43,14 +42,24 @@ export class Transfer {
   hasArrived = false
   /** The last command proposed for this transfer. */
   proposed: 'beginCopy' | 'freeze' | 'release' | null = null
-  /** When the chunk in flight was sent, µs; null if there is none. */
+  /** Since when the next response is awaited, µs; null if nothing is in flight. */
   sentAt: number | null = null
   /** The earliest time for the next chunk, µs. */
   nextAt: number
+  /** The earliest time for the next chunk that is paced, µs. */
+  pacedUntil = 0
+  /** When the latest chunk was read, µs. */
+  readAt = 0
   sentKeys = 0
   sentBytes = 0
   /** When the freeze was proposed, µs; null until then. */
   freezeAt: number | null = null
+  /** What the destination allows; null until it has responded to the latest try. */
+  private credit: CopyCredit | null = null
+  /** When the chunks so far are paid at the destination's rate, µs. */
+  private paidAt = 0
+  private leastBacklog = Number.POSITIVE_INFINITY
+  private chunksWithoutGain = 0
   private readonly beganAt: number
   /** The timeout for the chunk in flight, ms. */
   private timeoutMs = HANDOFF_TIMEOUT_MIN_MS
@@ -61,7 +70,11 @@ export class Transfer {
   /** When a replica last said that it is not the leader. */
   private redirectedAt = Number.NEGATIVE_INFINITY
 
-  constructor(move: { config: number; to: number; replica: number }, micros: number) {
+  constructor(
+    move: { config: number; to: number; replica: number; window: number | undefined },
+    micros: number,
+  ) {
+    this.window = new CopyWindow(move.window)
     this.config = move.config
     this.to = move.to
     this.replica = move.replica
@@ -72,7 +85,7 @@ export class Transfer {
 
   /** The transfer's rate; null if the shard was small, or this leader did not freeze it. */
   rateAt(micros: number): Pace | null {
-    if (this.freezeAt === null || this.sentBytes < COPY_PART_BYTES) return null
+    if (this.freezeAt === null || this.sentBytes < WHOLE_SHARD_BYTES) return null
     const seconds = Math.max(1, micros - this.beganAt) / 1e6
     const bytesPerSecond = Math.round(this.sentBytes / seconds)
     return { bytesPerSecond, pauseMicros: Math.round(micros - this.freezeAt) }
@@ -82,9 +95,10 @@ export class Transfer {
   restart(copy: number): void {
     this.copy = copy
     this.position = START
-    this.chunksAtEnd = 0
+    this.leastBacklog = Number.POSITIVE_INFINITY
+    this.chunksWithoutGain = 0
     this.proposed = null
-    this.sentAt = null
+    this.rewind()
   }
 
   /** When the chunk in flight times out, µs; null if there is none. */
@@ -100,43 +114,109 @@ export class Transfer {
   /** Doubles the timeout, and moves on to the next of the destination's `replicas`. */
   onTimeout(replicas: number): void {
     this.timeoutMs = Math.min(2 * this.timeoutMs, HANDOFF_TIMEOUT_MS)
+    this.rewind()
     this.tryNextReplica(replicas)
+  }
+
+  /** The position from which the next chunk of a live copy continues. */
+  get sentTo(): CopyPosition {
+    return this.window.newest?.next ?? this.position
+  }
+
+  /** Whether all keys are sent, and further chunks do not reduce the changes that are left. */
+  get hasStoppedGaining(): boolean {
+    return this.chunksWithoutGain >= GIVE_PARTS_MAX
+  }
+
+  /** Whether a chunk may follow those in flight. `limit` is this copy's share of the source's window. */
+  hasRoom(limit: number): boolean {
+    if (this.sentAt === null) return true
+    if (this.credit === null || this.window.newest?.hasMore !== true) return false
+    return this.window.hasRoom(Math.min(limit, this.credit.window))
+  }
+
+  /**
+   * When the next chunk of a served shard is due, µs. Each is read in a step of its own, so that the
+   * one before it leaves and clients get the thread.
+   */
+  get liveChunkAt(): number {
+    const stepAt = this.sentAt === null ? 0 : this.readAt + 1
+    return Math.max(this.nextAt, stepAt, this.isPaced ? this.pacedUntil : 0)
+  }
+
+  /** Whether the next chunk waits for the pacers. Changes that are left over never do. */
+  private get isPaced(): boolean {
+    return !this.isBehind && this.sentTo.cursor !== COPY_END
+  }
+
+  /** The cost of the next chunk, if the source's host allows `rate`. */
+  chunkCost(rate: number): number {
+    if (this.credit === null) return STEP_COST_MIN
+    const allowed = this.isPaced ? Math.min(rate, this.credit.rate) : RATE_MAX
+    // A chunk that is alone in flight may fill the window.
+    const fitting = this.credit.window === 0 ? this.window.size : this.window.chunkCost
+    return Math.min(stepCostAt(allowed), fitting)
+  }
+
+  /** Delays the next chunk until `cost` is paid at the destination's rate, and `until` at least. */
+  pace({ cost, until }: { readonly cost: number; readonly until: number }, micros: number): void {
+    this.paidAt = paidAt({ after: this.paidAt, cost, rate: this.credit?.rate ?? RATE_MAX }, micros)
+    this.pacedUntil = Math.max(until, this.paidAt)
+  }
+
+  /** Notes how many changes a chunk after the last key has left unsent. */
+  noteBacklog(changes: number): void {
+    this.chunksWithoutGain = changes < this.leastBacklog ? 0 : this.chunksWithoutGain + 1
+    this.leastBacklog = Math.min(this.leastBacklog, changes)
+  }
+
+  /**
+   * Whether a `copied` response is a duplicate, or was overtaken. An earlier position after a retry
+   * is neither: the destination has discarded what it had.
+   */
+  isOutdated(position: CopyPosition): boolean {
+    if (this.credit !== null && isPast(this.position, position)) return true
+    return isSamePosition(this.position, position)
+  }
+
+  onCredit(
+    { credit, hasClients }: Extract<ReceiveResult, { type: 'copied' }>,
+    micros: number,
+  ): void {
+    this.credit = credit ?? { rate: hasClients ? RATE_MIN : RATE_MAX, window: 0, waitMicros: 0 }
+    const waitMicros = Math.min(this.credit.waitMicros, HANDOFF_TIMEOUT_MS * MS)
+    this.pacedUntil = Math.max(this.pacedUntil, micros + waitMicros)
   }
 
   /** Notes that the destination has logged the shard up to `position`. */
   advanceTo(position: CopyPosition, micros: number): void {
+    const tookMicros = this.window.acknowledge(position, micros) ?? micros - (this.sentAt ?? micros)
     // Scale the timeout with the round trip: resending a chunk does not help a slow disk.
-    const timeoutMs = this.sentAt === null ? 0 : (TIMEOUT_FACTOR * (micros - this.sentAt)) / MS
+    const timeoutMs = (TIMEOUT_FACTOR * tookMicros) / MS
     this.position = position
     this.isAwaited = true
     this.misses = 0
     this.timeoutMs = Math.min(HANDOFF_TIMEOUT_MS, Math.max(HANDOFF_TIMEOUT_MIN_MS, timeoutMs))
-    this.sentAt = null
+    this.sentAt = this.window.newest === null ? null : micros
     this.nextAt = micros
   }
 
-  /**
-   * Adapts the chunk size to how long the last chunk took. The destination's clients queue behind
-   * each chunk, so chunks stay small while it is busy.
-   */
-  resize(tookMicros: number, isIdle: boolean): void {
-    const isQuick = tookMicros < (isIdle ? COPY_PART_IDLE_MICROS : COPY_PART_MICROS)
-    const wanted = isQuick ? this.chunkBytes * 2 : this.chunkBytes / 2
-    const max = HANDOFF_CHUNK_BYTES * (isIdle ? IDLE_STRIDE : 1)
-    this.chunkBytes = Math.min(Math.max(wanted, COPY_PART_BYTES), max)
-  }
-
-  /**
-   * Notes that the freeze is proposed. Ends any throttling, since clients now wait for the rest.
-   */
+  /** Notes that the freeze is proposed. Ends any pause, since clients now wait for the rest. */
   onFreeze(micros: number): void {
     this.freezeAt = micros
     this.nextAt = micros
   }
 
+  /** Goes back to what the destination has logged, and to one chunk until it responds. */
+  private rewind(): void {
+    this.window.clear()
+    this.credit = null
+    this.sentAt = null
+  }
+
   /** Retries later: the destination is not ready for this move yet. */
   onNotReady(micros: number): void {
-    this.sentAt = null
+    this.rewind()
     this.nextAt = micros + HANDOFF_RETRY_MS * MS
   }
 
@@ -144,7 +224,7 @@ export class Transfer {
   redirect(leader: number | null, replicas: number, micros: number): void {
     const pause = HANDOFF_RETRY_MS * MS
     const isAtOnce = leader !== null && micros - this.redirectedAt >= pause
-    this.sentAt = null
+    this.rewind()
     this.redirectedAt = micros
     this.nextAt = micros + (isAtOnce ? 0 : pause)
     if (leader === null || leader === this.replica) this.tryNextReplica(replicas)
@@ -166,7 +246,7 @@ export class Transfer {
    * however late, so a slow replica's response counts even after another was tried.
    */
   isProgress(result: ReceiveResult): boolean {
-    if (result.type === 'copied') return !this.isAt(result.place)
+    if (result.type === 'copied') return !this.isOutdated(result.place)
     if (result.type === 'installed') return true
     return result.type === 'progress' && result.cursor > this.position.cursor
   }
@@ -178,9 +258,5 @@ export class Transfer {
   isDuplicate(cursor: string): boolean {
     if (this.position.cursor === '') return false
     return cursor === this.position.cursor || (cursor < this.position.cursor && this.misses === 0)
-  }
-
-  isAt({ cursor, upTo }: CopyPosition): boolean {
-    return cursor === this.position.cursor && upTo === this.position.upTo
   }
 }

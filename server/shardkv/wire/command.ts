@@ -85,7 +85,7 @@ export type Command =
   /** Source: keeps the data of a released shard, because the destination's copy may differ. */
   | { readonly type: 'retain'; readonly config: number; readonly shard: number }
   /** Source: deletes the next keys of a released shard. */
-  | { readonly type: 'sweep'; readonly shard: number }
+  | { readonly type: 'sweep'; readonly shard: number; readonly steps?: number }
   /** Scans a shard's sessions after client `after`, and expires the idle ones. */
   | { readonly type: 'expire'; readonly shard: number; readonly after: ByteString }
   /** Source: starts or restarts the copy of a shard, and keeps serving the shard. */
@@ -233,7 +233,8 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'recovery':
       return writer.json(command.step).done()
     case 'sweep':
-      return writer.uint(command.shard).done()
+      writer.uint(command.shard)
+      return (command.steps === undefined ? writer : writer.uint(command.steps)).done()
     case 'expire':
       return writer.uint(command.shard).byteString(command.after).done()
     case 'task':
@@ -300,7 +301,7 @@ export function readCommand(reader: ByteReader): LoggedCommand {
     case 'recovery':
       return { type, step: readRecoveryStep(reader) }
     case 'sweep':
-      return { type, shard: reader.uint() }
+      return { type, shard: reader.uint(), ...(reader.remaining > 0 && { steps: reader.uint() }) }
     case 'expire':
       return { type, shard: reader.uint(), after: reader.byteString() }
     case 'task':

@@ -39,10 +39,7 @@ export type Pace = {
   readonly bytesPerSecond: number
   /** How long no group served the shard, in µs. */
   readonly pauseMicros: number
-  /**
-   * The group has clients now, and the figures are those of handoffs that were throttled for
-   * clients.
-   */
+  /** The group's host has busy clients, and the figures are those of handoffs beside such clients. */
   readonly hasClients?: boolean
 }
 
@@ -70,26 +67,38 @@ export type CopyPosition = { readonly cursor: ByteString; readonly upTo: number 
 /** The cursor of a copy that has sent all keys: it sorts after every key within a shard. */
 export const COPY_END: ByteString = '~'
 
+/** How fast a destination takes the chunks of one copy. Sizes are in cost (base/pacer.ts). */
+export type CopyCredit = {
+  /** The cost per second. */
+  readonly rate: number
+  /** The cost that may be in flight. */
+  readonly window: number
+  /** The pause before the next chunk, while other moves have their turns on that host. */
+  readonly waitMicros: number
+}
+
 export type ReceiveResult =
   /** The destination has logged a frozen shard up to `cursor`. */
   | { readonly type: 'progress'; readonly cursor: ByteString }
   /**
-   * The destination has logged a copy up to `place`. `hasClients`: the destination has clients,
-   * whose requests wait behind each chunk.
+   * The destination has logged a copy up to `place`. Releases before 0.5.0 know no `credit`: they
+   * take one chunk at a time, and slow a copy down by `hasClients`.
    */
   | {
       readonly type: 'copied'
       readonly copy: number
       readonly place: CopyPosition
       readonly hasClients?: boolean
+      readonly credit?: CopyCredit
     }
   /** The destination's cluster version cannot copy a shard that is still served. */
   | { readonly type: 'freezeFirst' }
   /**
    * The destination's log holds the whole shard, so the source may release it. `sum`: the checksum
-   * of the received data (handoff/shard-checksum.ts), if the destination knows it.
+   * of the received data (handoff/shard-checksum.ts), if the destination knows it. `wordSum`
+   * replaces it from cluster version 5 on.
    */
-  | { readonly type: 'installed'; readonly sum?: number }
+  | { readonly type: 'installed'; readonly sum?: number; readonly wordSum?: number }
   /**
    * The destination has not adopted the move's configuration: retry soon. `isUnexpected`: the
    * destination is past that configuration, and never awaited the shard.
@@ -116,11 +125,12 @@ const total = object<ShardTotal>({
   isLost: optional(flag),
 })
 const place = object<CopyPosition>({ cursor: storeKey, upTo: uint })
+const credit = object<CopyCredit>({ rate: uint, window: uint, waitMicros: uint })
 const receiveResult = union<ReceiveResult, 'type'>('type', {
   progress: variant({ cursor: storeKey }),
-  copied: variant({ copy: uint, place, hasClients: optional(flag) }),
+  copied: variant({ copy: uint, place, hasClients: optional(flag), credit: optional(credit) }),
   freezeFirst: variant({}),
-  installed: variant({ sum: optional(uint32) }),
+  installed: variant({ sum: optional(uint32), wordSum: optional(uint32) }),
   notReady: variant({ config: uint, isUnexpected: optional(flag) }),
   notLeader: variant({ leader: nullable(uint) }),
 })
@@ -252,6 +262,8 @@ export const COPY_MESSAGES = {
     },
     ['receiveShardReply'],
   ),
+  /** From a follower to its leader: the rate that its host leaves to moves (handoff/move-pace.ts). */
+  moveRate: message({ rate: uint }),
   /**
    * A source's report of cancelled moves to the shardmasters (CancelReport). It is repeated until a
    * configuration records them.

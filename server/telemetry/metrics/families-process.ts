@@ -2,6 +2,7 @@
 // archive. prom-client adds its own process_* and nodejs_* families. Broken invariants have no
 // counter, because one ends the process before any scrape.
 
+import { BULK_KINDS } from '../../base/pacer.ts'
 import { createPeerCounters } from '../../network/counters.ts'
 import { RETENTION_CLASSES } from '../otlp/retention-classes.ts'
 import { AUDIT_CHECKS, SPAN } from '../otlp/span-model.ts'
@@ -37,6 +38,18 @@ export const PROCESS_FAMILIES = {
     NODES,
     'Attempts refused as overloaded: on arrival (predicted), after waiting (expired), or at a size limit (full)',
     { reason: ['predicted', 'expired', 'full'] },
+  ),
+  host_bulk_rate_bytes: gauge(
+    NODES,
+    'Bytes per second that clients leave to bulk work in this process',
+  ),
+  host_bulk_is_held: gauge(NODES, '1 while clients hold bulk work in this process at its floor'),
+  host_bulk_bytes_total: counter(NODES, 'Bulk work of this process; each key adds 256 bytes', {
+    kind: BULK_KINDS,
+  }),
+  host_bulk_late_requests_total: counter(
+    NODES,
+    'Client requests that queued for over 5 ms during bulk work in this process',
   ),
   transport_messages_total: counter(NODES, 'Messages between nodes', {
     type: MESSAGES,

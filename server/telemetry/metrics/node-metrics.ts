@@ -3,6 +3,7 @@
 
 import type { NodeStatus } from '../../base/backend.ts'
 import type { Histogram } from '../../base/histogram.ts'
+import type { Pacer } from '../../base/pacer.ts'
 import type { Traffic } from '../../http/traffic.ts'
 import type { NetworkReport } from '../../network/links/report.ts'
 import type { Transport } from '../../network/transport.ts'
@@ -47,6 +48,7 @@ export type NodeNumbers = {
   readonly waiting: () => number
   /** Null on a shardmaster, which admits every request. */
   readonly admission?: () => AdmissionStats | null
+  readonly pacer?: Pacer
   readonly counters: HostCounters
   readonly traffic: Traffic
   readonly events: EventMetrics

@@ -2,8 +2,10 @@
 
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import { EAGER_HISTOGRAM_NAMES } from '../../base/operations.ts'
+import { BULK_KINDS, Pacer } from '../../base/pacer.ts'
 import { isTimed } from '../../http/traffic.ts'
 import { watchUsage } from '../../http/watch/capacity.ts'
+import { monotonicMicros } from '../../process/clock.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
 import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
@@ -88,7 +90,7 @@ function ofDisk(value: number | undefined): readonly Sample[] {
 const NO_ADMISSION = { queued: 0, waitedMicros: 0, refused: { predicted: 0, expired: 0, full: 0 } }
 
 export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
-  const { counters, transport, status, name } = numbers
+  const { counters, transport, status, name, pacer = new Pacer() } = numbers
   const admission = () => numbers.admission?.() ?? NO_ADMISSION
   return {
     host_steps_total: () => counters.steps,
@@ -98,6 +100,14 @@ export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
     host_admission_queued_requests: () => admission().queued,
     host_admission_wait_seconds_total: () => admission().waitedMicros / 1e6,
     host_admission_refusals_total: () => by('reason', Object.entries(admission().refused)),
+    host_bulk_rate_bytes: () => Math.round(pacer.rateAt(monotonicMicros())),
+    host_bulk_is_held: () => Number(pacer.isHeld(monotonicMicros())),
+    host_bulk_bytes_total: () =>
+      by(
+        'kind',
+        BULK_KINDS.map(kind => [kind, pacer.spentBy(kind)]),
+      ),
+    host_bulk_late_requests_total: () => pacer.lateRequests,
     transport_messages_total: () => messages(transport.counters),
     transport_skipped_total: () => by('type', transport.counters.skipped),
     transport_bytes_total: () =>

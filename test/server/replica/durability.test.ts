@@ -27,6 +27,7 @@ const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {
   leaderSilentMicros: 0,
   hasStraggler: false,
   pacer: new Pacer(),
+  timeRequest: () => undefined,
   space: 'free',
   answerMicros: 0,
   rules: fixedRules(),

@@ -3,7 +3,13 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { PACED_WAIT_MS_MAX } from '../../../server/base/limits.ts'
-import { KEY_COST, Pacer, RATE_MIN, STEP_COST_MAX } from '../../../server/base/pacer.ts'
+import {
+  CREDIT_MICROS,
+  KEY_COST,
+  Pacer,
+  RATE_MIN,
+  STEP_COST_MAX,
+} from '../../../server/base/pacer.ts'
 import {
   BATCH_WAIT_MS_MAX,
   HELD_MAX,
@@ -62,7 +68,9 @@ function timesOf(requests: readonly object[], { stragglesMs = 0, owed = {} } = {
     assert.equal(times[id], undefined)
     times[id] = Math.round(now.micros / 1000)
   })
-  for (const kind of ['restore', ...Object.keys(owed)]) paced.charge(kind, { bytes: 0 }, at(0))
+  // Use up the credit that the pacer gives for idle time.
+  const credit = { bytes: Math.floor((RATE_MIN * CREDIT_MICROS) / 1e6) }
+  for (const kind of new Set(['restore', ...Object.keys(owed)])) paced.charge(kind, credit, at(0))
   for (const [kind, bytes] of Object.entries(owed)) paced.charge(kind, { bytes }, at(0))
   for (const [id, request] of requests.entries()) paced.add(id, request, at(0))
   while (Number.isFinite(paced.wakeAt)) paced.tick(at(paced.wakeAt))

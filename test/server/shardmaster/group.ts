@@ -201,6 +201,7 @@ export class Member {
       leaderSilentMicros: 0,
       hasStraggler: false,
       pacer: new Pacer(),
+      timeRequest: () => undefined,
       space: 'free',
       answerMicros: 0,
       rules: group.rules,

@@ -33,12 +33,6 @@ type Reply = ShardkvReply | GroupReply
 /** Puts what a test wants into the log, as an earlier leader may have done. */
 class ToldMachine extends ShardkvMachine {
   readonly told: Command[] = []
-  /** As if its group had another replica, far behind. */
-  hasStraggler = false
-
-  override onApplied(context: MachineContext<ShardkvReply>, slot: number): void {
-    super.onApplied(this.hasStraggler ? { ...context, hasStraggler: true } : context, slot)
-  }
 
   override onTick(context: MachineContext<ShardkvReply>): void {
     for (const command of this.told.splice(0)) context.propose(encodeCommand(command), null)
@@ -67,7 +61,8 @@ export const KEYS = ['d', 'e', 'f', 'g'] as const
 const SHARDS = KEYS.length
 const INCARNATION = 'one'
 
-function storeAt(rules: number): MemoryStore {
+/** An empty store at this cluster version. */
+export function storeAt(rules: number): MemoryStore {
   const store = new MemoryStore()
   const value = writeVersionChange(new ByteWriter(), { rules, without: [] }).done()
   if (rules > 0) store.transact(transaction => transaction.put(RULES_KEY, value))

@@ -117,6 +117,7 @@ export class LoneLeader {
       leaderSilentMicros: 0,
       hasStraggler: false,
       pacer: new Pacer(),
+      timeRequest: () => undefined,
       space: 'free',
       answerMicros: 0,
       rules: fixedRules(this.rules),

@@ -87,6 +87,15 @@ export const SHARD_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassBulkWorkHeld',
+    fires: { what: 'held all the time', series: { [of('host_bulk_is_held')]: '1x200' }, at: '11m' },
+    spares: {
+      what: 'held for a while',
+      series: { [of('host_bulk_is_held')]: '1x20 0x180' },
+      at: '11m',
+    },
+  },
+  {
     alert: 'ShardglassMovedShardDiffers',
     fires: {
       what: 'a shard is kept',

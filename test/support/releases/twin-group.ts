@@ -196,6 +196,7 @@ export class TwinGroup<Request, Reply> {
       },
       hasStraggler: false,
       pacer: new Pacer(),
+      timeRequest: () => undefined,
       space: 'free',
       answerMicros: 0,
       propose: command => {

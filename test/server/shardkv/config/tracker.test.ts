@@ -13,7 +13,6 @@ import { Pacer } from '../../../../server/base/pacer.ts'
 import { RULES } from '../../../../server/base/rules.ts'
 import { ConfigTracker } from '../../../../server/shardkv/config/tracker.ts'
 import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator.ts'
-import { Throttle } from '../../../../server/shardkv/handoff/throttle.ts'
 import { Loads } from '../../../../server/shardkv/load/loads.ts'
 import { GroupState } from '../../../../server/shardkv/state.ts'
 import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
@@ -36,14 +35,12 @@ class Leader {
   private readonly context: MachineContext<ShardkvReply>
 
   constructor(config: Config, more: Partial<MachineContext<ShardkvReply>> = {}) {
-    const rest = new Throttle()
-    rest.onRequest(0)
     const state = new GroupState(1)
     const store = new TinyStore()
     store.transact(transaction => state.setConfig(config, transaction))
     this.follow = new ConfigTracker(state, 3, {
       loads: new Loads(),
-      source: { rates: new RateEstimator(rest) },
+      source: { rates: new RateEstimator() },
     })
     const leader = this
     this.context = {
@@ -57,6 +54,7 @@ class Leader {
       leaderSilentMicros: 0,
       hasStraggler: false,
       pacer: new Pacer(),
+      timeRequest: () => undefined,
       space: 'free',
       answerMicros: 0,
       rules: fixedRules(),
@@ -150,8 +148,9 @@ test('when the known shardmasters are silent, a group polls former and possible 
 })
 
 test('a poll reports a longer pause where followers answer more slowly', () => {
+  const pacer = { hasBusyClients: () => true }
   const told = (answerMicros: number) =>
-    new Leader(EMPTY, { answerMicros, rules: fixedRules(RULES[1]) }).pauseMicros
+    new Leader(EMPTY, { answerMicros, pacer, rules: fixedRules(RULES[1]) }).pauseMicros
   assert.is(told(3_000) / told(1_000), 3)
 })
 

@@ -19,8 +19,8 @@ type Compared = Extract<Event, { type: 'shardCompared' }>
 type CopyPart = Extract<Message, { type: 'copyPart' }>
 
 /** Shard 0 of group 1 has values of many parts, and is to go to group 2. */
-function leaving(): DirectedShards {
-  const world = new DirectedShards(2, {}, () => NEWEST)
+function leaving(rulesOf = (_gid: number): number => NEWEST): DirectedShards {
+  const world = new DirectedShards(2, {}, rulesOf)
   world.configure(1, 1, 2, 2)
   world.settle()
   for (const letter of ['d', 'h', 'l', 'p']) world.put(1, letter, letter.repeat(200_000))
@@ -58,6 +58,17 @@ test('the source deletes a shard once the checksums match', () => {
     [{ shard: 0, to: 2, isEqual: true }],
   )
   assert.is(world.held(1, 0), 0)
+})
+
+test('checksums are compared at an older cluster version, but never across algorithms', () => {
+  for (const [destination, expected] of [
+    [4, [true]],
+    [NEWEST, []],
+  ] as const) {
+    const world = leaving(gid => (gid === 1 ? 4 : destination))
+    world.pass(3_000)
+    assert.equal([compared(world).map(({ isEqual }) => isEqual), world.held(1, 0)], [expected, 0])
+  }
 })
 
 test("a write after the shard's arrival is in neither checksum", () => {

@@ -4,7 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
 import { PROBE } from '../../../../server/shardkv/handoff/departures.ts'
-import { Transfer } from '../../../../server/shardkv/handoff/transfer.ts'
 import {
   DirectedShards,
   KEYS,
@@ -85,7 +84,7 @@ test('a write that changed nothing is answered the same by the next owner', () =
   assert.is(world.said(again), 'conditionFailed')
 })
 
-test('a copy pauses after a slow chunk, but not once its shard is frozen', () => {
+test('the last chunk follows the freeze at once', () => {
   const world = settled()
   copied(world)
   world.skip(200)
@@ -218,21 +217,6 @@ test('a shard arrives though some of its keys change faster than they are sent',
   assert.is(world.read(2, 'x'), `ok(${'x'.repeat(300_000)})`)
 })
 
-test('chunks grow while they are accepted at once, and shrink when they wait', () => {
-  const transfer = new Transfer({ config: 1, to: 2, replica: 0 }, 0)
-  const sizesAfter = (isIdle: boolean, ...times: readonly number[]): readonly number[] =>
-    times.map(ms => {
-      transfer.resize(ms * 1_000, isIdle)
-      return transfer.chunkBytes / 1024
-    })
-  assert.equal(sizesAfter(false, 1, 1, 1), [128, 256, 256])
-  assert.equal(sizesAfter(false, 5, 5, 5), [128, 64, 64], 'clients wait behind them')
-  assert.equal(sizesAfter(true, 5, 5, 5, 5, 5), [128, 256, 512, 1024, 1024])
-  assert.equal(sizesAfter(true, 50, 50), [512, 256])
-  assert.equal(sizesAfter(true, 5, 5), [512, 1024])
-  assert.equal(sizesAfter(false, 1), [256], 'a client has come')
-})
-
 test('a small shard is sent whole', () => {
   const world = settled()
   world.wholeShardBytes = 1_000
@@ -310,39 +294,6 @@ test("a batch waits for a shard's last changes to be sent, as a single request d
   assert.equal([world.said(reads), world.said(mixed)], ['nothing', 'each'])
   world.settle()
   assert.is(world.said(reads), 'wrongGroup')
-})
-
-test('a copy is throttled only in a group that has clients', () => {
-  const partsAtOnce = (hasClients: boolean): number => {
-    const world = settled()
-    for (let key = 0; key < 4; key++) world.put(1, `d${key}`, 'v'.repeat(100_000))
-    world.pass(2_000)
-    copied(world)
-    world.skip(50)
-    if (hasClients) world.get(1, 'd')
-    world.deliver(ofKind('receiveShardReply'))
-    return world.drop(ofKind('copyPart')).length
-  }
-  assert.equal([partsAtOnce(true), partsAtOnce(false)], [0, 1])
-})
-
-test('a copy is not throttled while more has changed than its chunks hold', () => {
-  const partsAtOnce = (changedBytes: number): number => {
-    const world = settled()
-    const keys = Array.from({ length: 40 }, (_, index) => `d${index}`).sort()
-    for (const key of keys) world.put(1, key, 'v'.repeat(10_000))
-    world.settle()
-    copied(world)
-    for (const key of keys.slice(0, 3)) world.put(1, key, 'w'.repeat(changedBytes))
-    for (let turn = 0; turn < 3; turn++) world.sync(1)
-    world.deliver(ofKind('receiveShardReply'))
-    assert.is(world.deliver(ofKind('copyPart')).length, 1, 'the part that has the changes')
-    for (let turn = 0; turn < 2; turn++) world.sync(2)
-    world.skip(50)
-    world.deliver(ofKind('receiveShardReply'))
-    return world.drop(ofKind('copyPart')).length
-  }
-  assert.equal([partsAtOnce(10), partsAtOnce(200_000)], [0, 1])
 })
 
 test('a late query from when the shard was small does not end its copy', () => {

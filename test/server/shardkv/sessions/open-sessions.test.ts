@@ -70,6 +70,7 @@ const CONTEXT: Omit<MachineContext<ShardkvReply>, 'store'> = {
   leaderSilentMicros: 0,
   hasStraggler: false,
   pacer: new Pacer(),
+  timeRequest: () => undefined,
   space: 'free',
   answerMicros: 0,
   rules: fixedRules(),
