@@ -53,6 +53,13 @@ const GAP_KEYS = 64
  * stall a leader long enough to cause an election.
  */
 const GAPS_KEYS_MAX = 65_536
+/**
+ * Large values in runs, or deleted by them, force a compaction once they take this much, and as
+ * many pages as the tree has leaves or PAGES_PER_CHANGE for each change. Counting only changes
+ * would let gigabytes wait beside a tree of many small keys.
+ */
+const HELD_BYTES_MIN = 32 * 1024 * 1024
+const PAGES_PER_CHANGE = 3
 /** A key that sorts after every real key. */
 const END = '\xff'.repeat(2_000)
 
@@ -80,6 +87,8 @@ export class Merger {
   private areMergedRunsRead = false
   /** Deletions in gaps, among the runs written by this process since the last compaction began. */
   private keysInGaps = 0
+  /** An estimate of the bytes that those runs delete from the tree. */
+  private deletedBytes = 0
 
   constructor(parts: {
     readonly file: LmdbFile
@@ -126,6 +135,7 @@ export class Merger {
   private asRun(changes: PackedChanges, { runs, next }: RunList): readonly TreeChanges[] {
     const { file, state } = this
     this.keysInGaps += keysInGapsOf(changes)
+    this.deletedBytes += deletedBytesOf(changes, file.states[state])
     const blocks = Array.from(
       packBlocks(changes),
       (block, index): Change => [blockKey(next + index), block],
@@ -209,11 +219,19 @@ export class Merger {
     const { runs } = readRuns(this.file, this.state)
     const changes = runs.reduce((sum, run) => sum + run.changes, 0)
     const { isAlways, countMax } = this.options
-    const { leafPages } = statsOf(this.file.states[this.state])
+    const { leafPages, pageBytes } = statsOf(this.file.states[this.state])
+    const heldPages =
+      statsOf(this.file.runs[this.state]).overflowPages + this.deletedBytes / pageBytes
+    const heldPagesMax = Math.max(
+      HELD_BYTES_MIN / pageBytes,
+      Math.min(leafPages, PAGES_PER_CHANGE * changes),
+    )
     const isWorth = !isAlways && changes >= CHANGES_PER_PAGE * leafPages
-    const isDue = runs.length >= countMax || isWorth || this.keysInGaps >= GAPS_KEYS_MAX
+    const isLarge = heldPages >= heldPagesMax
+    const isDue = runs.length >= countMax || isWorth || isLarge || this.keysInGaps >= GAPS_KEYS_MAX
     if (!(isDue || this.isEager) || runs.length === 0) return null
     this.keysInGaps = 0
+    this.deletedBytes = 0
     return { runs, marks: new Map(), from: '\0' }
   }
 
@@ -234,6 +252,17 @@ export class Merger {
     }
     return 2 * near >= SAMPLES
   }
+}
+
+/** Estimates from a sample how many bytes of the tree's values the changes delete. */
+function deletedBytesOf({ bytes, keys, offsets }: PackedChanges, tree: Tree): number {
+  const stride = Math.ceil(keys.length / SAMPLES)
+  let sampled = 0
+  for (let index = 0; index < keys.length; index += stride) {
+    if (isDeletedAt(bytes, offsets[index] ?? 0))
+      sampled += tree.getBinaryFast(keys[index] ?? '')?.length ?? 0
+  }
+  return stride * sampled
 }
 
 function keysInGapsOf({ bytes, offsets }: PackedChanges): number {

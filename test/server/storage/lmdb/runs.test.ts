@@ -293,4 +293,22 @@ test('runs are merged once they delete many keys in a row', () => {
   fs.rmSync(dir, { recursive: true })
 })
 
+const MANY_RUNS = { isAlways: true, countMax: 128 }
+on(
+  'a few large values, or their deletion, do not wait in runs',
+  MANY_RUNS,
+  async ({ store, runs }) => {
+    const entries = numbered(36, 'v'.repeat(1e6))
+    put(store, entries)
+    await store.flush()
+    await until(() => runs() === 0)
+    store.transact(transaction => {
+      for (const [key] of entries) transaction.delete(key)
+    })
+    await store.flush()
+    await until(() => store.usage().usedBytes < 1e6)
+    assert.equal(list(store), [])
+  },
+)
+
 test.run()
