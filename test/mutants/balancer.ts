@@ -83,7 +83,7 @@ export const BALANCER_MUTANTS: readonly Mutant[] = [
   {
     name: 'balancer-ignores-peak-sizes',
     file: 'server/shardmaster/balancer/move-planner.ts',
-    find: 'opposite === undefined',
+    find: 'opposite.length === 0',
     replace: 'true',
     by: { file: DAYS, test: 'comes and goes' },
   },

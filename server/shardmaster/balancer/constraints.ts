@@ -26,6 +26,20 @@ export function keepsEven(scale: Scale, { from, to }: Pair): Constraint {
   }
 }
 
+/** The transfer closes about the same part of the gap on the `other` scale as on its own. */
+export function evensAlike(own: Scale, other: Scale, pair: Pair): Constraint {
+  const ratio = other.gapOf(pair) / own.gapOf(pair)
+  const driftOf = (exchange: Exchange): number =>
+    other.netOf(exchange) - ratio * own.netOf(exchange)
+  let drift = 0
+  return {
+    allows: exchange => Math.abs(drift + driftOf(exchange)) <= other.slack / 2,
+    add(exchange) {
+      drift += driftOf(exchange)
+    },
+  }
+}
+
 /**
  * Each exchange would have helped in at least `helpsMin` of the periods, and in nearly all in which
  * it matters. No recurring pattern can meet that for both an exchange and its reverse.

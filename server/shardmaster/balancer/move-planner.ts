@@ -2,7 +2,7 @@
 //
 // 1. Size goes first. A move for load never makes sizes uneven, and swaps shards where it would.
 // 2. A move for load must have helped through most of the last day.
-// 3. A move for size against the direction of a recent one must also suit the day's peak sizes.
+// 3. A move for size against the direction of an earlier one must also suit the day's peak sizes.
 // 4. No shard returns to a group from which the balancer has recently taken it.
 
 import { assert } from '../../base/assert.ts'
@@ -13,7 +13,7 @@ import type { Config, ShardMove } from '../config.ts'
 import type { ReasonedStep } from '../fleet/step.ts'
 import type { Weight } from '../operation.ts'
 import type { ShardSize } from '../sizes.ts'
-import { fitsDisks, helpsThroughout, keepsEven } from './constraints.ts'
+import { evensAlike, fitsDisks, helpsThroughout, keepsEven } from './constraints.ts'
 import type { Room } from './disks.ts'
 import type { RecentMoves } from './recent-moves.ts'
 import type { BalancerStatus } from './settings.ts'
@@ -26,6 +26,8 @@ const SLACK_MIN: Readonly<Record<Weight, number>> = { bytes: 4 * 2 ** 20, load: 
 const BUSY_HOURS_MIN = 6
 /** A step ends with the shard that reaches this size, so that other work can come between. */
 const STEP_BYTES = 2 ** 30
+/** A step that also suits the load may be this much smaller. Less would take too many steps. */
+const PREFERRED_SHARE_MIN = 1 / 8
 const NOUNS: Readonly<Record<Weight, string>> = { bytes: 'size', load: 'load' }
 
 export type MoveInputs = {
@@ -113,7 +115,20 @@ export class MovePlanner {
     }
     if (by === 'load') return find(pair => [keepsEven(bytes, pair), this.lastingLoad(pair)])
     const any = find(pair => this.lastingSize(pair))
-    return any && (find(pair => [keepsEven(load, pair), ...this.lastingSize(pair)]) ?? any)
+    if (any === null || waiver !== null) return any
+    // Shards that suit the load too spare later moves, which rule 4 may forbid.
+    const preferring = (wish: (pair: Pair) => Constraint): Transfer | null => {
+      const found = find(pair => [wish(pair), ...this.lastingSize(pair)])
+      const isSizeable =
+        found !== null &&
+        bytes.sumOf(found.exchanges) >= PREFERRED_SHARE_MIN * bytes.sumOf(any.exchanges)
+      return isSizeable ? found : null
+    }
+    return (
+      preferring(pair => evensAlike(bytes, load, pair)) ??
+      preferring(pair => keepsEven(load, pair)) ??
+      any
+    )
   }
 
   /** As in a join, a group with a pinned shard gets no others, unless every group has one. */
@@ -142,14 +157,14 @@ export class MovePlanner {
 
   private lastingSize(pair: Pair): readonly Constraint[] {
     const { config, recent, usage, usageSince } = this.inputs
-    const opposite = recent.own.find(({ from, to }) => to === pair.from || from === pair.to)
-    if (opposite === undefined) return []
+    const opposite = [recent.gotIn.get(pair.from) ?? [], recent.gaveIn.get(pair.to) ?? []].flat()
+    if (opposite.length === 0) return []
     this.peaks ??= new Scale(
       config,
       config.shards.map((_, shard) => usage.peakBytesOf(shard)),
     )
     // A new leader has not seen the sizes that caused the earlier move.
-    const knowsPeaks = usage.isComplete || opposite.num > usageSince
+    const knowsPeaks = usage.isComplete || opposite.every(num => num > usageSince)
     return [helpsThroughout(knowsPeaks ? [this.peaks] : [], 1, pair)]
   }
 

@@ -8,6 +8,8 @@ import type { ConfigHistory } from '../history.ts'
 import { HOLD_MS_MAX } from './settings.ts'
 
 const REMEMBERED_MS = HOLD_MS_MAX
+/** A new leader reads at least this far back, for the directions of older moves. */
+const REMEMBERED_CONFIGS = 1_000
 /** Bounds the time that one call takes to decode configurations. */
 const READS_MAX = 200
 
@@ -23,6 +25,12 @@ export class RecentMoves {
   readonly byHand = new Map<number, number>()
   /** The balancer's moves, oldest first. A join or leave reshuffles the shards, and voids them. */
   own: OwnMove[] = []
+  /**
+   * Gid → the first configuration in which the balancer took a shard from the group, or gave it one.
+   * These outlast the week, or a daily pattern would move shards back and forth once a week.
+   */
+  readonly gaveIn = new Map<number, number>()
+  readonly gotIn = new Map<number, number>()
   private last: Config | null = null
 
   /** Reads on in the history. Returns whether it has reached the latest configuration. */
@@ -39,21 +47,31 @@ export class RecentMoves {
     return this.last?.num === history.latestNum
   }
 
+  private noteOwn(move: OwnMove): void {
+    this.own.push(move)
+    if (!this.gaveIn.has(move.from)) this.gaveIn.set(move.from, move.num)
+    if (!this.gotIn.has(move.to)) this.gotIn.set(move.to, move.num)
+  }
+
   private note(before: Config, { cause, shards, num, at }: Config): void {
-    if (cause.op === 'join' || cause.op === 'leave') this.own = []
+    if (cause.op === 'join' || cause.op === 'leave') {
+      this.own = []
+      this.gaveIn.clear()
+      this.gotIn.clear()
+    }
     if (cause.op !== 'move' && cause.op !== 'moves' && cause.op !== 'cancelled') return
     for (const [shard, to] of shards.entries()) {
       const from = before.shards[shard] ?? 0
       if (from === to) continue
-      if (cause.actor === CONTROLLER) this.own.push({ shard, from, to, num, at })
+      if (cause.actor === CONTROLLER) this.noteOwn({ shard, from, to, num, at })
       else this.byHand.set(shard, at)
     }
   }
 }
 
-/** The last configuration up to this time, or else the first since the history's last gap. */
+/** Where to begin reading, to cover all since this time. Never before the history's last gap. */
 function lastBefore(wallMs: number, history: ConfigHistory, store: StoreReader): Config | null {
-  let [low, high] = [history.first, history.latestNum]
+  let [low, high] = [history.first, history.latestNum - REMEMBERED_CONFIGS]
   while (low < high) {
     const middle = Math.ceil((low + high) / 2)
     if ((history.read(store, middle)?.at ?? 0) <= wallMs) low = middle

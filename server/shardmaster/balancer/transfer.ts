@@ -74,6 +74,10 @@ export class Scale {
     return this.ofGroup(from) - this.ofGroup(to)
   }
 
+  sumOf(exchanges: readonly Exchange[]): number {
+    return exchanges.reduce((sum, one) => sum + this.netOf(one), 0)
+  }
+
   netOf({ out, back }: Exchange): number {
     return this.ofShard(out) - (back === null ? 0 : this.ofShard(back))
   }
@@ -98,7 +102,7 @@ export function findTransfer(search: Search, destinations: readonly number[]): T
   for (const maySwap of [false, true]) {
     for (const pair of pairs) {
       const exchanges = choose(candidatesOf(pair, maySwap, search), pair, search)
-      const weight = exchanges.reduce((sum, one) => sum + scale.netOf(one), 0)
+      const weight = scale.sumOf(exchanges)
       assert(weight < scale.gapOf(pair), 'a transfer narrows the gap between its groups')
       if (weight >= TRANSFER_SHARE_MIN * scale.share) return { ...pair, exchanges }
     }

@@ -71,6 +71,14 @@ test('the largest number of shards ends even too', () => {
   assert.ok(cluster.skewOf(cluster.bytesOf) <= 0.2)
 })
 
+test('a move for size takes shards that even out the load too', () => {
+  const cluster = new ModelCluster().turnOn()
+  const own = cluster.shardsOf(1)
+  cluster.bytesOf = shard => (own.includes(shard) ? 10 * MIB : 0)
+  cluster.loadOf = shard => (own.includes(shard) ? 50 + 7 * own.indexOf(shard) : 0)
+  assert.ok(cluster.run(120).skewOf(cluster.loadOf) <= 0.15)
+})
+
 test('a pinned shard stays, and its group gets no others', () => {
   const cluster = skewed({ groups: 3 })
   const pinned = [...cluster.shardsOf(1).slice(0, 8), cluster.shardsOf(2)[0]]
@@ -95,7 +103,22 @@ test('a shard does not return within a week', () => {
   const moved = cluster.moves.map(({ shard }) => shard)
   cluster.bytesOf = shard => (moved.includes(shard) ? 100 * MIB : 0)
   assert.equal(cluster.run(6 * DAY, HOUR).moves.length, 8)
-  assert.equal(cluster.run(2 * DAY, HOUR).moves.length, 12)
+  assert.equal(cluster.run(2 * DAY, HOUR).skewOf(cluster.bytesOf), 0)
+})
+
+test('data that comes and goes does not move shards back after that week either', () => {
+  const cluster = new ModelCluster().turnOn()
+  const [filled] = cluster.shardsOf(1)
+  cluster.bytesOf = shard => (shard === filled && cluster.seconds % DAY < 6 * HOUR ? 150 : 10) * MIB
+  const { length } = cluster.run(300).moves
+  assert.ok(length > 0)
+  assert.equal(
+    cluster
+      .run(8 * DAY, HOUR)
+      .elect()
+      .run(DAY, HOUR).moves.length,
+    length,
+  )
 })
 
 test('stale, missing or unhealthy reports cause no step', () => {

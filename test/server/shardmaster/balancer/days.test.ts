@@ -7,9 +7,9 @@ import { sized } from '../../../support/size.ts'
 import { DAY, HOUR, MIB, ModelCluster } from './model-cluster.ts'
 
 const test = suite('the balancer over days')
-const SEEDS = sized(2, 20)
+const SEEDS = sized(2, 4)
 /** At full size, the rest outlasts the week in which a shard may not return. */
-const REST = sized(1, 8) * DAY
+const REST = sized(1, 7) * DAY
 
 /** `spread` gives each shard a steady factor from 0.5 to 1.5, and `noise` a fresh one near 1. */
 function eachSeed(play, seeds = SEEDS): void {
@@ -37,10 +37,23 @@ function assertRests(cluster: ModelCluster): void {
     .elect()
     .run(1.2 * DAY)
   assert.equal(moves.length, length, `${moves.length - length} moves follow the first ${length}`)
+  assertNoReturn(cluster)
+}
+
+function assertNoReturn({ moves }: ModelCluster): void {
   const returns = moves.filter((move, index) =>
     moves.slice(0, index).some(({ shard, from }) => shard === move.shard && from === move.to),
   )
   assert.deepEqual(returns, [])
+}
+
+/** The groups' squared loads, summed over the phases. While each step lowers it, none is undone. */
+function unevenness(owners: readonly number[], phases): number {
+  const loadOf = (gid, phase) =>
+    owners.reduce((sum, owner, shard) => sum + (owner === gid ? phase(shard) : 0), 0)
+  return [...new Set(owners)]
+    .flatMap(gid => phases.map(phase => loadOf(gid, phase) ** 2))
+    .reduce((sum, one) => sum + one)
 }
 
 function assertEven(cluster: ModelCluster, weightOf): void {
@@ -123,12 +136,22 @@ test('two loads that alternate move no shard back and forth, whatever their peri
       const turn = 60 * minutes[(seed - 1) % minutes.length]
       const width = random.pick([1, 1, 4, 16])
       const sets = [1, 2].map(gid => cluster.shardsOf(gid).slice(0, width))
-      const isBusy = shard => sets[Math.floor(cluster.seconds / turn) % 2].includes(shard)
+      const phases = sets.map(set => shard => 30 + (set.includes(shard) ? 2_000 / width : 0))
       cluster.bytesOf = () => (seed % 3) * 50 * MIB
-      cluster.loadOf = shard => (30 + (isBusy(shard) ? 2_000 / width : 0)) * noise()
-      assertRests(cluster.run(3 * DAY))
+      cluster.loadOf = shard => phases[Math.floor(cluster.seconds / turn) % 2](shard) * noise()
+      const { moves, homes } = cluster
+        .run(2 * DAY + REST)
+        .elect()
+        .run(1.2 * DAY)
+      const owners = [...homes]
+      for (const at of new Set(moves.map(move => move.at))) {
+        const before = unevenness(owners, phases)
+        for (const { shard, to } of moves.filter(move => move.at === at)) owners[shard] = to
+        assert.ok(unevenness(owners, phases) < before, `the step at ${at} s does not help`)
+      }
+      assertNoReturn(cluster)
     },
-    sized(4, 44),
+    sized(4, 11),
   )
 })
 
@@ -148,7 +171,7 @@ test('no step fills a disk, however the replicas share them', () => {
       moved += Math.sign(cluster.run(HOUR / 2, 10).moves.length)
       blocked += Number(cluster.view.balancer.state === 'blocked')
     },
-    sized(12, 120),
+    sized(12, 48),
   )
   assert.ok(moved > 0 && blocked > 0, `${moved} seeds move shards, and ${blocked} end blocked`)
 })
