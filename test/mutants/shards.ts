@@ -174,7 +174,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/departures.ts',
     find: "if (result.type === 'copied') return",
     replace: '',
-    by: { file: COPY_WINDOW, test: 'late duplicates' },
+    by: { file: 'test/server/shardkv/handoff/compared-shards.test.ts', test: 'a late response' },
   },
   {
     name: 'copy-drops-early-chunks',

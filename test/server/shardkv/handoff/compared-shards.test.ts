@@ -71,6 +71,19 @@ test('checksums are compared at an older cluster version, but never across algor
   }
 })
 
+test('a late response to a chunk does not end the comparison', () => {
+  const world = leaving()
+  released(world)
+  const result = { type: 'copied', copy: 1, place: { cursor: 'dd', upTo: 0 } } as const
+  const message = { type: 'receiveShardReply', config: 2, shard: 0, result } as const
+  for (let turn = 0; turn < 10; turn++) {
+    world.pass(50, [1])
+    world.step(1, { type: 'message', from: { gid: 2, replica: 0, incarnation: 'one' }, message })
+  }
+  world.pass(2_000)
+  assert.is(compared(world).length, 1)
+})
+
 test("a write after the shard's arrival is in neither checksum", () => {
   const world = leaving()
   released(world)

@@ -98,18 +98,9 @@ test('slow replicas of the destination are not sent the same slots again and aga
 
 test('a slow follower of the destination stays within the log that is kept in memory', () => {
   const groups = filled(24)
-  const slow = groups.node(2, 2)
-  slow.megabytesPerSecond = 10
-  let most = 0
-  groups.every(10_000, () => {
-    const waiting = slow.inputs.map(({ message }) => bytesOf(message))
-    most = Math.max(
-      most,
-      waiting.reduce((sum, bytes) => sum + bytes, 0),
-    )
-  })
-  groups.move()
-  assert.ok(most < LOG_RETAINED_BYTES, `${most} bytes`)
+  groups.node(2, 2).megabytesPerSecond = 5
+  const behind = 24e6 - 5_000 * groups.move().copy
+  assert.ok(behind < LOG_RETAINED_BYTES, `${behind} bytes`)
 })
 
 test('a copy at the floor outruns writes of three times that rate, and freezes briefly', () => {
