@@ -12,6 +12,8 @@ export type Result = Usage & {
   readonly megabytes: number
   /** The client's p99 for puts; empty if no client ran. */
   readonly p99Ms: string
+  /** After the phase. */
+  readonly diskMb: number
 }
 
 type Options = {
@@ -70,7 +72,7 @@ export class Bench {
       megabytes = (await work()) * this.options.data.megabytes
     })
     const p99Ms = this.puts?.row(name)[putsHead.indexOf('p99 ms')] ?? ''
-    const result = { name, megabytes, p99Ms, ...usage }
+    const result = { name, megabytes, p99Ms, diskMb: this.deployment.diskMb(), ...usage }
     this.results.push(result)
     console.log(`${name}: ${usage.seconds.toFixed(1)} s`)
     return result

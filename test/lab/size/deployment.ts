@@ -1,6 +1,6 @@
 // The four machines of the size benchmark, and the states that its phases wait for.
 
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { sampleParser } from '../../../ops/health/exposition.ts'
@@ -39,6 +39,13 @@ export class Deployment {
     const { root, admin } = this.cluster
     const program = join(root, 'dist/ops/shardctl.js')
     await promisify(execFile)(process.execPath, [program, '--context', admin, ...args])
+  }
+
+  /** The disk space of all machines' folders. */
+  diskMb(): number {
+    const { folder } = this.cluster
+    const { stdout } = spawnSync('du', ['-sk', folder], { encoding: 'utf8' })
+    return (Number.parseInt(stdout, 10) * 1024) / 1e6
   }
 
   /** The replicas that should run, on machines that do. */

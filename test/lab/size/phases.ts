@@ -11,10 +11,13 @@ const QUIET_MS = 10_000
 const REPAIR_AFTER_MS = 5_000
 /** A follower may fetch this many times what it missed. */
 const FETCH_FACTOR_MAX = 2
+/** Above what compaction and the balancer may leave in a store without data. */
+const EMPTY_STORE_BYTES_MAX = 100e6
 
 export const PHASES: Readonly<Record<string, Phase>> = {
   load: { run: load },
   quiet: { run: bench => bench.measure('quiet', () => pause(QUIET_MS).then(() => 0)) },
+  du: { run: bench => measureCommand(bench, 'du', 1, ['du', PREFIX]) },
   restart: { run: restart },
   absence: { run: absence },
   death: { run: death },
@@ -22,6 +25,7 @@ export const PHASES: Readonly<Record<string, Phase>> = {
   backup: { run: backUp },
   restore: { run: restore, needs: 'backup' },
   delete: { run: deleteAll },
+  reclaim: { run: reclaim, needs: 'delete' },
   undelete: { run: restoreTenth, needs: 'backup' },
 }
 
@@ -125,6 +129,21 @@ async function deleteAll(bench: Bench): Promise<void> {
   bench.hasAllData = false
   await measureCommand(bench, 'delete', 1, ['del', '--prefix', PREFIX, '--yes'])
   await bench.expectKeys(0)
+}
+
+async function reclaim(bench: Bench): Promise<void> {
+  const { deployment } = bench
+  const replicas = await deployment.replicas()
+  await bench.measure('free space returned', async () => {
+    await deployment.shardctl('balancer', 'on')
+    await deployment.until('the stores have shrunk', async () => {
+      const sizes = await deployment.metric(replicas, 'shardglass_store_bytes')
+      const free = await deployment.metric(replicas, 'shardglass_store_reclaimable_bytes')
+      return Math.max(...sizes, ...free) < EMPTY_STORE_BYTES_MAX
+    })
+    return 1
+  })
+  await deployment.shardctl('balancer', 'off')
 }
 
 async function restoreTenth(bench: Bench): Promise<void> {

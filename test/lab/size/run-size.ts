@@ -52,11 +52,11 @@ function figure(value: number): string {
 
 function table(results: readonly Result[]): string {
   const rows = results.map(result => {
-    const { name, megabytes, seconds, p99Ms } = result
+    const { name, megabytes, seconds, diskMb, p99Ms } = result
     const costs = Object.values(COSTS).map(costOf => costOf(result))
-    return [name, ...[megabytes, seconds, megabytes / seconds, ...costs].map(figure), p99Ms]
+    return [name, ...[megabytes, seconds, megabytes / seconds, ...costs, diskMb].map(figure), p99Ms]
   })
-  return columns([['', 'MB', 's', 'MB/s', ...Object.keys(COSTS), 'p99 ms'], ...rows])
+  return columns([['', 'MB', 's', 'MB/s', ...Object.keys(COSTS), 'disk, MB', 'p99 ms'], ...rows])
 }
 
 async function run(scale: number): Promise<Bench> {
