@@ -16,6 +16,7 @@ import {
   text,
   uint,
 } from '../../server/base/schema.ts'
+import { collectAfter } from '../../server/process/young-garbage.ts'
 import { identitySchema } from '../../server/shardmaster/identity.ts'
 import { plural } from '../views/format.ts'
 import { decompressed } from './compression.ts'
@@ -256,6 +257,7 @@ function decode(
 }
 
 function contentOf(kind: number, bytes: Buffer, header: Header | null): FrameContent {
+  collectAfter(bytes.length)
   if (header === null) {
     if (kind === FRAME.header) return { type: 'header', header: parse(HEADER, bytes) }
     throw new Error('the header is missing')

@@ -4,6 +4,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Writable } from 'node:stream'
 import { ByteWriter } from '../../server/base/bytes.ts'
+import { collectAfter } from '../../server/process/young-garbage.ts'
 import { Compressor } from './compression.ts'
 import { Encryption } from './encryption/encrypt.ts'
 import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
@@ -116,6 +117,7 @@ export class BackupWriter {
       this.checksum = checksumOf(this.checksum, head, ...payload)
       const frame = Buffer.concat([head, ...payload, this.checksum])
       this.bytes += frame.length
+      collectAfter(content.length)
       await (this.encryption ?? this.sink).write(frame)
     })
     this.written.catch(() => undefined) // the next call reports it

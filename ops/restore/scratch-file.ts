@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { collectAfter } from '../../server/process/young-garbage.ts'
 
 const CHUNK_BYTES = 256 * 1024
 
@@ -26,6 +27,7 @@ export class ScratchFile {
   }
 
   async read(offset: number, length: number): Promise<Buffer> {
+    collectAfter(length)
     const read = await this.file?.read(Buffer.allocUnsafe(length), 0, length, offset)
     if (read?.bytesRead === length) return read.buffer
     throw new Error(`a temporary file in ${tmpdir()} is shorter than it was written`)

@@ -56,6 +56,8 @@ export interface Store extends StoreReader {
    * further calls. It decides only when a slot is applied, never with what result.
    */
   readonly isBacklogged: boolean
+  /** Whether a whole flush waits for the one in flight. Bulk work stops here, before a backlog. */
+  readonly isFlushBehind?: boolean
   /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
   /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */

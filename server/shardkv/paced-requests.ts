@@ -14,8 +14,8 @@ import type { ShardkvReply } from './wire/reply.ts'
 type Context = MachineContext<ShardkvReply>
 type Run = (id: number, request: ShardkvRequest, context: Context) => void
 type Held = { readonly id: number; readonly request: ShardkvRequest; readonly until: number }
-/** The requests of one kind in order of arrival, and when the next may run, µs. */
-type Queue = { readonly held: Held[]; turnAt: number }
+/** The requests of one kind in order of arrival, when the next may run, and the last read, µs. */
+type Queue = { readonly held: Held[]; turnAt: number; readAt: number }
 
 /** With more held requests of one kind, the next runs at once. Each may be a megabyte. */
 export const HELD_MAX = 32
@@ -23,7 +23,7 @@ export const HELD_MAX = 32
 export const BATCH_WAIT_MS_MAX = 500
 /** A pause that is shorter than a timer's resolution is added to the next one. */
 const PAUSE_MICROS_MIN = 1_000
-/** How often a held request looks whether a straggler has caught up. */
+/** How often a held request looks whether a straggler or the store has caught up. */
 const POLL_MICROS = 5_000
 /** Work beyond this much unpaid time is not charged, or a burst would slow its kind long after. */
 const DEBT_MICROS_MAX = 1_000_000
@@ -61,16 +61,18 @@ export class PacedRequests {
     for (const [kind, queue] of this.queues) {
       for (let next = this.take(queue, context); next; next = this.take(queue, context)) {
         const work = writtenBy(next.request)
-        if (work !== null) this.charge(kind, work, context)
+        if (work === null) queue.readAt = micros
+        else this.charge(kind, work, context)
         this.run(next.id, next.request, context)
       }
-      const lookAt = queue.turnAt > micros ? queue.turnAt : micros + POLL_MICROS
+      const mayRunAt = Math.max(queue.turnAt - PAUSE_MICROS_MIN, queue.readAt + 1)
+      const lookAt = mayRunAt > micros ? mayRunAt : micros + POLL_MICROS
       for (const { until } of queue.held) this.wakeAt = Math.min(this.wakeAt, lookAt, until)
     }
   }
 
   /** Removes the request that may run now, if there is one. */
-  private take({ held, turnAt }: Queue, context: Context): Held | undefined {
+  private take({ held, turnAt, readAt }: Queue, context: Context): Held | undefined {
     const { micros } = context.now
     const index = held.findIndex(
       ({ request }) => request.type !== 'restore' || !this.loader.isEarly(request),
@@ -80,11 +82,15 @@ export class PacedRequests {
     const type = held[index]?.request.type
     if (type === undefined || turnAt > micros + PAUSE_MICROS_MIN) return undefined
     const isLogged = type !== 'list' && type !== 'backup'
-    return isLogged && context.hasStraggler ? undefined : held.splice(index, 1)[0]
+    // Each read gets a step of its own, so that clients are served in between.
+    const mustWait = isLogged
+      ? context.hasStraggler || context.store.isFlushBehind
+      : readAt === micros
+    return mustWait ? undefined : held.splice(index, 1)[0]
   }
 
   private queueOf(kind: BulkKind): Queue {
-    const queue = this.queues.get(kind) ?? { held: [], turnAt: 0 }
+    const queue = this.queues.get(kind) ?? { held: [], turnAt: 0, readAt: -1 }
     this.queues.set(kind, queue)
     return queue
   }

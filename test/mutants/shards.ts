@@ -80,7 +80,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   {
     name: 'bulk-batch-leaves-straggler',
     file: 'server/shardkv/paced-requests.ts',
-    find: 'isLogged && context.hasStraggler',
+    find: 'context.hasStraggler',
     replace: 'false',
     by: { file: 'test/server/shardkv/paced-requests.test.ts', test: 'waits for a straggler' },
   },

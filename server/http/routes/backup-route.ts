@@ -4,6 +4,7 @@
 import * as z from 'zod'
 import { DecodeError } from '../../base/bytes.ts'
 import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import { collectAfter } from '../../process/young-garbage.ts'
 import {
   BACKUP_PATH,
   type BackupResult,
@@ -98,6 +99,7 @@ async function handleStep(
   const headers = [...contentHeaders(MEDIA_TYPE), ...trace]
   const pieces = encodeResult(result)
   const large = new Body(pieces)
+  collectAfter(large.length)
   return { status: 200, headers, body: large.length > CHUNK_BYTES ? large : Buffer.concat(pieces) }
 }
 

@@ -3,6 +3,7 @@
 
 import { ByteReader, DecodeError } from '../../base/bytes.ts'
 import { VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { collectAfter } from '../../process/young-garbage.ts'
 import {
   BATCH_BYTES,
   BATCH_ENTRIES_MAX,
@@ -65,6 +66,7 @@ async function load(options: KvRoutesOptions, exchange: Exchange): Promise<HttpR
       : { type: 'restore' as const, gid: options.status().gid, ...probe(0) },
   )
   if (isProblem(request)) return request
+  collectAfter(request.entries.length)
   // Batches are large, so they are forwarded only for a client that cannot reach the leader.
   const isDirect = exchange.header('shardglass-direct') !== '0'
   const { reply, isDefinite } = await options.gateway.call(request, { ...routing, isDirect })

@@ -11,12 +11,12 @@ import type { PeerTokens } from '../../network/transport.ts'
 import { systemClock } from '../../process/clock.ts'
 import { describe, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { collectAfter } from '../../process/young-garbage.ts'
 import { writeInPlace } from '../../storage/in-place.ts'
 import { FILE_FORM } from '../../storage/lmdb/lmdb-store.ts'
 import { DonorClient, DonorError, type DonorOffer } from './donor-client.ts'
 import { type Folders, isUnused, PartFile } from './part-file.ts'
 import type { CopyGrant, CopyRequest } from './protocol.ts'
-import { youngCollector } from './young-garbage.ts'
 
 export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly folders: Folders
@@ -45,8 +45,6 @@ export type Destination = {
 /** The progress of a copy: `bytes` of the `total` file size have arrived from replica `from`. */
 export type Progress = { readonly from: number; readonly bytes: number; readonly total: number }
 
-/** The garbage collector is run after this many chunks (young-garbage.ts). */
-const CHUNKS_PER_GC = 4
 const FALLBACK_TEXT = 'cannot copy the store of another replica: falling back to a snapshot'
 
 /**
@@ -126,7 +124,6 @@ async function copyFrom(
   const part = await PartFile.create(folders)
   try {
     const report = () => onProgress({ from, bytes: part.bytes, total: grant.bytes })
-    const collect = youngCollector()
     let chunks = 0
     const chunkAt = (at: number) => (at < grant.bytes ? client.chunk(donor, grant, at) : null)
     await report()
@@ -137,7 +134,7 @@ async function copyFrom(
       const [next] = await Promise.all([chunkAt(part.bytes + bytes.length), part.append(bytes)])
       chunk = next
       chunks += 1
-      if (chunks % CHUNKS_PER_GC === 0) collect()
+      collectAfter(bytes.length)
     }
     await install(part, records)
     const decided = await client.finish(donor, grant)

@@ -25,6 +25,10 @@ import {
 
 type Context = MachineContext<ShardkvReply>
 type ApplyScope = { readonly applied: Applied; readonly transaction: StoreTransaction }
+/** The batch that an entry was read from. */
+type Origin = Pick<RestoreBatch, 'elapsedMs' | 'entries'>
+
+const NO_BATCH: Origin = { elapsedMs: 0, entries: new Uint8Array(0) }
 
 export class RestoreLoader {
   private readonly state: GroupState
@@ -91,7 +95,7 @@ export class RestoreLoader {
       this.state.time.advance(time, context)
       this.deleteSome(batch.clear, place)
       if (entries.length > 0) this.deletedTo = new WeakMap()
-      for (const entry of entries) this.load(entry, batch.elapsedMs, place)
+      for (const entry of entries) this.load(entry, batch, place)
       this.state.restored.set(batch.since, batch.upTo, place.transaction)
     }
     return { type: 'restoreStatus', status: this.status(batch.since, context) }
@@ -110,19 +114,19 @@ export class RestoreLoader {
     return after > 0 || (this.isSettled() && this.isEmpty())
   }
 
-  private load(entry: RestoreEntry, elapsedMs: number, at: ApplyScope): void {
+  private load(entry: RestoreEntry, batch: Origin, at: ApplyScope): void {
     const shard = this.state.shardOfKey(entry.key) ?? 0
     const { version } = this.state.shard(shard)
-    this.store(shard, entry, elapsedMs, at)
+    this.store(shard, entry, batch, at)
     if (this.state.shard(shard).version === version) return
-    const isGone = entry.value === null || hasExpired(entry.ttlMs, elapsedMs)
+    const isGone = entry.value === null || hasExpired(entry.ttlMs, batch.elapsedMs)
     this.state.writeFeed.add(isGone ? 'restore-delete' : 'restore', shard, entry.key)
   }
 
   private store(
     shard: number,
     { key, value, ttlMs }: RestoreEntry,
-    elapsedMs: number,
+    { elapsedMs, entries }: Origin,
     at: ApplyScope,
   ): void {
     const { state } = this
@@ -131,7 +135,9 @@ export class RestoreLoader {
     const version = record.version + 1
     const isGone = value === null || hasExpired(ttlMs, elapsedMs)
     const dueAt = isGone || ttlMs === 0 ? 0 : state.timeOf(shard) + ttlMs - elapsedMs
-    const next = isGone ? null : new Versioned(version, value, 0, value.length, dueAt)
+    // The store keeps a range of the batch, since a view takes as much memory as a small value.
+    const start = isGone ? 0 : value.byteOffset - entries.byteOffset
+    const next = isGone ? null : new Versioned(version, entries, start, start + value.length, dueAt)
     state.countChanged(shard)
     const isUncounted = record.counting === 'sample' && !isInSample(key, record.sample)
     if (next?.dueAt === 0 && isUncounted) return putBlindly(place, record, key, next)
@@ -168,7 +174,7 @@ export class RestoreLoader {
     for (const [key] of place.transaction.range(range)) {
       if (keys.push(key.slice(from.length)) === max) break
     }
-    for (const key of keys) this.load({ key, value: null, ttlMs: 0 }, 0, place)
+    for (const key of keys) this.load({ key, value: null, ttlMs: 0 }, NO_BATCH, place)
     this.deletedTo.set(record, record.keys === 0 ? '' : (keys.at(-1) ?? ''))
     return keys.length
   }

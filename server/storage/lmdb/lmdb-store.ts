@@ -205,6 +205,10 @@ export class LmdbStore extends DurableStore<Layers> {
     return bytes >= this.share * (options.layerBytesMax ?? LAYER_BYTES_MAX)
   }
 
+  get isFlushBehind(): boolean {
+    return this.writing.length > 0 && !this.isFull && this.fillsFlush(this.current)
+  }
+
   /** The fraction of the limits on unflushed bytes that this store may use. */
   private get share(): number {
     const stores = this.parts.options.threads?.stores ?? 1
@@ -541,11 +545,14 @@ export class LmdbStore extends DurableStore<Layers> {
     if (this.isFlushDue(state)) this.write()
   }
 
-  private isFlushDue(state: Layers): boolean {
+  private fillsFlush({ active }: Layers): boolean {
     const { flushBytes = FLUSH_BYTES, flushKeys = FLUSH_KEYS } = this.parts.options
-    const { bytes, size, bulkBytes } = state.active
-    if (bytes >= this.share * flushBytes || size >= flushKeys) return true
-    if (bulkBytes < this.bulkBytes) return false
+    return active.bytes >= this.share * flushBytes || active.size >= flushKeys
+  }
+
+  private isFlushDue(state: Layers): boolean {
+    if (this.fillsFlush(state)) return true
+    if (state.active.bulkBytes < this.bulkBytes) return false
     return state === this.replacement || performance.now() >= this.bulkAt
   }
 

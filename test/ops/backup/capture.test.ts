@@ -120,21 +120,25 @@ scenario(
   },
 )
 
-scenario('pages in flight together are applied in the order of their slots', async s => {
-  let key = ''
-  const keys = [0, 1, 2, 3].map(shard => `${String.fromCharCode(shard)}${shard}`)
-  for (const one of keys) await s.write(one, put('v', { ttlMs: HOUR }))
-  const scanned: number[] = []
-  // The first request is served last, after a touch of the key that the second has scanned.
-  const before = async ({ gid, step }) => {
-    if (gid !== 1 || !step.scan?.length || scanned.push(step.scan[0][0]) > 1) return
-    await s.tasks.sleep(50)
-    key = keys[scanned[1]]
-    await s.write(key, { op: 'touch', ttlMs: 2 * HOUR })
-  }
-  const cut = await s.backup({ before }).cut()
-  assert.equal([listed(cut)[key.slice(1)], cut.contents.size, scanned.length], ['v 2h', 4, 2])
-})
+scenario(
+  'pages in flight together are applied in the order of their slots, so none is scanned twice',
+  async s => {
+    let key = ''
+    const keys = [0, 1, 2, 3].map(shard => `${String.fromCharCode(shard)}${shard}`)
+    for (const one of keys) await s.write(one, put('v', { ttlMs: HOUR }))
+    const scanned: number[] = []
+    // The first request is served last, after changes to the shards of both.
+    const before = async ({ gid, step }) => {
+      if (gid !== 1 || !step.scan?.length || scanned.push(step.scan[0][0]) > 1) return
+      await s.tasks.sleep(50)
+      await s.put(keys[scanned[0]], 'new')
+      key = keys[scanned[1]]
+      await s.write(key, { op: 'touch', ttlMs: 2 * HOUR })
+    }
+    const cut = await s.backup({ before }).cut()
+    assert.equal([listed(cut)[key.slice(1)], cut.contents.size, scanned.length], ['v 2h', 4, 2])
+  },
+)
 
 scenario('a shard that moves back and forth is followed without a scan', async s => {
   const [shard, key] = [s.shardOf(1), s.keyOf(1, 'k')]

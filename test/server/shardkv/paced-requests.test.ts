@@ -55,13 +55,17 @@ class SlowestPacer extends Pacer {
 }
 
 /** When each request runs, in ms, if all arrive at once. */
-function timesOf(requests: readonly object[], { stragglesMs = 0, owed = {} } = {}): number[] {
+function timesOf(
+  requests: readonly object[],
+  { stragglesMs = 0, flushesMs = 0, owed = {} } = {},
+): number[] {
   const times: number[] = []
   const pacer = new SlowestPacer()
   const at = (micros: number) => ({
     now: { micros },
     pacer,
     isLeader: true,
+    store: { isFlushBehind: micros < 1000 * flushesMs },
     hasStraggler: micros < 1000 * stragglesMs,
   })
   const paced = new PacedRequests({ isEarly: () => false }, (id, _, { now }) => {
@@ -78,12 +82,13 @@ function timesOf(requests: readonly object[], { stragglesMs = 0, owed = {} } = {
 }
 
 test('requests run in order at the rate, and none waits beyond the limit', () => {
-  assert.deepEqual(timesOf([20, 50, 150, 10].map(write)), [0, 20, 70, PACED_WAIT_MS_MAX])
+  assert.deepEqual(timesOf([20, 50, 150, 10].map(write)), [0, 19, 69, PACED_WAIT_MS_MAX])
 })
 
-test('what is logged waits for a straggler, for a limited time', () => {
+test('what is logged waits for a straggler and for the store, for a limited time', () => {
   const list = { ...LIST, pacedAs: 'delete' }
   assert.deepEqual(timesOf([batch(0), write(1), list], { stragglesMs: 100 }), [100, 100, 0])
+  assert.deepEqual(timesOf([batch(0), write(1), list], { flushesMs: 50 }), [50, 50, 0])
   assert.deepEqual(timesOf([batch(0)], { stragglesMs: 9_000 }), [BATCH_WAIT_MS_MAX])
 })
 
@@ -118,6 +123,16 @@ test('batches that overtake each other are logged in order, and one after a gap 
   assert.deepEqual(positions(), [3, undefined, 2, 1])
   rig.pass(BATCH_WAIT_MS_MAX)
   assert.deepEqual(positions(), [3, 3, 2, 1])
+})
+
+test('reads that arrive together run in separate steps', () => {
+  const rig = new RestoreRig()
+  const ids = [0, 1, 2].map(() => rig.request(1, { ...LIST, pacedAs: 'delete' }))
+  for (const count of [1, 2, 3]) {
+    rig.settle()
+    assert.equal(ids.filter(id => rig.replies.has(id)).length, count)
+    rig.skip(1)
+  }
 })
 
 test('a paced page ends with the step of the pacer', () => {

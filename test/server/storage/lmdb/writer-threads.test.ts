@@ -46,8 +46,9 @@ test('150 stores share two threads and the limit on unflushed bytes', async () =
   const backlogsAt = async store => {
     let count = 0
     while (!store.isBacklogged) store.transact(each => each.put(`${count++}`, Buffer.alloc(10_000)))
+    assert.ok(store.isFlushBehind)
     await store.flush()
-    assert.not(store.isBacklogged)
+    assert.not(store.isBacklogged || store.isFlushBehind)
     return count
   }
   const limited = await open('limited', { flushBytes: 80_000, layerBytesMax: 320_000 })
