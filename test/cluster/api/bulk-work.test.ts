@@ -90,4 +90,11 @@ test('so is a delete by HTTP, also in the group that it is forwarded to', async 
   assert.deepEqual(await paced('delete', 2 * 3_400, deleting), { deleted: 3_400, next: null })
 })
 
+test('a fast delete is an ordinary client', async () => {
+  const { keys, requests } = await observed('delete', () =>
+    ctl('del', '--prefix', 'lone', '--yes', '--fast'),
+  )
+  assert.deepEqual([keys, requests > 0], [0, true])
+})
+
 test.run()
