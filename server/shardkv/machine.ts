@@ -38,6 +38,7 @@ import { Writes } from './kv/writes.ts'
 import { countFollowed } from './load/client-requests.ts'
 import { Loads } from './load/loads.ts'
 import { ownershipOf } from './ownership.ts'
+import { isBulk } from './paced-requests.ts'
 import { partOfGroup } from './part.ts'
 import { applyRecoveryStep } from './recovery/apply.ts'
 import { Locator } from './recovery/locator.ts'
@@ -304,7 +305,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
     }
-    if (this.mayWait(request)) this.components.invalidateTimers()
+    if (this.mayWait(request) || isBulk(request)) this.components.invalidateTimers()
     this.requests.handle(id, request, context)
   }
 

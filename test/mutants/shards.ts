@@ -106,6 +106,13 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/backup/capture.test.ts', test: 'order of their slots' },
   },
   {
+    name: 'bulk-write-sets-no-timer',
+    file: 'server/shardkv/machine.ts',
+    find: ' || isBulk(request)',
+    replace: '',
+    by: { file: 'test/server/shardkv/paced-requests.test.ts', test: 'wakes its replica' },
+  },
+  {
     name: 'freeze-missed',
     file: 'server/shardkv/shard.ts',
     find: "return { ...state, phase: 'leaving', config, gid: to }",

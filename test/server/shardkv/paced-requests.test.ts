@@ -135,6 +135,13 @@ test('reads that arrive together run in separate steps', () => {
   }
 })
 
+test('a held write wakes its replica', () => {
+  const rig = new RestoreRig()
+  rig.life(1).store.isFlushBehind = true
+  rig.request(1, write(1))
+  assert.ok(rig.life(1).machine.wakeAt() <= rig.micros + 5_000)
+})
+
 test('a paced page ends with the step of the pacer', () => {
   const rig = new RestoreRig()
   for (let n = 0; n < 40; n++) rig.put(1, `d${n}`, 'v'.repeat(STEP_COST_MAX / 8))
