@@ -38,11 +38,12 @@ import { type Recovered, recover } from './recovery.ts'
 import type { Settings } from './settings.ts'
 import { SlotMap } from './slot-map.ts'
 import {
-  closeIdleSnapshot,
   onSnapshotChunk,
   onSnapshotFetch,
   onStoreCopyInstalled,
   retainedSnapshotSlot,
+  snapshotSourceWakeAt,
+  tickSnapshotSource,
 } from './snapshot.ts'
 import {
   delayElection,
@@ -365,7 +366,7 @@ export function tickPeer(state: PeerState): void {
   else if (state.candidate !== null) retryRequests(state, state.candidate)
   if (state.leadership === null) pingLeader(state)
   tickCatchUp(state)
-  if (state.snapshotSource !== null) closeIdleSnapshot(state)
+  if (state.snapshotSource !== null) tickSnapshotSource(state, state.snapshotSource)
 }
 
 /** When `tickPeer` has something to do next, µs. */
@@ -379,7 +380,7 @@ export function peerWakeAt(state: PeerState): number {
     at = Math.min(at, nextRetryAt(state, state.candidate))
   }
   if (state.snapshotSource !== null) {
-    at = Math.min(at, state.snapshotSource.usedAt + state.settings.snapshotIdle)
+    at = Math.min(at, snapshotSourceWakeAt(state, state.snapshotSource))
   }
   return at
 }

@@ -9,6 +9,7 @@
 import { assert, isStrict } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type { Copied, CopiedFrom, Sender } from '../base/contract.ts'
+import type { BulkWork } from '../base/pacer.ts'
 import type { StoreEntry, StoreReplacement, StoreSnapshot } from '../base/store.ts'
 import { decodeChunk, encodeChunk } from './chunk.ts'
 import { stepDown } from './leadership.ts'
@@ -35,8 +36,10 @@ type Transfer = Progress & {
   readonly iterator: Iterator<StoreEntry>
   /** The next entry to send, already read from the iterator. */
   next: IteratorResult<StoreEntry>
-  /** The last chunk sent, kept in case the receiver requests it again. */
+  /** The last chunk read, kept in case the receiver requests it again. */
   last: Chunk | null
+  /** When the pacer lets `last` go out, µs; Infinity once it has. */
+  sendAt: number
 }
 
 /** How much has been transferred, including repeated chunks. */
@@ -82,18 +85,25 @@ export function onSnapshotFetch(
   // receiver that has restarted, perhaps as an older release, may not accept a packed chunk.
   const isPacked = message.takesPacked === true
   if (known?.last?.after === after && (isPacked || known.last.packed === undefined)) {
-    return state.effects.send(replica, known.last)
+    // A retry ends the pacer's pause, since the receiver would soon give up on this source.
+    return sendChunk(state, replica, known)
   }
   const transfer = transferAt(source, replica, { after, now: state.now })
   const entries = readEntries(transfer, state.settings.snapshotChunkBytes)
   const isLast = transfer.next.done === true
   const content = encodeChunk(entries, isPacked)
   transfer.last = { type: 'snapshotChunk', slot, after, isLast, ...content }
-  state.effects.send(replica, transfer.last)
-  addProgress(transfer, entries)
+  transfer.sendAt = state.pacer.spend('repair', addProgress(transfer, entries), state.now)
+  if (transfer.sendAt <= state.now) sendChunk(state, replica, transfer)
   if (!isLast) return
   const { chunks, keys, bytes, startedAt } = transfer
   state.effects.event({ type: 'snapshotSent', slot, to: replica, chunks, keys, bytes, startedAt })
+}
+
+function sendChunk(state: PeerState, replica: number, transfer: Transfer): void {
+  assert(transfer.last !== null, 'a chunk is read before it is sent')
+  transfer.sendAt = Number.POSITIVE_INFINITY
+  state.effects.send(replica, transfer.last)
 }
 
 /** Returns the replica's transfer positioned just past the key `after`, seeking if necessary. */
@@ -107,15 +117,19 @@ function transferAt(
   const from = after === '' ? '' : `${after}\0`
   const iterator = source.view.range({ from, to: ALL_KEYS_END })[Symbol.iterator]()
   const progress = known ?? { chunks: 0, keys: 0, bytes: 0, startedAt: now }
-  const transfer = { ...progress, cursor: after, iterator, next: iterator.next(), last: null }
+  const unread = { last: null, sendAt: Number.POSITIVE_INFINITY }
+  const transfer = { ...progress, ...unread, cursor: after, iterator, next: iterator.next() }
   source.transfers.set(replica, transfer)
   return transfer
 }
 
-function addProgress(progress: Progress, entries: readonly StoreEntry[]): void {
+/** Counts a chunk, and returns its size. */
+function addProgress(progress: Progress, entries: readonly StoreEntry[]): BulkWork {
+  const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
   progress.chunks += 1
   progress.keys += entries.length
-  for (const [key, value] of entries) progress.bytes += key.length + value.length
+  progress.bytes += bytes
+  return { bytes, keys: entries.length }
 }
 
 /** The slot of the open view; null if there is none, or if the log after it was trimmed. */
@@ -188,12 +202,20 @@ function readEntries(transfer: Transfer, bytesMax: number): readonly StoreEntry[
   return entries
 }
 
-/** Closes the view if no receiver has used it for `snapshotIdle`. */
-export function closeIdleSnapshot(state: PeerState): void {
-  const current = state.snapshotSource
-  if (current === null || state.now - current.usedAt < state.settings.snapshotIdle) return
+/** Sends the chunks that are due, and closes the view if it was not used for `snapshotIdle`. */
+export function tickSnapshotSource(state: PeerState, current: SnapshotSource): void {
+  for (const [replica, transfer] of current.transfers)
+    if (state.now >= transfer.sendAt) sendChunk(state, replica, transfer)
+  if (state.now - current.usedAt < state.settings.snapshotIdle) return
   current.view.close()
   state.snapshotSource = null
+}
+
+/** When `tickSnapshotSource` has something to do next, µs. */
+export function snapshotSourceWakeAt({ settings }: PeerState, current: SnapshotSource): number {
+  let at = current.usedAt + settings.snapshotIdle
+  for (const { sendAt } of current.transfers.values()) at = Math.min(at, sendAt)
+  return at
 }
 
 export function beginSnapshot(state: PeerState, source: number): void {

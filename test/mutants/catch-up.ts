@@ -63,6 +63,13 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     by: { file: PAXOS, test: 'a crash between' },
   },
   {
+    name: 'snapshot-unpaced',
+    file: 'server/paxos/snapshot.ts',
+    find: 'if (transfer.sendAt <= state.now) ',
+    replace: '',
+    by: { file: 'test/server/paxos/snapshot-chunks.test.ts', test: 'waits for the pacer' },
+  },
+  {
     name: 'retained-unchecked',
     file: 'server/storage/retained/blocks.ts',
     find: 'if (rest.readUInt32LE(0) !== crc32(rest.subarray(4, needed))) return',

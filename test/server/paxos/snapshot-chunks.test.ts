@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { STORE_KEY_BYTES_MAX } from '../../../server/base/limits.ts'
+import { Pacer } from '../../../server/base/pacer.ts'
 import type { StoreEntry } from '../../../server/base/store.ts'
 import { decodeChunk, encodeChunk } from '../../../server/paxos/chunk.ts'
 import {
@@ -83,6 +84,34 @@ test('a transfer whose source has closed its view starts again from the first ke
   group.settle([0, 1])
   const chunks = caughtUp(group).filter(message => message.type === 'snapshotChunk')
   assert.is(chunks[0].after, '')
+})
+
+test('a chunk waits for the pacer as repair, unless the receiver asks again', () => {
+  const group = farBehind(true)
+  const pacer = new Pacer()
+  const spent: unknown[] = []
+  pacer.spend = (kind, { keys }, now) => {
+    spent.push([kind, keys])
+    return now + 7
+  }
+  group.managed.set(1, { pacer })
+  group.restart(1)
+  group.pass(200, [0, 1])
+  const from = { gid: 1, replica: 2, incarnation: group.life(2).incarnation }
+  const fetch = (slot: number, cursor: string) =>
+    group.step(1, { type: 'message', from, message: { type: 'snapshotFetch', slot, cursor } })
+  const sentAfter = (micros: number) => {
+    group.life(1).micros += micros
+    group.step(1, { type: 'tick' })
+    return group.drop(ofType('snapshotChunk')).map(({ message }) => message)
+  }
+  assert.is(fetch(0, '').wakeAt, group.life(1).micros + 7)
+  assert.equal(sentAfter(6), [])
+  const [{ slot, entries }] = sentAfter(1)
+  assert.equal(spent, [['repair', 1]])
+  fetch(slot, entries[0][0])
+  fetch(slot, entries[0][0])
+  assert.equal([sentAfter(0).length, sentAfter(7).length, spent.length], [1, 0, 2])
 })
 
 test('any keys and values come out of a packed chunk as they went in', () => {
