@@ -20,6 +20,7 @@ type Extent = {
 
 const STATS = {
   entries: 'entryCount',
+  depth: 'treeDepth',
   branchPages: 'treeBranchPageCount',
   leafPages: 'treeLeafPageCount',
   overflowPages: 'overflowPages',
@@ -41,6 +42,8 @@ const HEAD_PAGES = 2
 const PAGE_HEAD_BYTES = 32
 /** An upper bound on a tree's depth. */
 const DEPTH_MAX = 32
+/** Short keys give a tree at most this depth, and so few upper pages that the margins cover them. */
+const SHALLOW_DEPTH = 4
 const ZEROS = Buffer.alloc(1024 * 1024)
 /**
  * The most zeros written between two syncs. A file's first large flush reserves a dozen times its
@@ -113,11 +116,13 @@ export class FileReserve {
    * the disk is full.
    */
   reserve(flush: readonly Changes[], marginBytes = 0): boolean {
-    const { lastPage, treePages, pageBytes } = pagesOf(this.file)
+    const { lastPage, treePages, branchPages, depth, pageBytes } = pagesOf(this.file)
     const changes = extentOf(flush, pageBytes)
     // A page is copied when an entry in it changes, and may be split in two halves.
     const split = Math.ceil((2 * changes.sharedBytes) / pageBytes)
-    const copied = Math.min(2 * changes.count, treePages)
+    // Long keys make a deep tree, in which each change copies a path of its own.
+    const paths = Math.min(changes.count * Math.max(0, depth - SHALLOW_DEPTH), branchPages)
+    const copied = Math.min(2 * changes.count + paths, treePages)
     const freed = (copied + changes.overflowPages + lastPage) / FREED_PER_PAGE
     const pages = copied + 2 * split + changes.overflowPages + Math.ceil(freed) + SPARE_PAGES
     return this.lengthenTo((lastPage + 1 + pages) * pageBytes + marginBytes)
@@ -185,6 +190,9 @@ export class FileReserve {
 export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   readonly lastPage: number
   readonly treePages: number
+  readonly branchPages: number
+  /** The depth of the deepest tree. */
+  readonly depth: number
   readonly overflowPages: number
   readonly pageBytes: number
 } {
@@ -192,7 +200,9 @@ export function pagesOf({ root, meta, states, runs }: LmdbFile): {
   const treePages = stats.reduce((sum, tree) => sum + tree.branchPages + tree.leafPages, 0)
   const overflowPages = stats.reduce((sum, tree) => sum + tree.overflowPages, 0)
   const { lastPage = 0, pageBytes = 0 } = stats[0] ?? {}
-  return { lastPage, treePages, overflowPages, pageBytes }
+  const branchPages = stats.reduce((sum, tree) => sum + tree.branchPages, 0)
+  const depth = Math.max(...stats.map(tree => tree.depth))
+  return { lastPage, treePages, branchPages, depth, overflowPages, pageBytes }
 }
 
 /** A breakdown of the space that a store takes. */
@@ -233,6 +243,7 @@ export function statsOf(tree: Pick<Tree, 'getStats'>): Record<keyof typeof STATS
   const stats: Readonly<Record<string, unknown>> = { ...tree.getStats() }
   const numbers = {
     entries: 0,
+    depth: 0,
     branchPages: 0,
     leafPages: 0,
     overflowPages: 0,

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { openLmdbFile } from '../../../../server/storage/lmdb/file.ts'
+import { holdFile, openLmdbFile } from '../../../../server/storage/lmdb/file.ts'
 import { Layer } from '../../../../server/storage/lmdb/layer.ts'
 import { openLmdbStore } from '../../../../server/storage/lmdb/lmdb-store.ts'
 import { packedChanges, packPieces, unpacked } from '../../../../server/storage/lmdb/piece.ts'
-import { FileReserve } from '../../../../server/storage/lmdb/reserve-space.ts'
+import { FileReserve, pagesOf } from '../../../../server/storage/lmdb/reserve-space.ts'
 import { Random } from '../../../support/random.ts'
 import { sized } from '../../../support/size.ts'
 
@@ -70,6 +70,33 @@ function writeRounds(seed: number, pageBytes: number): void {
   void file.root.close()
   fs.rmSync(dir, { recursive: true })
 }
+
+test('the reserved space covers scattered deletes in a deep tree, beside a snapshot', async () => {
+  const dir = makeFolder()
+  const file = openLmdbFile({ dir, mapBytes: 2 ** 32, pageBytes: 4096 })
+  const data = path.join(dir, 'data.mdb')
+  const room = new FileReserve(file, data)
+  const sorted = Array.from({ length: 3_000 }, (_, at) => `${at}`.padEnd(1_000, 'k'))
+  const all = [...new Random(1, 'keys').shuffled(sorted)]
+  file.root.transactionSync(() => {
+    for (const key of all) file.states[0].putSync(key, Buffer.alloc(1_000))
+  })
+  const { release } = holdFile(file)
+  for (const count of [1, 5, 20, 50, 200]) {
+    const keys = all.splice(0, count)
+    room.setTail(0)
+    assert.ok(room.reserve([{ keys, lengthAt: () => 0, valueAt: () => null }]))
+    const { size } = fs.statSync(data)
+    file.root.transactionSync(() => {
+      for (const key of keys) file.states[0].removeSync(key)
+    })
+    assert.ok((pagesOf(file).lastPage + 1) * 4096 <= size, `${count} deletes`)
+  }
+  release()
+  room.close()
+  await file.root.close()
+  fs.rmSync(dir, { recursive: true })
+})
 
 test('a store goes on with the pages that its file has', async () => {
   const dir = makeFolder()
