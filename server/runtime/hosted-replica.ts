@@ -195,6 +195,7 @@ export class HostedReplica<Request, Reply> {
       copier: () => ({
         ...{ ...directory.identity, folders: directory, peerTokens, log: run.log },
         urls: this.parts.addresses.of(this.parts.gid) ?? [],
+        reserveBytes: this.disk?.status().reserveBytes ?? 0,
         onChunk: telemetry.storage.onCopied,
       }),
     })

@@ -26,6 +26,8 @@ export type CopierOptions = Pick<CopyRequest, 'cluster' | 'gid' | 'replica'> & {
   readonly log: Log
   /** How long to look for a donor; by default about one election. */
   readonly donorWaitMs?: number
+  /** The free space that the file must leave to running replicas; default 0. */
+  readonly reserveBytes?: number
   /** Makes the copy fail at its next request. */
   readonly signal?: AbortSignal
   /** Called before the first chunk, and after each chunk. */
@@ -108,14 +110,15 @@ async function copyFromGroup(
 async function copyFrom(
   client: DonorClient,
   donor: DonorOffer,
-  { folders, log, onProgress, onChunk, prepare, install }: CopierOptions & Destination,
+  options: CopierOptions & Destination,
 ): Promise<CopiedFrom> {
+  const { folders, log, onProgress, onChunk, prepare, install } = options
   const startedAt = systemClock.now().micros
   const { replica: from } = donor
   const grant = await client.begin(donor)
   const records = grant.records.map(record => Buffer.from(record, 'base64'))
   await prepare(records)
-  requireFreeSpace(folders, grant)
+  requireFreeSpace(options, grant)
   log('info', 'copying the store of another replica', {
     event: 'copyBegun',
     from,
@@ -148,7 +151,11 @@ async function copyFrom(
  * Throws if the donor's file does not fit on the disk. The fallback, a snapshot, contains no free
  * pages and may still fit.
  */
-function requireFreeSpace({ storeDir }: Folders, { bytes }: CopyGrant): void {
-  const { bavail, bsize } = statfsSync(storeDir)
-  if (bavail * bsize < bytes) throw new Error(`not enough free disk space for ${bytes} bytes`)
+function requireFreeSpace(
+  { folders, reserveBytes = 0 }: CopierOptions,
+  { bytes }: CopyGrant,
+): void {
+  const { bavail, bsize } = statfsSync(folders.storeDir)
+  if (bavail * bsize < bytes + reserveBytes)
+    throw new Error(`not enough free disk space for ${bytes} bytes`)
 }

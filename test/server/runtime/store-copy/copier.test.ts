@@ -320,4 +320,12 @@ test('the log is kept however long a chunk takes', async () => {
   await until('the core is told again', isKeptAgain)
 })
 
+test('a file that fits only with the reserve of the disk is not copied', async () => {
+  await leaderWith()
+  const { blocks, bsize } = fs.statfsSync(folder)
+  const node = newcomer({ reserveBytes: blocks * bsize })
+  assert.equal([await node.copy(), node.files()], [null, []])
+  assert.match(node.warnings.join(), 'not enough free disk space')
+})
+
 test.run()
