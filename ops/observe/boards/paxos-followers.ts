@@ -78,6 +78,18 @@ export const FOLLOWERS: readonly Panel[] = [
   },
   {
     kind: 'lines',
+    title: 'Catch-up traffic',
+    question: 'Does a replica fetch only what it has missed?',
+    description:
+      'Bytes per second received to catch up, by source. Copies that repeat mean that the group writes more than its donor can retain.',
+    unit: 'bytesPerSecond',
+    width: 8,
+    page: '/traces?name=paxos.catch_up',
+    alerts: ['ShardglassReplicaLagging'],
+    queries: [{ expr: rateOf('paxos_catch_up_bytes_total'), legend: `${WHO} {{source}}` }],
+  },
+  {
+    kind: 'lines',
     title: 'Consistency checks',
     question: 'Do the replicas of a group hold the same data?',
     description: 'Parts of the state compared across replicas per second, by result.',

@@ -76,6 +76,17 @@ const log: readonly Panel[] = [
     alerts: ['ShardglassStoreBehind'],
     queries: [{ expr: selected('wal_bytes'), legend: WHO }],
   },
+  {
+    kind: 'lines',
+    title: 'Retained log size',
+    question: 'How much can a replica miss without copying a store?',
+    description:
+      'Decided slots kept on disk for lagging peers: up to half the store, and less as the disk fills.',
+    unit: 'bytes',
+    width: 8,
+    page: '/nodes',
+    queries: [{ expr: selected('retained_log_bytes'), legend: WHO }],
+  },
 ]
 
 const store: readonly Panel[] = [
