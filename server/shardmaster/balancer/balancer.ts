@@ -7,7 +7,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Address, Message, Now } from '../../base/contract.ts'
-import { SECOND } from '../../base/duration.ts'
+import { HOUR, SECOND } from '../../base/duration.ts'
 import { GROUP_SILENT_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { gidsOf } from '../change.ts'
@@ -22,7 +22,7 @@ import { areAllReady, DEFRAG_ORDER_MS, DISK_REPORT_STALE_MS } from './messages.t
 import { type Assessment, MovePlanner, type Proposal } from './move-planner.ts'
 import { RecentMoves } from './recent-moves.ts'
 import type { BalancerStatus, BalancerView, Curable } from './settings.ts'
-import { UsageHistory } from './usage-history.ts'
+import { EVIDENCE_HOURS, UsageHistory } from './usage-history.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store' | 'send'>
 type Poll = Pick<Extract<Message, { type: 'configPoll' }>, 'after' | 'sizes'>
@@ -35,6 +35,7 @@ export const TOO_MANY_SHARDS = `the balancer handles at most ${BALANCED_SHARDS_M
 const ROUND_MICROS = 3 * SECOND
 /** How long a reason for a step must have lasted. It covers an order's validity and its report. */
 const STEADY_MICROS = (DEFRAG_ORDER_MS + DISK_REPORT_STALE_MS) * 1000 + 5 * SECOND
+const EVIDENCE_MICROS = EVIDENCE_HOURS * HOUR
 const NOTHING: Curable = { bytesSkew: 0, loadSkew: 0, reclaimableBytes: 0 }
 const LISTENING = waiting("the groups' reports have yet to arrive")
 
@@ -57,6 +58,8 @@ export class Balancer {
   private futile:
     | (Assessment & { readonly num: number; readonly loads: readonly number[] })
     | null = null
+  /** Since when each search for load has found a move that would help. */
+  private loadCurableSince: number | null = null
   private status = LISTENING
   private curable = NOTHING
   private ranAt = Number.NEGATIVE_INFINITY
@@ -174,8 +177,9 @@ export class Balancer {
     config: Config,
     sizes: readonly ShardSize[],
     disks: Disks,
-    { wallMs }: Now,
+    now: Now,
   ): ReadonlyMap<string, Proposal> {
+    const { wallMs } = now
     const { usage, usageSince, recent } = this
     const { holdMs } = this.state.fleet.balancer
     const { defrags = [] } = this.state.fleet.settings
@@ -194,7 +198,9 @@ export class Balancer {
     const sparse = sparseStores([...disks].filter(([gid]) => gid in config.groups))
     const reclaimableBytes = sparse.reduce((sum, { disk }) => sum + disk.reclaimableBytes, 0)
     this.curable = { bytesSkew: bytes.skew, loadSkew: load.skew, reclaimableBytes }
-    const proposals = new Map(Object.entries({ bytes: bytes.proposal, load: load.proposal }))
+    const proposals = new Map(
+      Object.entries({ bytes: bytes.proposal, load: this.confirmed(load, now) }),
+    )
     for (const one of sparse)
       proposals.set(`${one.gid}/${one.replica}`, planDefrag(one, room, defrags, wallMs))
     return proposals
@@ -208,6 +214,18 @@ export class Balancer {
     const isResting = 'state' in found.proposal && found.proposal.state === 'resting'
     this.futile = isComplete && isResting ? { ...found, num, loads } : null
     return found
+  }
+
+  /**
+   * Once moves for load have ceased for a day, the next must be wanted for a whole day. The search
+   * is repeated each hour, so a marginal move would otherwise pass by chance sooner or later.
+   */
+  private confirmed({ proposal, skew }: Assessment, { micros, wallMs }: Now): Proposal {
+    const since = this.loadCurableSince ?? micros
+    this.loadCurableSince = skew > 0 ? since : null
+    const hasRested = 1000 * (wallMs - (this.recent.forLoadAt ?? wallMs)) >= EVIDENCE_MICROS
+    if (!('step' in proposal) || !hasRested || micros - since >= EVIDENCE_MICROS) return proposal
+    return waiting(`next step, if the load stays like this for a day: ${proposal.reason}`)
   }
 
   private choose(

@@ -3,7 +3,8 @@
 // 1. Size goes first. A move for load never makes sizes uneven, and swaps shards where it would.
 // 2. A move for load must have helped through most of the last day.
 // 3. A move for size against the direction of an earlier one must also suit the day's peak sizes.
-// 4. No shard returns to a group from which the balancer has recently taken it.
+// 4. No shard returns to a group from which the balancer has recently taken it. As a last
+//    resort, a move for load may correct one for size, which had no evidence of the load.
 
 import { assert } from '../../base/assert.ts'
 import { bytesText } from '../../base/bytes-text.ts'
@@ -15,7 +16,7 @@ import type { Weight } from '../operation.ts'
 import type { ShardSize } from '../sizes.ts'
 import { evensAlike, fitsDisks, helpsThroughout, keepsEven } from './constraints.ts'
 import type { Room } from './disks.ts'
-import type { RecentMoves } from './recent-moves.ts'
+import { FOR_LOAD, type OwnMove, type RecentMoves } from './recent-moves.ts'
 import type { BalancerStatus } from './settings.ts'
 import { type Constraint, findTransfer, type Pair, Scale, type Transfer } from './transfer.ts'
 import { EVIDENCE_HOURS, type UsageHistory } from './usage-history.ts'
@@ -105,18 +106,25 @@ export class MovePlanner {
   }
 
   private search(by: Weight, waiver: Waiver): Transfer | null {
-    const { room, sizes } = this.inputs
+    const { room, sizes, recent } = this.inputs
     const { bytes, load } = this.scales
-    const find = (own: (pair: Pair) => readonly Constraint[]): Transfer | null => {
-      const movable = (pair: Pair): readonly number[] => this.movable(pair, waiver)
+    const find = (
+      own: (pair: Pair) => readonly Constraint[],
+      final = recent.own,
+    ): Transfer | null => {
+      const movable = (pair: Pair): readonly number[] => this.movable(pair, waiver, final)
       const constraints = (pair: Pair): readonly Constraint[] =>
         waiver === 'holds and room' ? own(pair) : [...own(pair), fitsDisks(room, sizes, pair)]
       return findTransfer({ scale: this.scales[by], movable, constraints }, this.destinations())
     }
-    if (by === 'load') return find(pair => [keepsEven(bytes, pair), this.lastingLoad(pair)])
+    if (by === 'load') {
+      const own = (pair: Pair): Constraint[] => [keepsEven(bytes, pair), this.lastingLoad(pair)]
+      const final = recent.own.filter(move => move.isForLoad)
+      return find(own) ?? (final.length < recent.own.length ? find(own, final) : null)
+    }
     const any = find(pair => this.lastingSize(pair))
     if (any === null || waiver !== null) return any
-    // Shards that suit the load too spare later moves, which rule 4 may forbid.
+    // Shards that suit the load too spare later moves.
     const preferring = (wish: (pair: Pair) => Constraint): Transfer | null => {
       const found = find(pair => [wish(pair), ...this.lastingSize(pair)])
       const isSizeable =
@@ -139,10 +147,15 @@ export class MovePlanner {
     return open.length > 0 ? open : gids
   }
 
-  private movable({ from, to }: Pair, waiver: Waiver): readonly number[] {
+  /** `final`: the moves that may not be undone. */
+  private movable(
+    { from, to }: Pair,
+    waiver: Waiver,
+    final: readonly OwnMove[],
+  ): readonly number[] {
     const { config, recent, holdMs, wallMs } = this.inputs
     if (!this.destinations().includes(to)) return []
-    const taken = new Set(recent.own.filter(move => move.from === to).map(({ shard }) => shard))
+    const taken = new Set(final.filter(move => move.from === to).map(({ shard }) => shard))
     const isHeld = (shard: number): boolean =>
       waiver === null && wallMs - holdMs < (recent.byHand.get(shard) ?? Number.NEGATIVE_INFINITY)
     const owned = [...config.shards.keys()].filter(shard => config.shards[shard] === from)
@@ -187,7 +200,7 @@ export class MovePlanner {
     const cause =
       by === 'bytes'
         ? `group ${from} holds ${bytesText(more)} and group ${to} holds ${bytesText(less)}`
-        : `over a day, group ${from} served ${Math.round(more)} requests a second and group ${to} served ${Math.round(less)}`
+        : `${FOR_LOAD}, group ${from} served ${Math.round(more)} requests a second and group ${to} served ${Math.round(less)}`
     const reason = `${cause}: moving ${parts.join(' and ')}`
     return { step: { op: 'move', moves }, purpose: 'even-out', reason }
   }

@@ -13,11 +13,15 @@ const REMEMBERED_CONFIGS = 1_000
 /** Bounds the time that one call takes to decode configurations. */
 const READS_MAX = 200
 
+/** The reason of a move for load begins with this, by which later leaders recognize it. */
+export const FOR_LOAD = 'over a day'
+
 /** `num` and `at` are those of the configuration. */
 export type OwnMove = Pick<Config, 'num' | 'at'> & {
   readonly shard: number
   readonly from: number
   readonly to: number
+  readonly isForLoad: boolean
 }
 
 export class RecentMoves {
@@ -31,6 +35,8 @@ export class RecentMoves {
    */
   readonly gaveIn = new Map<number, number>()
   readonly gotIn = new Map<number, number>()
+  /** When the balancer last moved shards for load, in ms since 1970. It outlasts the week too. */
+  forLoadAt: number | null = null
   private last: Config | null = null
 
   /** Reads on in the history. Returns whether it has reached the latest configuration. */
@@ -49,6 +55,7 @@ export class RecentMoves {
 
   private noteOwn(move: OwnMove): void {
     this.own.push(move)
+    if (move.isForLoad) this.forLoadAt = move.at
     if (!this.gaveIn.has(move.from)) this.gaveIn.set(move.from, move.num)
     if (!this.gotIn.has(move.to)) this.gotIn.set(move.to, move.num)
   }
@@ -56,14 +63,16 @@ export class RecentMoves {
   private note(before: Config, { cause, shards, num, at }: Config): void {
     if (cause.op === 'join' || cause.op === 'leave') {
       this.own = []
+      this.forLoadAt = null
       this.gaveIn.clear()
       this.gotIn.clear()
     }
     if (cause.op !== 'move' && cause.op !== 'moves' && cause.op !== 'cancelled') return
+    const isForLoad = cause.op === 'moves' && cause.reason.startsWith(FOR_LOAD)
     for (const [shard, to] of shards.entries()) {
       const from = before.shards[shard] ?? 0
       if (from === to) continue
-      if (cause.actor === CONTROLLER) this.noteOwn({ shard, from, to, num, at })
+      if (cause.actor === CONTROLLER) this.noteOwn({ shard, from, to, num, at, isForLoad })
       else this.byHand.set(shard, at)
     }
   }

@@ -12,8 +12,9 @@ const SEEDS = sized(2, 4)
 const REST = sized(1, 7) * DAY
 
 /** `spread` gives each shard a steady factor from 0.5 to 1.5, and `noise` a fresh one near 1. */
-function eachSeed(play, seeds = SEEDS): void {
-  for (let seed = 1; seed <= seeds; seed++) {
+function eachSeed(play, seeds: number | number[] = SEEDS): void {
+  const all = Array.isArray(seeds) ? seeds : Array.from({ length: seeds }, (_, index) => index + 1)
+  for (const seed of all) {
     const random = new Random(seed, 'balancer')
     const groups = 2 + ((seed - 1) % 4)
     const cluster = new ModelCluster({ groups, shardCount: 16 * groups }).turnOn()
@@ -28,19 +29,20 @@ function eachSeed(play, seeds = SEEDS): void {
   }
 }
 
-/** Also across a change of leader. */
-function assertRests(cluster: ModelCluster): void {
+/** Also across a change of leader. Later moves may correct the first `sizeMoves`, once. */
+function assertRests(cluster: ModelCluster, { rest = REST, sizeMoves = 0 } = {}): void {
   const { moves } = cluster
   const { length } = moves
   cluster
-    .run(REST)
+    .run(rest)
     .elect()
     .run(1.2 * DAY)
   assert.equal(moves.length, length, `${moves.length - length} moves follow the first ${length}`)
-  assertNoReturn(cluster)
+  assertNoReturn(moves.slice(0, sizeMoves))
+  assertNoReturn(moves.slice(sizeMoves))
 }
 
-function assertNoReturn({ moves }: ModelCluster): void {
+function assertNoReturn(moves: ModelCluster['moves']): void {
   const returns = moves.filter((move, index) =>
     moves.slice(0, index).some(({ shard, from }) => shard === move.shard && from === move.to),
   )
@@ -62,16 +64,34 @@ function assertEven(cluster: ModelCluster, weightOf): void {
 }
 
 test('a group with all bytes and all requests ends even in both, and then rests', () => {
-  eachSeed((cluster, { spread, noise }) => {
-    const [sizes, loads] = [spread(), spread()]
-    const load = shard => (cluster.homes[shard] === 1 ? 200 * loads[shard] : 0)
-    cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 300 * MIB * sizes[shard] : 0)
-    cluster.loadOf = shard => load(shard) * noise()
-    assertEven(cluster.run(2 * HOUR), cluster.bytesOf)
-    assertEven(cluster.run(1.2 * DAY), load)
-    assertRests(cluster)
-    assertEven(cluster, cluster.bytesOf)
-  })
+  // In seeds 8 and 12, the load gets even only if a shard returns to the first group.
+  eachSeed(
+    (cluster, { seed, spread, noise }) => {
+      const [sizes, loads] = [spread(), spread()]
+      const load = shard => (cluster.homes[shard] === 1 ? 200 * loads[shard] : 0)
+      cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 300 * MIB * sizes[shard] : 0)
+      cluster.loadOf = shard => load(shard) * noise()
+      assertEven(cluster.run(2 * HOUR), cluster.bytesOf)
+      const sizeMoves = cluster.moves.length
+      assertEven(cluster.run(1.2 * DAY), load)
+      assertRests(cluster, { rest: seed <= SEEDS ? REST : DAY, sizeMoves })
+      assertEven(cluster, cluster.bytesOf)
+    },
+    sized<number | number[]>([1, 2, 8, 12], 20),
+  )
+})
+
+test('after a rest, a new skew of the load is evened out once it has lasted a second day', () => {
+  const cluster = new ModelCluster().turnOn()
+  const loadFirstGroup = () => {
+    const busy = cluster.shardsOf(1)
+    cluster.loadOf = shard => (busy.includes(shard) ? 200 : 0)
+  }
+  loadFirstGroup()
+  const { length } = cluster.run(2.1 * DAY).moves
+  loadFirstGroup()
+  assert.equal(cluster.run(1.5 * DAY).moves.length, length)
+  assertEven(cluster.run(0.7 * DAY), cluster.loadOf)
 })
 
 test('a daytime load is evened out after a day, and sizes stay even throughout', () => {
@@ -129,7 +149,7 @@ test('data that comes and goes each night moves shards only in the first', () =>
   })
 })
 
-test('two loads that alternate move no shard back and forth, whatever their period', () => {
+test('two loads that alternate move no shard back and forth, and come to rest, whatever their period', () => {
   const minutes = [720, 3, 420, 50, 360, 17, 300, 60, 540, 150, 660]
   eachSeed(
     (cluster, { seed, random, noise }) => {
@@ -139,17 +159,14 @@ test('two loads that alternate move no shard back and forth, whatever their peri
       const phases = sets.map(set => shard => 30 + (set.includes(shard) ? 2_000 / width : 0))
       cluster.bytesOf = () => (seed % 3) * 50 * MIB
       cluster.loadOf = shard => phases[Math.floor(cluster.seconds / turn) % 2](shard) * noise()
-      const { moves, homes } = cluster
-        .run(2 * DAY + REST)
-        .elect()
-        .run(1.2 * DAY)
+      const { moves, homes } = cluster.run(3 * DAY)
+      assertRests(cluster)
       const owners = [...homes]
       for (const at of new Set(moves.map(move => move.at))) {
         const before = unevenness(owners, phases)
         for (const { shard, to } of moves.filter(move => move.at === at)) owners[shard] = to
         assert.ok(unevenness(owners, phases) < before, `the step at ${at} s does not help`)
       }
-      assertNoReturn(cluster)
     },
     sized(4, 11),
   )
