@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
+import { MIB, ModelCluster } from '../server/shardmaster/balancer/model-cluster.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import {
   FLEET_NOW,
@@ -174,6 +175,18 @@ test('each entry of the history links to its trace, and is on the timeline once'
     await textOf('/timeline?kind=machine'),
     /so m4 replaces m2\..*m5 is drained\. By ann/,
   )
+})
+
+test("the balancer's steps are on the timeline with their reasons, also without agents", async () => {
+  const cluster = new ModelCluster()
+  cluster.masters.wallMs = rig.nowMs - 300_000
+  cluster.bytesOf = shard => (cluster.homes[shard] === 1 ? 10 * MIB : 0)
+  show(cluster.turnOn().run(300).view)
+  await later()
+  const text = await textOf('/timeline')
+  assert.match(text, /roup 1 holds 160 MiB and group 2 holds 0 \w+: moving 8 shards .* to group 2/)
+  const { reason } = cluster.view.history.find(({ op }) => op.startsWith('defrag'))
+  assert.ok(text.includes(reason.slice(1)), reason)
 })
 
 test('only an admin is offered the buttons that fit the state', async () => {
