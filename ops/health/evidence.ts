@@ -25,6 +25,7 @@ export const DETAIL_QUERIES = {
   unservedShards: `sum(group:shardglass_configured:max) - sum(${SERVED})`,
   movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
+  tightDisks: 'shardglass_disk_is_tight == 1',
   starting: 'cluster:shardglass_starting:max',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
   machines: 'shardglass_machines > 0',

@@ -1,7 +1,7 @@
 // Builds the text of findings that need more data than their alert's own series.
 
 import { plural } from '../views/format.ts'
-import type { Evidence } from './evidence.ts'
+import type { Evidence, Observation } from './evidence.ts'
 import { machineOf, SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import type { Finding } from './verdict.ts'
 
@@ -174,9 +174,27 @@ export function handoffStuck({ observation }: Evidence): Explanation {
     if (gids.length > GROUPS_LISTED) return ` ${word} ${gids.length} groups`
     return gids.length === 0 ? '' : ` ${word} group${gids.length > 1 ? 's' : ''} ${gids.join(', ')}`
   }
-  return {
-    text: `The move of shards${sideOf('out', 'from')}${sideOf('in', 'to')} is stuck: no data is arriving.`,
+  return (
+    moveAwaitsSpace(observation) ?? {
+      text: `The move of shards${sideOf('out', 'from')}${sideOf('in', 'to')} is stuck: no data is arriving.`,
+    }
+  )
+}
+
+function moveAwaitsSpace({ details, targets }: Observation): Explanation | null {
+  for (const { labels } of details('movingShards')) {
+    const { group, direction } = labels
+    const ids = details('tightDisks')
+      .filter(one => one.labels.group === group)
+      .map(one => Number(one.labels.replica))
+    const tight = targets.filter(one => one.gid === Number(group) && ids.includes(one.replica))
+    if (direction !== 'in' || tight.length === 0) continue
+    return {
+      text: `The move of shards to group ${group} waits for disk space on ${namesOf(tight)}.`,
+      action: `Add space or delete keys there, or run shardctl cancel --to ${group}.`,
+    }
   }
+  return null
 }
 
 function namesOf(targets: readonly Target[]): string {

@@ -59,6 +59,8 @@ export type NodeStatus = ReplicaStatus & {
 export type DiskStatus = {
   /** Whether the free space is down to the reserve that the node keeps for its own operation. */
   readonly isFull: boolean
+  /** Whether it is down to twice the reserve, so that shards wait to move in. */
+  readonly isTight: boolean
   readonly availableBytes: number
   readonly reserveBytes: number
   /** The size of the free pages in the store's file, which a defragmentation would return. */

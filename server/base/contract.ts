@@ -58,8 +58,8 @@ export type Input<Request> =
   | { readonly type: 'durable'; readonly upTo: number; readonly at?: number }
   /** The store is durable up to this slot, so the log may be trimmed up to it. */
   | { readonly type: 'flushed'; readonly slot: Slot }
-  /** The disk is down to its reserve, or has space again. A new core assumes that it has space. */
-  | { readonly type: 'disk'; readonly isFull: boolean }
+  /** The disk's level has changed. A new core assumes that it has space. */
+  | ({ readonly type: 'disk' } & DiskLevel)
   /** Time has passed. The host sends this input when the last output's `wakeAt` is reached. */
   | { readonly type: 'tick' }
   /** Transfer leadership, to the replica `to` if given. */
@@ -232,3 +232,6 @@ export type ReplicaStatus = {
   /** The state machine's own status. */
   readonly machine: Readonly<Record<string, unknown>>
 }
+
+/** A full disk is down to its reserve, and a tight one to twice that. Full implies tight. */
+export type DiskLevel = { readonly isFull: boolean; readonly isTight?: boolean }

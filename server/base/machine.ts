@@ -82,6 +82,8 @@ export interface MachineContext<Reply> {
    * `apply` must not depend on it.
    */
   readonly space: Space
+  /** Whether a voter's disk is tight or full; false on a follower. It is not replicated either. */
+  readonly hasTightDisk: boolean
   /** The host's pacer of bulk work. It is not replicated, so `apply` must not depend on it. */
   readonly pacer: Pacer
   readonly store: Store

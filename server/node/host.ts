@@ -9,6 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Backend, NodeStatus, Requester } from '../base/backend.ts'
 import type {
   Copied,
+  DiskLevel,
   Input,
   LogRead,
   Message,
@@ -231,8 +232,8 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     if (this.lifecycle === 'running') this.feed({ type: 'handOver', to })
   }
 
-  setDiskFull(isFull: boolean): void {
-    this.feed({ type: 'disk', isFull })
+  setDiskLevel(level: DiskLevel): void {
+    this.feed({ type: 'disk', ...level })
   }
 
   /**

@@ -14,12 +14,14 @@ type PassedThrough = 'self' | 'rules' | 'propose' | 'read' | 'timeRequest' | 're
 type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
   readonly now: () => Now
   readonly space: () => Space
+  readonly hasTightDisk: () => boolean
 }
 
 export function createContext<Reply>(
   peer: PeerState,
-  { now, space, self, rules, propose, read, timeRequest, reply, send }: ReplicaParts<Reply>,
+  parts: ReplicaParts<Reply>,
 ): MachineContext<Reply> {
+  const { now, space, self, rules, propose, read, timeRequest, reply, send } = parts
   const gate = new ProposalGate(peer, { propose, reply, space })
   return {
     self,
@@ -52,6 +54,9 @@ export function createContext<Reply>(
     },
     get space() {
       return gate.space
+    },
+    get hasTightDisk() {
+      return parts.hasTightDisk()
     },
     get store() {
       return peer.store

@@ -1,9 +1,10 @@
 // Tracks whether a group has disk space for more data. Each replica reports a full disk to the
 // others. The leader rejects writes that add data when the reachable voters with space are no
 // majority, so one full disk of three is tolerated like any other failure. This state is not
-// replicated: it only decides what is proposed.
+// replicated: it only decides what is proposed. Tight disks are reported in the same way, and a
+// single one holds off incoming shards, since a move can wait.
 
-import type { ReplicaStatus, Sender, Slot } from '../base/contract.ts'
+import type { DiskLevel, ReplicaStatus, Sender, Slot } from '../base/contract.ts'
 import type { Space } from '../base/machine.ts'
 import type { Leadership } from '../paxos/leadership.ts'
 import { type PeerState, quorumOf } from '../paxos/state.ts'
@@ -19,6 +20,8 @@ export class DiskSpace {
   private readonly peer: PeerState
   /** For each replica with a full disk, including this one: when its report expires, µs. */
   private readonly fullUntil = new Map<number, number>()
+  /** The same for the disks that are tight or full. */
+  private readonly tightUntil = new Map<number, number>()
   private reportAt = Number.POSITIVE_INFINITY
   /** While this replica leads a full group: the last slot that may hold an admitted write. */
   private writeStop: { readonly leadership: Leadership; lastSlot: Slot } | null = null
@@ -32,16 +35,21 @@ export class DiskSpace {
     return this.peer.applied < this.writeStop.lastSlot ? 'draining' : 'full'
   }
 
-  onOwnDisk(isFull: boolean): void {
-    const { self, now } = this.peer
-    if (isFull) this.fullUntil.set(self.replica, Number.POSITIVE_INFINITY)
-    else if (!this.fullUntil.delete(self.replica)) return
-    this.reportAt = now
+  get hasTightDisk(): boolean {
+    const { leadership, membership, now } = this.peer
+    if (leadership === null || membership === null) return false
+    return membership.members.some(({ replica }) => (this.tightUntil.get(replica) ?? now) > now)
   }
 
-  onReport({ replica }: Sender, isFull: boolean): void {
-    if (isFull) this.fullUntil.set(replica, this.peer.now + EXPIRY_MICROS)
-    else this.fullUntil.delete(replica)
+  onOwnDisk(level: DiskLevel): void {
+    const { self, now } = this.peer
+    const wasTight = this.tightUntil.has(self.replica)
+    this.note(self.replica, level, Number.POSITIVE_INFINITY)
+    if (wasTight || this.tightUntil.has(self.replica)) this.reportAt = now
+  }
+
+  onReport({ replica }: Sender, level: DiskLevel): void {
+    this.note(replica, level, this.peer.now + EXPIRY_MICROS)
   }
 
   /**
@@ -73,11 +81,19 @@ export class DiskSpace {
     return this.writeStop === null ? {} : { isGroupFull: true }
   }
 
+  private note(replica: number, { isFull, isTight }: DiskLevel, until: number): void {
+    if (isFull) this.fullUntil.set(replica, until)
+    else this.fullUntil.delete(replica)
+    if (isFull || isTight) this.tightUntil.set(replica, until)
+    else this.tightUntil.delete(replica)
+  }
+
   private report(): void {
     const { self, now, others, effects } = this.peer
     const isFull = this.fullUntil.has(self.replica)
-    effects.broadcast(others, { type: 'diskSpace', isFull })
-    this.reportAt = isFull ? now + REPORT_MICROS : Number.POSITIVE_INFINITY
+    const isTight = this.tightUntil.has(self.replica)
+    effects.broadcast(others, { type: 'diskSpace', isFull, ...(isTight && !isFull && { isTight }) })
+    this.reportAt = isTight ? now + REPORT_MICROS : Number.POSITIVE_INFINITY
   }
 
   private isGroupFull({ followers }: Leadership): boolean {

@@ -1,8 +1,8 @@
 // The messages of the replica layer: state comparison, cluster versions and disk space. They are
 // declared as in paxos/message.ts.
 
-import type { Message } from '../base/contract.ts'
-import { flag, type MessageOf, message, uint, uint32 } from '../base/schema.ts'
+import type { DiskLevel, Message } from '../base/contract.ts'
+import { flag, type MessageOf, message, optional, uint, uint32 } from '../base/schema.ts'
 import { storeKey } from '../paxos/message.ts'
 
 export const COMPARE_MESSAGES = {
@@ -28,8 +28,8 @@ export const RULES_MESSAGES = {
 }
 
 export const DISK_MESSAGES = {
-  /** Repeated while the sender's disk is full, and sent once when it has space again. */
-  diskSpace: message({ isFull: flag }),
+  /** Repeated while the sender's disk is tight or full, and sent once when it has space again. */
+  diskSpace: message<DiskLevel>({ isFull: flag, isTight: optional(flag) }),
 }
 
 export type CompareMessage = MessageOf<typeof COMPARE_MESSAGES>

@@ -213,7 +213,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         this.peer.flushed = Math.max(this.peer.flushed, input.slot)
         return
       case 'disk':
-        return this.disks.onOwnDisk(input.isFull)
+        return this.disks.onOwnDisk(input)
       case 'handOver':
         return handOver(this.peer, input.to)
       case 'lent':
@@ -236,7 +236,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     } else if (isRulesMessage(message)) {
       if (isFromGroup) this.rules.onMessage(from, message)
     } else if (message.type === 'diskSpace') {
-      if (isFromGroup) this.disks.onReport(from, message.isFull)
+      if (isFromGroup) this.disks.onReport(from, message)
     } else this.machine.onMessage(from, message, this.context)
   }
 
@@ -460,6 +460,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       rules: this.rules,
       now: () => this.now,
       space: () => this.disks.space,
+      hasTightDisk: () => this.disks.hasTightDisk,
       propose: (command, waiter) => this.enqueue(command, waiter),
       read: (id, request, count, voucher) => this.enqueueRead(id, request, count, voucher),
       timeRequest: (id, rounds) => this.delays.onRequest(id, rounds),

@@ -211,7 +211,7 @@ export class HostedReplica<Request, Reply> {
       self: { replica, incarnation },
       count: startCounts.count,
       status: () => this.host.status(),
-      onChange: isFull => this.host.setDiskFull(isFull),
+      onChange: level => this.host.setDiskLevel(level),
       send: (ids, message) => {
         const peers = ids.map(id => ({ gid, replica: id }))
         this.transport.send(

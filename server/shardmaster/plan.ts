@@ -61,7 +61,9 @@ function warningsOfRoom(moves: readonly PlannedMove[], { room }: PlanInputs): st
   const growths = new Map<number, number>()
   for (const move of moves) growths.set(move.to, (growths.get(move.to) ?? 0) + footprintOf(move))
   const shortage = room?.shortage(growths) ?? null
-  return shortage === null ? [] : [`${MAY_FILL}: ${shortage}, and a full group refuses writes`]
+  return shortage === null
+    ? []
+    : [`${MAY_FILL}: ${shortage}, so the move may have to wait for space`]
 }
 
 function movesBetween(

@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const RULES = 'test/server/shardmaster/balancer/balancer.test.ts'
 const DAYS = 'test/server/shardmaster/balancer/days.test.ts'
+const DISKS = 'test/server/shardkv/full-disks.test.ts'
 const REPORTER = 'test/server/runtime/disk-reporter.test.ts'
 
 export const BALANCER_MUTANTS: readonly Mutant[] = [
@@ -58,6 +59,20 @@ export const BALANCER_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: RULES, test: 'without a margin' },
   },
+  {
+    name: 'move-fills-a-tight-disk',
+    file: 'server/shardkv/kv/admission.ts',
+    find: 'context.hasTightDisk',
+    replace: 'false',
+    by: { file: DISKS, test: 'a tight disk holds off' },
+  },
+  {
+    name: 'tight-disk-holds-a-frozen-shard',
+    file: 'server/shardkv/handoff/source.ts',
+    find: "phase === 'copying' && context.rules",
+    replace: 'context.rules',
+    by: { file: DISKS, test: 'a frozen shard arrives' },
+  },
   // Shards stay where people put them, and do not go back and forth.
   {
     name: 'balancer-ignores-holds',
@@ -72,6 +87,20 @@ export const BALANCER_MUTANTS: readonly Mutant[] = [
     find: ' && !taken.has(shard)',
     replace: '',
     by: { file: RULES, test: 'does not return' },
+  },
+  {
+    name: 'balancer-never-corrects-a-move',
+    file: 'server/shardmaster/balancer/move-planner.ts',
+    find: 'move => move.isForLoad',
+    replace: '() => true',
+    by: { file: DAYS, test: 'all bytes and all requests' },
+  },
+  {
+    name: 'balancer-wakes-by-chance',
+    file: 'server/shardmaster/balancer/balancer.ts',
+    find: '!hasRested',
+    replace: 'true',
+    by: { file: DAYS, test: 'after a rest' },
   },
   {
     name: 'balancer-follows-bursts',

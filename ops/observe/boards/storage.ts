@@ -37,15 +37,17 @@ const log: readonly Panel[] = [
     title: 'Disk full',
     question: 'Which disk is full?',
     description:
-      'At most the reserve is left, or the WAL cannot grow. A group refuses new data unless a majority has space.',
+      'At most the reserve is left, or the WAL cannot grow. A group refuses new data unless a majority has space. A tight disk holds off incoming shards.',
     unit: 'state',
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassDiskFull'],
-    words: [DOWN, [0, 'ok', 'green'], [1, 'full', 'red']],
+    words: [DOWN, [0, 'ok', 'green'], [1, 'full', 'red'], [2, 'tight', 'yellow']],
     queries: [
       {
-        expr: stateOrDown(`${selected('disk_is_full')} == 1 or ${selected('wal_is_full')}`),
+        expr: stateOrDown(
+          `${selected('disk_is_full')} == 1 or ${selected('wal_is_full')} == 1 or 2 * ${selected('disk_is_tight')} or ${selected('wal_is_full')}`,
+        ),
         legend: WHO,
       },
     ],

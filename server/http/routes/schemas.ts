@@ -125,6 +125,7 @@ const DEFRAG = object(
 
 const DISK = object({
   isFull: { type: 'boolean', description: 'only the reserve is left' },
+  isTight: { type: 'boolean', description: 'less than twice the reserve is left' },
   availableBytes: { ...natural, description: 'until the disk is full' },
   reserveBytes: natural,
   reclaimableBytes: { ...natural, description: 'free pages of the store' },

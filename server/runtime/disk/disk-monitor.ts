@@ -4,7 +4,7 @@
 
 import { statfsSync } from 'node:fs'
 import type { DiskStatus } from '../../base/backend.ts'
-import type { Message } from '../../base/contract.ts'
+import type { DiskLevel, Message } from '../../base/contract.ts'
 import { isCode } from '../../credentials/secrets.ts'
 import { alignedDelay } from '../../process/aligned-timer.ts'
 import type { Log } from '../../process/log.ts'
@@ -56,7 +56,7 @@ export type DiskMonitorOptions = {
   readonly retained: Pick<DiskRetainedLog, 'bytes' | 'limit' | 'clear'>
   readonly log: Log
   readonly flushedSlot: () => number
-  readonly onChange: (isFull: boolean) => void
+  readonly onChange: (level: DiskLevel) => void
 }
 
 export function hasAmpleSpace(dir: string): boolean {
@@ -105,8 +105,8 @@ export class DiskMonitor {
 
   status(): Omit<DiskStatus, 'defrag' | 'lostWrites'> {
     const { reserveBytes, reclaimableBytes } = this
-    const { isFull, availableBytes } = this.gauge
-    return { isFull, availableBytes, reserveBytes, reclaimableBytes }
+    const { isFull, isTight, availableBytes } = this.gauge
+    return { isFull, isTight, availableBytes, reserveBytes, reclaimableBytes }
   }
 
   /** Frees the space that a copy of this size needs. Returns how many bytes are still missing. */
@@ -156,18 +156,19 @@ export class DiskMonitor {
     return isBlocked
   }
 
-  /** Updates the gauge and the retention, and reports `isFull`. Returns whether the gauge changed. */
+  /** Updates the gauge and the retention, and reports the level. Returns whether the gauge changed. */
   private measure(freeBytes: number, isBlocked: boolean): boolean {
     const { gauge, reserveBytes } = this
     const { store, retained, log, onChange } = this.options
-    const { isFull, isLow } = gauge
+    const { isFull, isTight, isLow } = gauge
     const space = store.space()
     this.reclaimableBytes = Math.max(0, space.fileBytes - space.usedBytes)
     gauge.update({ ...space, freeBytes, reserveBytes, isBlocked })
     const storeBytes = space.usedBytes
     retained.limit(retentionFor({ storeBytes, freeBytes, reserveBytes, isLow: gauge.isLow }))
+    if (gauge.isFull !== isFull || gauge.isTight !== isTight)
+      onChange({ isFull: gauge.isFull, isTight: gauge.isTight })
     if (gauge.isFull === isFull) return gauge.isLow !== isLow
-    onChange(gauge.isFull)
     if (gauge.isFull) {
       const text = 'the disk is full, except for its reserve: delete keys or add space'
       log('warn', text, { event: 'diskReserveReached', freeBytes, reserveBytes })

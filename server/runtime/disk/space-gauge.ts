@@ -19,6 +19,8 @@ const HYSTERESIS = 1 / 8
 
 export class SpaceGauge {
   isFull = false
+  /** Whether less than a second reserve is left. That space is for clients, and not for moves. */
+  isTight = false
   /** Whether the disk is full or nearly full, so that the store should compact eagerly. */
   isLow = false
   /** How much can be written before the disk counts as full. */
@@ -41,6 +43,8 @@ export class SpaceGauge {
     const isFlushAtRisk = EXPANSION * layerBytes > unusedBytes
     const isShort = spareBytes < (this.isFull ? HYSTERESIS * reserveBytes : 0) || isFlushAtRisk
     this.isFull = now.isBlocked || (reserveBytes > 0 && isShort)
+    const wantedBytes = (this.isTight ? 1 + HYSTERESIS : 1) * reserveBytes
+    this.isTight = this.isFull || (reserveBytes > 0 && spareBytes < wantedBytes)
     this.isLow = this.isFull || unusedBytes < 2 * (reserveBytes + owedBytes)
     this.availableBytes = this.isFull ? 0 : Math.max(0, spareBytes)
   }

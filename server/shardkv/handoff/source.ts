@@ -303,7 +303,8 @@ export class HandoffSource {
     const hasMore = !isWhole && (phase === 'leaving' || !transfer.hasStoppedGaining)
     transfer.window.add({ next, cost, sentAt: micros, hasMore })
     const total = phase === 'leaving' && isWhole ? this.totalOf(shard, context) : null
-    return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total }
+    const served = phase === 'copying' && context.rules.current.movesInBulk && { isServed: true }
+    return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total, ...served }
   }
 
   private totalOf(shard: number, { rules, now }: Context): ShardTotal {

@@ -11,7 +11,7 @@ import { COPY_END } from '../wire/message.ts'
 import type { RefusedReply } from '../wire/reply.ts'
 import type { ShardkvRequest, Write } from './operation.ts'
 
-type Context = Pick<MachineContext<unknown>, 'space' | 'rules'>
+type Context = Pick<MachineContext<unknown>, 'space' | 'hasTightDisk' | 'rules'>
 export type WritingRequest = Extract<ShardkvRequest, { type: 'write' | 'writes' }>
 
 /**
@@ -49,14 +49,18 @@ export function admitsTask(task: Task, { space }: Context): boolean {
 /**
  * Whether to handle the message; false for a chunk of an incoming shard that has to wait for space.
  * The source then gets no response, backs off and keeps serving. The last chunks are admitted,
- * because the source has frozen the shard for them.
+ * because the source has frozen the shard for them. A group that is not full yet, but has a tight
+ * disk, admits every chunk of a frozen shard.
  */
-export function admitsMessage(message: Message, state: GroupState, { space }: Context): boolean {
-  if (space === 'free') return true
+export function admitsMessage(message: Message, state: GroupState, context: Context): boolean {
   if (message.type !== 'receiveShard' && message.type !== 'copyPart') return true
   const { phase, config } = state.shard(message.shard)
   if (phase !== 'awaited' || config !== message.config || message.total !== null) return true
-  return message.type === 'copyPart' && message.at.cursor === COPY_END
+  if (message.type === 'copyPart' && message.at.cursor === COPY_END) return true
+  if (context.space !== 'free') return false
+  // A small shard is frozen only after the response to a probe.
+  const canWait = message.type === 'copyPart' ? message.isServed : message.after === COPY_END
+  return !(canWait && context.hasTightDisk && context.rules.current.movesInBulk)
 }
 
 /**

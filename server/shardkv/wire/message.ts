@@ -183,6 +183,8 @@ type CopyChunk = Chunk & {
   readonly at: CopyPosition
   readonly next: CopyPosition
   readonly deleted: readonly ByteString[]
+  /** From cluster version 5 on: the source still serves the shard, so the chunk can wait. */
+  readonly isServed?: boolean
 }
 
 export const SHARDKV_MESSAGES = {
@@ -256,6 +258,7 @@ export const COPY_MESSAGES = {
       next: place,
       entries: storeEntries,
       deleted: list(storeKey, DELETED_MAX),
+      isServed: optional(flag),
       /** Set on the last chunk, after the source has frozen the shard. */
       total: nullable(total),
       rules: optional(uint),

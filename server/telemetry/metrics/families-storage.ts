@@ -38,6 +38,7 @@ export const STORAGE_FAMILIES = {
     "Free space on the data directory's disk; absent with in-memory storage",
   ),
   disk_is_full: gauge(NODES, '1 while the disk has no space left except its reserve'),
+  disk_is_tight: gauge(NODES, '1 while the disk has less than twice its reserve left'),
   disk_lost_writes_directories: gauge(
     NODES,
     'Quarantined directories that may hold acknowledged writes which the group has lost',

@@ -76,6 +76,7 @@ export function storageSources(numbers: NodeNumbers): SourcesOf<StorageName> {
     store_bytes: () => store.sizeBytes,
     disk_free_bytes: () => ofDisk(storage.space()?.freeBytes),
     disk_is_full: () => Number(status().disk?.isFull ?? false),
+    disk_is_tight: () => Number(status().disk?.isTight ?? false),
     disk_lost_writes_directories: () => status().disk?.lostWrites.length ?? 0,
     store_reclaimable_bytes: () => status().disk?.reclaimableBytes ?? 0,
     disk_size_bytes: () => ofDisk(storage.space()?.sizeBytes),

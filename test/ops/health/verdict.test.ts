@@ -146,6 +146,13 @@ const INCIDENTS = {
     make: move,
     line: /^Critical: The move of shards from group 1 to group 2 is stuck.* shardctl cancel/,
   },
+  'a move to a tight disk': {
+    make: it => {
+      move(it)
+      for (const name of ['kv1a', 'kv2b']) it.set(name, { disk_is_tight: 1 })
+    },
+    line: /^Critical: The move of shards to group 2 waits for disk space on kv2b\..* cancel --to 2/,
+  },
   'a move to a group that never came': {
     make: it => {
       move(it)

@@ -29,6 +29,7 @@ const FOLLOWER: Omit<MachineContext<ShardkvReply>, 'store' | 'reply'> = {
   pacer: new Pacer(),
   timeRequest: () => undefined,
   space: 'free',
+  hasTightDisk: false,
   answerMicros: 0,
   rules: fixedRules(),
   propose: () => 'notLeader',

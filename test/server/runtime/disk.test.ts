@@ -15,13 +15,13 @@ import { until } from '../../support/storage/wal-run.ts'
 
 const test = suite('disk space and rollbacks')
 
-function gauge() {
+function gauge(level: 'isFull' | 'isTight' = 'isFull') {
   const made = new SpaceGauge()
   const now = { reserveBytes: 100, freeBytes: 500, fileBytes: 1_000, usedBytes: 1_000 }
   Object.assign(now, { tailBytes: 0, runBytes: 0, layerBytes: 0, isBlocked: false })
   return change => {
     made.update(Object.assign(now, change))
-    return made.isFull
+    return made[level]
   }
 }
 
@@ -96,6 +96,34 @@ test('a disk is full at its reserve, and has space again when deletes have freed
   assert.ok(isFullAt({ runBytes: 30 }), 'compaction needs space too')
   assert.not.ok(isFullAt({ reserveBytes: 0 }))
   assert.ok(isFullAt({ isBlocked: true }))
+})
+
+test('a disk is tight at twice its reserve, counting what the store has yet to write', () => {
+  const isTightAt = gauge('isTight')
+  assert.not.ok(isTightAt({ freeBytes: 200 }))
+  assert.ok(isTightAt({ layerBytes: 1 }))
+  assert.ok(isTightAt({ freeBytes: 210 }), 'not for a few bytes')
+  assert.not.ok(isTightAt({ usedBytes: 990 }))
+  assert.not.ok(isTightAt({ freeBytes: 1, reserveBytes: 0 }))
+})
+
+test('the monitor reports a tight disk that is not full', () => {
+  const dir = mkdtempSync(join(tmpdir(), 'tight-'))
+  // These sizes dwarf the real free space.
+  const space = { fileBytes: 0, usedBytes: 0, tailBytes: 1.5 * 2 ** 60, runBytes: 0, layerBytes: 0 }
+  const levels = []
+  const monitor = new DiskMonitor({
+    dir,
+    reserveMib: 2 ** 40,
+    store: { space: () => space, setLowOnSpace() {}, defragmentedBytes: 0 },
+    retained: { bytes: 0, limit() {} },
+    wal: { stats: () => ({ bytes: 0 }) },
+    onChange: level => levels.push(level),
+  })
+  monitor.start()
+  monitor.stop()
+  rmSync(dir, { recursive: true })
+  assert.equal(levels, [{ isFull: false, isTight: true }])
 })
 
 test('free pages stop counting when the file grows into the reserve in spite of them', () => {

@@ -3,11 +3,13 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
+import { applyChange, recordCancelled } from '../../../server/shardmaster/change.ts'
 import { ledGroup } from '../../support/core/directed-group.ts'
 import { DirectedShards } from '../../support/core/directed-shards.ts'
 
 const test = suite('full disks')
 const FULL = { type: 'disk', isFull: true } as const
+const TIGHT = { type: 'disk', isFull: false, isTight: true } as const
 const FREE = { type: 'disk', isFull: false } as const
 const condition = { type: 'none' } as const
 const value = Buffer.from('1')
@@ -102,6 +104,91 @@ test('shards leave a full group, and wait at their source to enter one', () => {
     world.pass(3_000)
     assert.is(world.read(2, 'd'), 'ok(new)')
   }
+})
+
+/** Shard 0, which takes several chunks, moves to group 2 until `isReached`. Its disk is then tight. */
+function movingToTightDisk(wholeShardBytes: number, isReached: (world: DirectedShards) => boolean) {
+  const { world, result } = cluster()
+  world.wholeShardBytes = wholeShardBytes
+  for (const gid of world.gids) world.restart(gid)
+  world.settle()
+  for (let key = 0; key < 8; key++)
+    assert.is(result(world.put(1, `d${key}`, 'x'.repeat(100_000))), 'ok()')
+  world.configure(2, 1, 2, 2)
+  for (let round = 0; ; round++) {
+    for (const gid of [2, 1]) world.settle([gid])
+    if (isReached(world)) break
+    assert.ok(round < 500, 'the move advances')
+    world.deliver()
+    world.skip(10)
+  }
+  world.step(2, TIGHT)
+  return { world, result }
+}
+
+const hasBegun = (world: DirectedShards): boolean => world.held(2, 0) > 0
+
+test('a tight disk holds off a move until there is room, and both groups take writes', () => {
+  for (const { world, result } of [
+    movingToTightDisk(0, hasBegun),
+    movingToTightDisk(1e6, () => true),
+  ]) {
+    const held = world.held(2, 0)
+    world.pass(5_000)
+    assert.is(world.held(2, 0), held)
+    assert.is(result(world.put(1, 'd', 'new')), 'ok()')
+    assert.is(result(world.put(2, 'g', 'new')), 'ok()')
+    world.step(2, FREE)
+    world.pass(10_000)
+    assert.is(world.read(2, 'd'), 'ok(new)')
+  }
+})
+
+test('a move that waits for room can be cancelled, which deletes its partial copy', () => {
+  const { world } = movingToTightDisk(0, hasBegun)
+  const { configs } = world
+  world.onReport = report => {
+    if (report.base === configs.at(-1).num) configs.push(recordCancelled(configs.at(-1), report, 0))
+  }
+  world.pass(1_000)
+  const change = { op: 'cancel', gid: 2, shards: [], force: false }
+  const facts = { actor: '', reason: '', at: 1, rules: RULES.at(-1), formerServers: () => [] }
+  configs.push(applyChange(configs.at(-1), change, facts).config)
+  world.pass(3_000)
+  assert.equal([world.read(1, 'd'), world.phases(2)[0], world.held(2, 0)], ['ok(old)', 'absent', 0])
+})
+
+test('a frozen shard arrives on a tight disk, even if its copy begins again', () => {
+  for (const wholeShardBytes of [0, 1e6]) {
+    const { world } = movingToTightDisk(wholeShardBytes, one => one.phases(1)[0] === 'leaving')
+    world.drop()
+    world.flush(1)
+    world.restart(1)
+    world.pass(5_000)
+    assert.is(world.read(2, 'd'), 'ok(old)')
+  }
+})
+
+test('the leader knows of a single tight or full disk while it is reported', () => {
+  const group = ledGroup()
+  let context = null
+  Object.assign(group.life(0).machine, {
+    onApplied: given => {
+      context = given
+    },
+  })
+  group.request(0, 'x')
+  const isTightAfter = (ms: number): boolean => {
+    group.pass(ms)
+    assert.is(context.space, 'free')
+    return context.hasTightDisk
+  }
+  for (const level of [FULL, FREE, TIGHT]) {
+    group.step(2, level)
+    assert.is(isTightAfter(level === FREE ? 10 : 4_000), level !== FREE)
+  }
+  group.restart(2)
+  assert.not.ok(isTightAfter(4_000), 'a report expires')
 })
 
 test('below cluster version 3 the refusal is one that older nodes can forward', () => {

@@ -203,6 +203,7 @@ export class Member {
       pacer: new Pacer(),
       timeRequest: () => undefined,
       space: 'free',
+      hasTightDisk: false,
       answerMicros: 0,
       rules: group.rules,
       store: this.store,

@@ -119,6 +119,7 @@ export class LoneLeader {
       pacer: new Pacer(),
       timeRequest: () => undefined,
       space: 'free',
+      hasTightDisk: false,
       answerMicros: 0,
       rules: fixedRules(this.rules),
       store: this.store,

@@ -198,6 +198,7 @@ export class TwinGroup<Request, Reply> {
       pacer: new Pacer(),
       timeRequest: () => undefined,
       space: 'free',
+      hasTightDisk: false,
       answerMicros: 0,
       propose: command => {
         if (!isLeader()) return 'notLeader'

@@ -56,6 +56,7 @@ class Leader {
       pacer: new Pacer(),
       timeRequest: () => undefined,
       space: 'free',
+      hasTightDisk: false,
       answerMicros: 0,
       rules: fixedRules(),
       store,

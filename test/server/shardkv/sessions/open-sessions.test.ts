@@ -72,6 +72,7 @@ const CONTEXT: Omit<MachineContext<ShardkvReply>, 'store'> = {
   pacer: new Pacer(),
   timeRequest: () => undefined,
   space: 'free',
+  hasTightDisk: false,
   answerMicros: 0,
   rules: fixedRules(),
   propose: () => 'notLeader',
