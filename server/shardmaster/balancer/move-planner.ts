@@ -29,6 +29,11 @@ const BUSY_HOURS_MIN = 6
 const STEP_BYTES = 2 ** 30
 /** A step that also suits the load may be this much smaller. Less would take too many steps. */
 const PREFERRED_SHARE_MIN = 1 / 8
+/**
+ * This long after the last move the load's tolerance widens, or noise would sooner or later carry a
+ * group that was left just inside it over the limit.
+ */
+const RESTED = { afterMs: (EVIDENCE_HOURS + 1) * 3_600_000, tolerance: 0.18 }
 const NOUNS: Readonly<Record<Weight, string>> = { bytes: 'size', load: 'load' }
 
 export type MoveInputs = {
@@ -61,13 +66,19 @@ export class MovePlanner {
   private peaks: Scale | null = null
 
   constructor(inputs: MoveInputs) {
-    const { config, sizes, usage } = inputs
+    const { config, sizes, usage, recent, wallMs } = inputs
+    const hasRested = wallMs - (recent.movedAt ?? wallMs) >= RESTED.afterMs
     const bytes = sizes.map(size => size.bytes)
     this.inputs = inputs
     this.pinned = new Set(pinnedOf(config))
     this.scales = {
       bytes: new Scale(config, bytes, SLACK_MIN.bytes),
-      load: new Scale(config, usage.loads, SLACK_MIN.load),
+      load: new Scale(
+        config,
+        usage.loads,
+        SLACK_MIN.load,
+        hasRested ? RESTED.tolerance : undefined,
+      ),
     }
   }
 

@@ -35,7 +35,8 @@ export class RecentMoves {
    */
   readonly gaveIn = new Map<number, number>()
   readonly gotIn = new Map<number, number>()
-  /** When the balancer last moved shards for load, in ms since 1970. It outlasts the week too. */
+  /** When the balancer last moved shards, and last did for load, in ms since 1970. */
+  movedAt: number | null = null
   forLoadAt: number | null = null
   private last: Config | null = null
 
@@ -55,6 +56,7 @@ export class RecentMoves {
 
   private noteOwn(move: OwnMove): void {
     this.own.push(move)
+    this.movedAt = move.at
     if (move.isForLoad) this.forLoadAt = move.at
     if (!this.gaveIn.has(move.from)) this.gaveIn.set(move.from, move.num)
     if (!this.gotIn.has(move.to)) this.gotIn.set(move.to, move.num)
@@ -63,6 +65,7 @@ export class RecentMoves {
   private note(before: Config, { cause, shards, num, at }: Config): void {
     if (cause.op === 'join' || cause.op === 'leave') {
       this.own = []
+      this.movedAt = null
       this.forLoadAt = null
       this.gaveIn.clear()
       this.gotIn.clear()

@@ -44,12 +44,17 @@ export class Scale {
   private readonly weights: readonly number[]
   private readonly sums: ReadonlyMap<number, number>
 
-  constructor({ shards, groups }: Config, weights: readonly number[], slackMin = 0) {
+  constructor(
+    { shards, groups }: Config,
+    weights: readonly number[],
+    slackMin = 0,
+    tolerance = TOLERANCE,
+  ) {
     this.weights = weights
     this.gids = gidsOf(groups)
     this.sums = sumByGroup(shards, weights)
     this.share = weights.reduce((sum, weight) => sum + weight, 0) / this.gids.length
-    this.slack = Math.max(TOLERANCE * this.share, slackMin)
+    this.slack = Math.max(tolerance * this.share, slackMin)
   }
 
   /** The largest distance of a group from its share, as a fraction of that; 0 if all are even. */
