@@ -6,6 +6,8 @@ import { type Constraint, type Exchange, narrows, type Pair, type Scale } from '
 
 /** A transfer must help in this many periods for each in which it does not. */
 const HELPS_PER_HARM = 4
+/** A period does not matter if an exchange has less than this fraction of its busy weight in it. */
+const NEGLIGIBLE_SHARE = 0.05
 
 /** No group becomes uneven on this scale, or more uneven than it is. */
 export function keepsEven(scale: Scale, { from, to }: Pair): Constraint {
@@ -52,9 +54,12 @@ export function helpsThroughout(
   const gaps = periods.map(scale => ({ scale, gap: scale.gapOf(pair) }))
   return {
     allows(exchange) {
+      const weights = periods.map(scale => scale.netOf(exchange)).sort((one, other) => other - one)
+      const negligible = NEGLIGIBLE_SHARE * (weights[helpsMin - 1] ?? 0)
       let [helps, harms] = [0, 0]
       for (const { scale, gap } of gaps) {
         const weight = scale.netOf(exchange)
+        if (Math.abs(weight) < negligible) continue
         if (narrows(gap, weight)) helps += 1
         else if (weight !== 0) harms += 1
       }

@@ -150,7 +150,7 @@ test('data that comes and goes each night moves shards only in the first', () =>
   })
 })
 
-test('two loads that alternate move no shard back and forth, whatever their period', () => {
+test('two loads that alternate move no shard back and forth, and come to rest, whatever their period', () => {
   const minutes = [720, 3, 420, 50, 360, 17, 300, 60, 540, 150, 660]
   eachSeed(
     (cluster, { seed, random, noise }) => {
@@ -160,11 +160,8 @@ test('two loads that alternate move no shard back and forth, whatever their peri
       const phases = sets.map(set => shard => 30 + (set.includes(shard) ? 2_000 / width : 0))
       cluster.bytesOf = () => (seed % 3) * 50 * MIB
       cluster.loadOf = shard => phases[Math.floor(cluster.seconds / turn) % 2](shard) * noise()
-      const { moves, homes } = cluster
-        .run(2 * DAY + REST)
-        .elect()
-        .run(1.2 * DAY)
-      assertNoReturn(moves)
+      const { moves, homes } = cluster.run(3 * DAY)
+      assertRests(cluster)
       const owners = [...homes]
       for (const at of new Set(moves.map(move => move.at))) {
         const before = unevenness(owners, phases)
