@@ -48,7 +48,11 @@ test('a move is waited for while its one shard comes in for ten minutes', async 
   })
   const config = { num: 6, shards: [1], groups: { 1: [node.url] }, cause: { op: 'init' }, at: 0 }
   const session = {
-    shardmasters: { query: async () => config, change: async () => config },
+    shardmasters: {
+      query: async () => config,
+      change: async () => config,
+      plan: async () => ({ warnings: [] }),
+    },
     isJson: true,
     // Read once before each look: two minutes pass there, and not while an answer is awaited.
     get token(): string {
