@@ -44,6 +44,7 @@ const CALLS = {
   transact: (clerk, key) => clerk.transact(async t => t.put(`${key}copy`, '1') ?? t.get(key)),
   list: (clerk, key) => first(clerk.list({ prefix: key })),
   count: (clerk, key) => clerk.count({ prefix: key }),
+  sizes: async (clerk, key) => (await clerk.sizes({ prefix: key })).total.keys,
   watch: (clerk, key) => first(clerk.watch({ key, signal: AbortSignal.timeout(20_000) })),
   waitForChange: (clerk, key) => clerk.waitForChange(key, null),
   lock: async (clerk, key) =>
