@@ -888,7 +888,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardsunassigned"
       - alert: ShardglassUnbalanced
         expr: |
-          max by (cluster) ((shardglass_master_shard_spread unless on (cluster, role, group, replica, instance) up == 0)) > 1
+          max by (cluster) ((shardglass_master_shard_spread unless on (cluster, role, group, replica, instance) up == 0)) > 1 unless on (cluster) (shardglass_balancer_state{state!="off"} unless on (cluster, role, group, replica, instance) up == 0) == 1
         for: 900s
         labels:
           severity: info

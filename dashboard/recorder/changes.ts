@@ -91,7 +91,8 @@ export class Changes {
       const traceId = fleetTraceId(cluster, entry)
       const id = `machine/${traceId}`
       if (at <= view.at - RETENTION_MS || this.log.has(id)) continue
-      const by = purpose === null && op !== 'admit' ? ` By ${actor}.` : ''
+      const byPerson = purpose === null && op !== 'admit' ? ` By ${actor}.` : ''
+      const by = op === 'move' || op === 'defrag' ? ' By the balancer.' : byPerson
       const [text, href] = [sentence(reason) + by, `/traces/${traceId}`]
       const level = op === 'note' ? 'warn' : 'note'
       this.log.put({ id, at, kind: 'machine', level, text, href, gids: [] })

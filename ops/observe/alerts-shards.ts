@@ -192,7 +192,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassUnbalanced',
-    expr: 'max by (cluster) (shardglass_master_shard_spread) > 1',
+    expr: 'max by (cluster) (shardglass_master_shard_spread) > 1 unless on (cluster) shardglass_balancer_state{state!="off"} == 1',
     forSeconds: 900,
     findingSeconds: 0,
     kind: 'maintenance',

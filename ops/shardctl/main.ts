@@ -105,6 +105,8 @@ function usageMessage(text: string): string {
     .replace(/\s+/g, ' ')
   if (words.startsWith("too many arguments for 'history'"))
     return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
+  if (words.startsWith("too many arguments for 'balance'"))
+    return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
   if (!words.startsWith('unknown option')) return `${words}; see shardctl --help for usage`
   return `${words}; a key or value that begins with - comes after --`
 }

@@ -186,7 +186,7 @@ test("the balancer's steps are on the timeline with their reasons, also without 
   const text = await textOf('/timeline')
   assert.match(text, /roup 1 holds 160 MiB and group 2 holds 0 \w+: moving 8 shards .* to group 2/)
   const { reason } = cluster.view.history.find(({ op }) => op.startsWith('defrag'))
-  assert.ok(text.includes(reason.slice(1)), reason)
+  assert.ok(text.includes(`${reason.slice(1)}. By the balancer.`), reason)
 })
 
 test('only an admin is offered the buttons that fit the state', async () => {

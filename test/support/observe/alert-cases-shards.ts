@@ -220,6 +220,14 @@ export const SHARD_CASES: readonly AlertCase[] = [
       series: { [of('master_shard_spread', master)]: '1x300' },
       at: '16m',
     },
+    sparesToo: {
+      what: 'three apart, as the balancer has placed them',
+      series: {
+        [of('master_shard_spread', master)]: '3x300',
+        [of('balancer_state', master, 'state="resting"')]: '1x300',
+      },
+      at: '16m',
+    },
   },
 ]
 
