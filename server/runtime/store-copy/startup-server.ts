@@ -68,7 +68,9 @@ async function open(
 ): Promise<Running> {
   const { auth, onFault, options, identity, log } = startupServer
   const watched = watchProcess(version)
-  const registry = registryOfSome(identity.kind, watched.sources)
+  // Without this gauge, the alerts take the node for one of the first release.
+  const sources = { ...watched.sources, rules_newest: () => statusOf(identity).rules.newest }
+  const registry = registryOfSome(identity.kind, sources)
   const status = () => jsonResponse({ ...statusOf(identity), ...details() })
   const routes: readonly Route[] = [
     ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => why }),

@@ -62,6 +62,8 @@ prepare(test, async () => {
     const clerk = clerkOf({ endpoints, token: prefixToken })
     await until('the token is known', () => clerk.put('app/k', 'v').catch(() => false))
   }
+  const admin = clerkOf({})
+  await until('the groups have the version for sizes', () => admin.sizes().catch(() => false))
   await cluster.stopNode(shardmasters[0])
 })
 

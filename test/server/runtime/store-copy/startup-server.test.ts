@@ -78,7 +78,9 @@ test('a copying node is live but not ready, and visible to shardctl, the dashboa
   const views = await nodeViews([url], TOKEN)
   assert.match(learnerLines(views).join(), /learner: 2 of about \d\d MB copied/)
   assert.is(views[0]?.status?.role, 'stranger')
-  assert.match(await (await fetch(`${url}/metrics`, { headers })).text(), 'shardglass_build_info')
+  const metrics = await (await fetch(`${url}/metrics`, { headers })).text()
+  assert.match(metrics, 'shardglass_build_info')
+  assert.match(metrics, /^shardglass_rules_newest [1-9]/m)
   assert.is((await nodeViews([url], 'another token'))[0]?.error, 'http-401')
 })
 
