@@ -79,8 +79,16 @@ export function quorumLost(evidence: Evidence): Explanation {
     down.length > 0
       ? `Start ${namesOf(down)} again${except}.`
       : 'Check that the replicas reach each other and have their data.'
-  const action = `${deadMachinesText(evidence)}${start} If the disks are lost, run shardctl recover ${gid}.`
+  const action = areOnlySlow(evidence)
+    ? `${namesOf(down)} timed out on machines that respond: check for overload, a suspended process or a blocked port.`
+    : `${deadMachinesText(evidence)}${start} If the disks are lost, run shardctl recover ${gid}.`
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
+}
+
+/** A stopped replica on a running machine would refuse the connection instead of timing out. */
+function areOnlySlow({ down, observation }: Evidence): boolean {
+  const running = new Set(observation.targets.filter(({ type }) => type === 'up').map(machineOf))
+  return down.length > 0 && down.every(one => one.type === 'timeout' && running.has(machineOf(one)))
 }
 
 /** Names the machines of the missing replicas on which nothing else responds either. */

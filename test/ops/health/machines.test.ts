@@ -253,4 +253,10 @@ test('a lost quorum names the dead machines behind it', () => {
   assert.match(it.watch().at(-1)!.headline, /lost quorum.* Nothing responds on m\d, m\d\. Start/)
 })
 
+test('replicas that time out on running machines get no advice to start or recover them', () => {
+  const it = deployment(3)
+  it.fail(/kv1-/, { type: 'timeout' })
+  assert.match(it.watch().at(-1)!.headline, /Group 1 is down.* timed out on .* a blocked port\./)
+})
+
 test.run()
