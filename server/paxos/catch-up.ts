@@ -103,11 +103,18 @@ export function catchUpWakeAt(state: PeerState): number {
   if (catchUp.copy !== null) return Number.POSITIVE_INFINITY
   if (catchUp.snapshot !== null) return catchUp.snapshot.requestedAt + settings.fetchTimeout
   if (catchUp.fetch !== null) return catchUp.fetch.at + catchUp.timeout
+  if (awaitsFlush(state)) return state.now + settings.storePoll
   return (catchUp.behindSince ?? state.now) + settings.fetchDelay
+}
+
+/** A long catch-up goes no faster than the store flushes, since more would only fill the memory. */
+function awaitsFlush({ catchUp, store }: PeerState): boolean {
+  return catchUp.fetch === null && catchUp.expectedBytes > 0 && store.isFlushBehind === true
 }
 
 function sendFetch(state: PeerState): void {
   const { catchUp } = state
+  if (awaitsFlush(state)) return
   if (catchUp.source === state.self.replica)
     catchUp.source = randomPeerExcept(state, catchUp.source)
   catchUp.source = catchUp.preferredSource ?? catchUp.source

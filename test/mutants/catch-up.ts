@@ -63,6 +63,13 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     by: { file: PAXOS, test: 'a crash between' },
   },
   {
+    name: 'catch-up-outruns-the-store',
+    file: 'server/paxos/catch-up.ts',
+    find: ' && store.isFlushBehind === true',
+    replace: ' && false',
+    by: { file: 'test/server/paxos/apply-lag.test.ts', test: 'waits for an overdue flush' },
+  },
+  {
     name: 'snapshot-unpaced',
     file: 'server/paxos/snapshot.ts',
     find: 'if (transfer.sendAt <= state.now) ',

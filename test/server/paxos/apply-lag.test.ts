@@ -98,6 +98,21 @@ test('a backlog pauses a snapshot, which then continues', () => {
   assert.is(group.life(2).machine.log.length, 10)
 })
 
+test('a long catch-up waits for an overdue flush, and then continues', () => {
+  const group = led({ fetchBytes: 1 })
+  const isForAbsent = item => item.to === 2
+  for (let left = 10; left > 0; left--) {
+    group.request(0, 'x')
+    passLosing(group, 20, isForAbsent)
+  }
+  group.life(2).store.isFlushBehind = true
+  passLosing(group, 500, ofType('accept'))
+  assert.is(group.life(2).machine.log, 'x')
+  group.life(2).store.isFlushBehind = false
+  passLosing(group, 50, ofType('accept'))
+  assert.is(group.life(2).machine.log.length, 10)
+})
+
 test('a step applies one slice, and asks for another turn', () => {
   for (const [limits, slice] of [
     [{ applyCommands: 4 }, 4],
