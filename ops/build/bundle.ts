@@ -99,6 +99,9 @@ await build({
   ...common,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
   splitting: true,
+  // Names stay, for stack traces. Lines stay short, since Node prints that of an uncaught error.
+  minifyWhitespace: true,
+  lineLimit: 400,
   chunkNames: 'shared/[name]-[hash]',
   // Bundled CommonJS packages load Node's modules with `require`.
   banner: {

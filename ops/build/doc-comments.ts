@@ -1,5 +1,5 @@
-// A build step that only affects size. esbuild keeps the doc comments of class members, which would
-// be a twelfth of the packed programs.
+// A build step that only affects size. esbuild keeps the doc comments of class members, which the
+// client library already has in its declarations.
 
 import { type Comment, parse } from 'acorn'
 

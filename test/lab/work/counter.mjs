@@ -14,28 +14,11 @@ function systemCalls() {
   return sum([...counts].map(([, count]) => Number(count)))
 }
 
-const bundles = new Map()
-
-/** Where each module begins in a bundle. The bundler marks that with a comment. */
-function modulesOf(url) {
-  if (!url.startsWith('file:')) return []
-  if (!bundles.has(url)) {
-    const marks = readFileSync(new URL(url), 'utf8').matchAll(/^\/\/ (\S+)\.[cm]?js$/gm)
-    bundles.set(
-      url,
-      [...marks].map(mark => ({ start: mark.index, file: mark[1] })),
-    )
-  }
-  return bundles.get(url)
-}
-
-/** The functions of one script, as pairs of `file function` and calls. */
+/** The functions of one script, as pairs of `url#offset function` and calls. */
 function callsIn({ url, functions }) {
-  const modules = modulesOf(url)
-  const fileAt = offset => modules.findLast(({ start }) => start <= offset)?.file ?? url
-  return functions.map(({ functionName, ranges }) => [
-    `${fileAt(ranges[0].startOffset).replace(/^(.*\/)?(dist[.\d]*|node_modules)\//, '')} ${functionName || '(anonymous)'}`,
-    ranges[0].count,
+  return functions.map(({ functionName, ranges: [{ startOffset, count }] }) => [
+    `${url}#${startOffset} ${functionName || '(anonymous)'}`,
+    count,
   ])
 }
 
