@@ -404,8 +404,8 @@ export const COPY_WINDOW_CHUNKS = 16
  */
 export const STRAGGLER_SILENT_MS = 10_000
 /**
- * The handoff speeds that forecasts assume until a handoff has been measured. They were taken on
- * two cores, idle and at 1,000 puts/s.
+ * The handoff speeds that forecasts assume until a handoff has been measured. The idle one was
+ * taken on two cores; the busy one is estimated from the pacer's floor.
  */
 export const USUAL_PACES = {
   idle: { bytesPerSecond: 15_000_000, pauseMicros: 30_000 },
