@@ -175,7 +175,7 @@ export class PeerChannel {
   suspect(): void {
     if (this.relay !== null) return
     this.beginSuspicion(performance.now())
-    this.paths.onSilent(this.to.url)
+    this.search()
   }
 
   /** Redials after `paths` has chosen another path. */
@@ -233,9 +233,10 @@ export class PeerChannel {
    */
   private beginSuspicion(now: number): void {
     const { link } = this
-    const { patience } = this.context
+    const { patience, network } = this.context
     // Bulk data is answered on the main channel, and may take long. Routine pings watch over it.
     if (link === null || this.isSuspect || this.to.lane === 'bulk') return
+    if (network.overload.isActive) return
     // A ping would wait behind so much data, but a probe has a connection of its own.
     if (this.unansweredBytes > PEER_SUSPECT_BYTES || link.carrier.socket.isLoaded)
       return this.reportSilence()
@@ -259,7 +260,12 @@ export class PeerChannel {
     const { paths, to, link } = this
     const { scouts } = this.context.network
     const isKnown = link !== null || paths.relayOf(to.url) !== null
-    if (isKnown || scouts.maySearch(to.url, this.context)) paths.onSilent(to.url)
+    if (isKnown || scouts.maySearch(to.url, this.context)) this.search()
+  }
+
+  private search(): void {
+    if (this.context.network.overload.admitSearch(performance.now()))
+      this.paths.onSilent(this.to.url)
   }
 
   private replaceAfter(ms: number): void {
@@ -286,6 +292,7 @@ export class PeerChannel {
     const relay = this.paths.relayOf(this.to.url)
     this.measuringDial = null
     const slow = setTimeout(() => {
+      if (this.context.network.overload.isActive) return
       if (this.measuringDial === null) this.reportSilence()
       else this.measuringDial.isSlow = true
     }, PEER_SUSPECT_MS)

@@ -12,6 +12,7 @@ import type { Lane } from '../carrier.ts'
 import { ENDPOINT, PROCESS, type Shared, switchingProtocols } from '../dial.ts'
 import type { PeerTokens } from '../identity.ts'
 import { ReadDelay } from '../links/read-delay.ts'
+import { Overload } from '../overload.ts'
 import { Patience } from '../patience.ts'
 import { type ConnectionOptions, SharedConnection } from './connection.ts'
 import { NO_ENDPOINT_STATUS, type StreamRequest } from './control.ts'
@@ -25,7 +26,7 @@ export type Endpoint = {
   readonly peerTokens: PeerTokens
   /** `from` is the IP address of the peer. */
   onRequest(request: StreamRequest, stream: Stream, from: string | null): void
-  /** Called every PEER_PING_MS, with a count that all endpoints share. */
+  /** Called every PEER_PING_MS unless overloaded, with a count that all endpoints share. */
   sweep(count: number): void
 }
 
@@ -43,6 +44,7 @@ export class PeerNetwork {
   readonly scouts = new Scouts()
   readonly sessions = new TlsSessions()
   readonly patience = new Patience()
+  readonly overload = new Overload()
   readonly readDelay = new ReadDelay()
   private readonly id = randomId()
   private readonly endpoints = new Map<string, Endpoint>()
@@ -55,7 +57,7 @@ export class PeerNetwork {
   join(endpoint: Endpoint): string {
     const id = randomId()
     if (this.endpoints.size === 0)
-      this.sweeper = setInterval(() => this.sweep(), PEER_PING_MS).unref()
+      this.sweeper = setInterval(() => this.tick(), PEER_PING_MS).unref()
     this.endpoints.set(id, endpoint)
     return id
   }
@@ -101,12 +103,19 @@ export class PeerNetwork {
     return { lane, outbox: this.outbox, onRequest }
   }
 
-  private sweep(): void {
-    for (const endpoint of this.endpoints.values()) endpoint.sweep(this.sweeps)
-    this.sweeps += 1
+  private tick(): void {
     for (const [connection, authorization] of this.connections) {
       // A port closes its connections when their token is removed, but this one's may be gone.
       if (authorization !== undefined && !this.accepts(authorization)) connection.close(null, 0)
+    }
+    this.overload.onTick(performance.now(), this.endpoints.size)
+    if (this.overload.isSweepDue) this.sweep()
+  }
+
+  private sweep(): void {
+    for (const endpoint of this.endpoints.values()) endpoint.sweep(this.sweeps)
+    this.sweeps += 1
+    for (const connection of this.connections.keys()) {
       connection.sweep()
       if (!connection.isOpen) this.connections.delete(connection)
     }

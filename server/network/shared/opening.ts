@@ -73,6 +73,7 @@ export class Opening {
     this.timer = setTimeout(giveUp, HANDSHAKE_TIMEOUT_MS)
     // The request may wait behind data, which a replacement would lose.
     if (connection.socket.isLoaded || connection.lane === 'bulk') return
+    if (this.context.network.overload.isActive) return
     connection.doubt()
     this.locate()
   }

@@ -62,7 +62,7 @@ async function startHosts({ groups: count = 3, hosts = 2, isMeasured = false, ..
   open.push(proxy)
   const [near, far] = nodes
   const reachAll = () => Promise.all(near.map((node, index) => reach(node, far[index])))
-  return { proxy, near, far, start, reachAll }
+  return { proxy, networks, near, far, start, reachAll }
 }
 
 /** Resends as the core does. */
@@ -197,6 +197,37 @@ test('one replica searches for a relay to a host that was never reached, and the
   await sleep(100)
   assert.is(relayed().length, 1)
   await reached
+})
+
+/** Makes every tick of the network seem late. */
+function fallBehind({ overload }: PeerNetwork): void {
+  const onTick = overload.onTick.bind(overload)
+  let now = performance.now()
+  overload.onTick = (_, replicas) => {
+    now += 2_000
+    onTick(now, replicas)
+  }
+}
+
+test('overloaded hosts dial nothing during a silence of 4 s, and still get around a cut', async () => {
+  const { proxy, networks, near, far, reachAll } = await startHosts({ groups: 4, hosts: 3 })
+  await reachAll()
+  networks.forEach(fallBehind)
+  await until(() => networks.every(({ overload }) => overload.isActive), 'the overload')
+  const beat = () => near.map((node, index) => node.transport.send([far[index].self], BEAT))
+  const timer = setInterval(beat, 100)
+  open.push({ close: () => clearInterval(timer) })
+  const { connections } = proxy
+  proxy.stall()
+  near[0].transport.send([far[1].self], BEAT)
+  await sleep(4_000)
+  proxy.heal()
+  await reachAll()
+  assert.is(proxy.connections, connections)
+  for (const one of [1, 2, 3, 4])
+    for (const other of [1, 2, 3, 4]) proxy.cut({ from: `kv${one}-0`, to: `kv${other}-1` })
+  await sleep(60_000)
+  await reachAll()
 })
 
 test('a vote does not wait behind the copies, which share a second connection', async () => {
