@@ -26,6 +26,11 @@ const REFRESH_MS = 2_000
 /** Refreshes to skip after one that found no newer configuration. */
 const QUIET_REFRESHES = 5
 const OTHER_NODES_QUERIED = 6
+/**
+ * Refreshes from one search for a witness to the next, while a shardmaster responds. A search costs
+ * each node a TLS handshake, and busy nodes lag too much to be witnesses.
+ */
+const REFRESHES_PER_SEARCH = QUIET_REFRESHES + 1
 /** A witness may be as stale as removed shardmasters are, so it is replaced after a minute. */
 const WITNESS_QUERIES_MAX = 5
 
@@ -47,6 +52,7 @@ export class AddressBook {
   private members: Members | null
   /** How many more refreshes to skip. */
   private skips = 0
+  private refreshesUntilSearch = 0
   private nextNodeIndex = 0
   /** The only other node that is queried, for as long as it and all shardmasters agree. */
   private witness: string | null = null
@@ -77,8 +83,11 @@ export class AddressBook {
 
   private async refresh(): Promise<void> {
     const token = this.options.credential()
+    this.refreshesUntilSearch -= 1
     if (token === null || this.skips-- > 0) return
-    const [masters, others] = [this.shardmasters().filter(Boolean), this.otherNodes()]
+    const isSearchDelayed = this.witness === null && this.refreshesUntilSearch > 0
+    const masters = this.shardmasters().filter(Boolean)
+    const others = isSearchDelayed ? [] : this.otherNodes()
     const results = await Promise.all([
       ...others.map(url => this.fetchMembers(url, { token, connections: this.connections })),
       ...masters.map(url => this.fetchMembers(url, { token })),
@@ -87,11 +96,14 @@ export class AddressBook {
     const isCurrent = results.map(found => found.some(({ config }) => config === newest?.config))
     const doMastersAgree = isCurrent.slice(others.length).every(Boolean)
     const hadWitness = this.witness !== null
-    this.witness = others.find((_, index) => doMastersAgree && isCurrent[index]) ?? null
+    if (!isSearchDelayed)
+      this.witness = others.find((_, index) => doMastersAgree && isCurrent[index]) ?? null
     for (const url of others) if (url !== this.witness) this.connections.closeIdle(url)
+    if (results.slice(others.length).flat().length === 0) this.refreshesUntilSearch = 0
     if (newest === undefined) return
     if (newest.config > (this.members?.config ?? -2)) this.save(newest)
-    else if (!hadWitness || this.witness !== null) this.skips = QUIET_REFRESHES
+    else if (!isSearchDelayed && (!hadWitness || this.witness !== null))
+      this.skips = QUIET_REFRESHES
   }
 
   /**
@@ -102,6 +114,7 @@ export class AddressBook {
     const { witness } = this
     if (witness !== null && ++this.witnessQueries % WITNESS_QUERIES_MAX !== 0) return [witness]
     if (witness !== null) this.connections.closeIdle(witness)
+    else this.refreshesUntilSearch = REFRESHES_PER_SEARCH
     const known = new Set([...this.options.nodes, ...Object.values(this.groups()).flat()])
     const all = [...known].filter(url => url !== '' && !this.shardmasters().includes(url))
     const length = Math.min(all.length, witness === null ? OTHER_NODES_QUERIED : 1)

@@ -13,15 +13,19 @@ import { until } from '../support/until.ts'
 const test = suite('the address book')
 runInVirtualTime(test)
 
-test('at rest it asks one node beside the shardmaster, and gets past both if they are stale', async () => {
+const stops: (() => void)[] = []
+
+test.after.each(() => {
+  for (const stop of stops.splice(0)) stop()
+})
+
+/** A book of 48 nodes and the shardmaster `old`. `asked` are the names of those it has queried. */
+async function startBook(knownAt: (name: string) => object) {
   const asked: string[] = []
-  let stale: string[] | null = null
   const server = createServer((request, response) => {
     const name = request.url.split('/')[1]
     asked.push(name)
-    const isNew = stale?.includes(name) === false
-    const known = isNew ? { config: 2, moved: { 0: [url('new')] } } : { config: 1, moved: {} }
-    response.end(JSON.stringify({ cluster: 'test', groups: { 1: nodes }, ...known }))
+    response.end(JSON.stringify({ cluster: 'test', groups: { 1: nodes }, ...knownAt(name) }))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const url = (name: string): string => `http://127.0.0.1:${server.address().port}/${name}`
@@ -29,16 +33,32 @@ test('at rest it asks one node beside the shardmaster, and gets past both if the
   const folder = mkdtempSync(join(tmpdir(), 'address-book-'))
   const shardmasters = [url('old')]
   const book = new AddressBook({ folder, shardmasters, nodes, credential: () => 't', log() {} })
-  try {
-    await until('four refreshes', () => asked.length >= 7 + 3 * 2, 120_000)
-    stale = [...new Set(asked.slice(7))].sort()
-    assert.deepEqual(stale, ['kv0', 'old'])
-    await until('the move is known', () => book.shardmasters()[0] === url('new'), 120_000)
-  } finally {
+  stops.push(() => {
     book.stop()
     server.close().closeAllConnections()
     rmSync(folder, { recursive: true })
-  }
+  })
+  return { book, asked, url }
+}
+
+test('at rest it asks one node beside the shardmaster, and gets past both if they are stale', async () => {
+  let stale: string[] | null = null
+  const { book, asked, url } = await startBook(name =>
+    stale?.includes(name) === false
+      ? { config: 2, moved: { 0: [url('new')] } }
+      : { config: 1, moved: {} },
+  )
+  await until('four refreshes', () => asked.length >= 7 + 3 * 2, 120_000)
+  stale = [...new Set(asked.slice(7))].sort()
+  assert.deepEqual(stale, ['kv0', 'old'])
+  await until('the move is known', () => book.shardmasters()[0] === url('new'), 120_000)
+})
+
+test('nodes that lag behind a run of configurations are rarely asked', async () => {
+  let config = 0
+  const { asked } = await startBook(name => ({ config: name === 'old' ? ++config : 0, moved: {} }))
+  await until('ten refreshes', () => config >= 10, 120_000)
+  assert.equal(asked.filter(name => name !== 'old').length, 2 * 6)
 })
 
 test.run()
