@@ -32,6 +32,7 @@ import {
   REPORT_EVERY_MS,
 } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
+import { AddedGroups } from './added-groups.ts'
 import { Children, isSameReplica } from './children.ts'
 import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
 import { FILES, type MachineFile } from './folder.ts'
@@ -69,6 +70,7 @@ export class Agent {
   private readonly directories: Directories
   private readonly children: Children
   private readonly reporter: Reporter
+  private readonly addedGroups = new AddedGroups()
   private readonly forwarders = new Map<Listener, Forwarder>()
   /** The tasks that are failing, so that each is logged once. */
   private readonly failures = new Set<string>()
@@ -237,7 +239,7 @@ export class Agent {
     await this.closeForwarders(plan.forward)
     await this.moveDirectories(plan)
     let isDone = true
-    for (const replica of plan.replicas) {
+    for (const replica of this.addedGroups.admit(plan.replicas, performance.now())) {
       const start = () => this.runReplica(replica, state.assignment?.record.epoch ?? 0)
       isDone = (await this.attempt(`start ${replicaName(replica.gid)}`, start)) && isDone
     }

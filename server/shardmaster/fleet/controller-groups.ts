@@ -65,7 +65,9 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   }
   // The machines of a first start may be started hours apart, so only an added group is given up.
   const isAdded = present === undefined && entries.every(({ since }) => since > 0)
-  if (!isAdded || waited < Math.max(round.repairAfter, FOUNDING_MICROS_MIN)) {
+  // Agents start added groups one at a time, so each join renews the wait of the others.
+  const stalled = round.heldFor(`founding ${gid} beside ${round.survey.groups.size}`)
+  if (!isAdded || stalled < Math.max(round.repairAfter, FOUNDING_MICROS_MIN)) {
     const reason = `group ${gid} joins once all of its replicas have started`
     return round.report('waiting', 'group', gid, reason)
   }

@@ -92,6 +92,20 @@ test('a machine receives one copy at a time, and one that makes no progress is g
   assertAtRest(fleet)
 })
 
+test('an added group that does not start is given up, but not while others join', () => {
+  const fleet = three()
+  const { machines } = fleet
+  const urlsOf = gid => machines.map(machine => urlAt(machine, gid))
+  fleet.groups.set(3, { voters: [] })
+  for (const [replica, { replicas }] of machines.entries())
+    replicas.push({ gid: 3, replica, since: 99, order: 'run', founders: urlsOf(3) })
+  fleet.run(50)
+  fleet.groups.set(2, { ...fleet.groups.get(1) })
+  fleet.place({ gid: 2, servers: urlsOf(2), seats: machines.map(({ id }) => id) })
+  assert.equal(fleet.run(50).taken('stop'), [])
+  assert.is(fleet.run(20).taken('stop').length, 3)
+})
+
 test('a machine with a new disk is rebuilt in place, and its old id is retired last', () => {
   const fleet = three()
   const old = fleet.machine('c')
