@@ -26,7 +26,7 @@ export type Surroundings = {
 }
 
 export function listenAddress(
-  machine: MachineFile,
+  machine: Pick<MachineFile, 'host' | 'basePort' | 'bind'>,
   listener: Listener,
 ): { readonly host: string; readonly port: number } {
   const { bind, host } = machine

@@ -1,8 +1,10 @@
 // Starts the agent of a machine's folder: checks the folder, locks it, and opens the agent's port.
-// A step that fails for a transient cause is repeated here. An exit would not do: the units of
-// release 0.4.0 give up after 20 starts in a minute.
+// `shardglass run` repeats a step that fails for a transient cause. An exit would not do: the units
+// of release 0.4.0 give up after 20 starts in a minute.
 
+import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
@@ -29,7 +31,7 @@ import { followCluster } from '../membership/follow-cluster.ts'
 import { Agent, type AgentOptions } from './agent.ts'
 import { credentialRoutes, finishInstall } from './credentials.ts'
 import { readAgentEnv } from './environment.ts'
-import { FILES, type MachineFile, readMachineFile } from './folder.ts'
+import { FILES, type FirstStartFile, type MachineFile, readMachineFile } from './folder.ts'
 import { listenAddress } from './programs.ts'
 import { refoundingRoutes } from './refounding.ts'
 import { StateFile } from './state-file.ts'
@@ -39,6 +41,22 @@ const RESERVE_BYTES = 512 * 1024
 const REQUESTS_MS = 200
 
 type Address = { readonly host: string; readonly port: number }
+
+/** A machine's folder that is locked, and whose TLS files are loaded. */
+export type AgentSetup = {
+  readonly folder: string
+  readonly machine: MachineFile
+  /** Takes the place of the folder's first-start.json. */
+  readonly firstStart?: FirstStartFile
+  readonly isSupervised: boolean
+  /** Runs one step of the start. */
+  readonly step: <T>(work: () => T | Promise<T>) => Promise<T>
+  /** Adds what differs between `serve` and `run`. */
+  readonly attach: (
+    agent: Agent,
+    options: AgentOptions,
+  ) => { readonly routes: readonly Route[]; readonly stop?: () => void }
+}
 
 /**
  * Runs until it is stopped, and then exits the process. `folder` is an absolute path. Under a
@@ -51,17 +69,30 @@ export async function runAgent(folder: string, isSupervised: boolean): Promise<v
     printWait,
   )
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
+  Object.assign(process.env, variables)
+  await runAgentProcess(lifecycle => startInFolder(folder, machine, isSupervised, lifecycle))
+}
+
+export function runAgentProcess(start: (lifecycle: Lifecycle) => Promise<Running>): Promise<void> {
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
-  Object.assign(process.env, variables)
   // The agent kills a child that does not stop, and must outlast it.
-  await runProcess('agent', lifecycle => start(folder, machine, isSupervised, lifecycle), {
-    stopMsMax: null,
-  })
+  return runProcess('agent', start, { stopMsMax: null })
 }
 
 export function printWait(error: Error): void {
   console.error(`shardglass run: waiting to start: ${describe(error)}`)
+}
+
+/** Refuses an address that cannot be bound. */
+export async function checkAddress(address: Address): Promise<void> {
+  const server = createServer(socket => socket.destroy())
+  try {
+    await once(server.listen(address), 'listening')
+    await once(server.close(), 'close')
+  } catch (error) {
+    throw listenRefusal(address, error, false)
+  }
 }
 
 /** Explains why an address cannot be bound. */
@@ -71,7 +102,7 @@ export function listenRefusal(address: Address, cause: unknown, isSupervised: bo
     return new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
   return transient(
     new Refusal(
-      `${address.host} is not an address of this machine: if the network is up, use its own folder, or init --bind 0.0.0.0 behind NAT`,
+      `${address.host} is not an address of this machine: if the network is up, use its own folder or --host, or --bind 0.0.0.0 behind NAT`,
     ),
   )
 }
@@ -81,7 +112,7 @@ function inUse(what: string, isSupervised: boolean): Refusal {
   return isSupervised ? transient(refusal) : refusal
 }
 
-async function start(
+async function startInFolder(
   folder: string,
   machine: MachineFile,
   isSupervised: boolean,
@@ -92,16 +123,35 @@ async function start(
     log('warn', 'waiting to start', { reason: describe(error) })
   const step = <T>(work: () => T | Promise<T>): Promise<T> =>
     lifecycle.unlessStopped(retryTransient(work, onWait))
+  await step(() => readSecret(join(folder, FILES.tokens)))
+  await step(() => finishInstall(folder))
+  await step(() => loadTls(folder, machine, lifecycle))
+  await step(() => prepareData(join(folder, FILES.data), isSupervised, lifecycle))
+  return await startAgent(lifecycle, {
+    ...{ folder, machine, isSupervised, step },
+    attach: (agent, options) => ({ routes: credentialRoutes(options, () => agent.reload()) }),
+  })
+}
+
+/** Makes this process use and follow the folder's TLS files. */
+export function loadTls(
+  folder: string,
+  { host }: Pick<MachineFile, 'host'>,
+  lifecycle: Lifecycle,
+): Promise<void> {
   const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
-  await step(() => readSecret(at('tokens')))
+  const files = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
+  return startTls(files, { isPeer: true, host }, lifecycle)
+}
+
+export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promise<Running> {
+  const { folder, machine, isSupervised, step } = setup
+  const { log } = lifecycle
+  const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
   const peerTokens = await step(() => followPeerTokens(at('peerToken'), lifecycle))
   const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, lifecycle))
-  const tlsFiles = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
-  await step(() => finishInstall(folder))
-  await step(() => startTls(tlsFiles, { isPeer: true, host: machine.host }, lifecycle))
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
-  await step(() => prepareData(at('data'), isSupervised, lifecycle))
   const file = await step(() => new StateFile(folder, log))
   const peerToken = (): string => peerTokens()[0]
   const following = await step(() =>
@@ -123,11 +173,8 @@ async function start(
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
   const agent = await step(() => new Agent(options))
-  const routes = [
-    ...routesOf(agent),
-    ...refoundingRoutes(options, agent),
-    ...credentialRoutes(options, () => agent.reload()),
-  ]
+  const attached = setup.attach(agent, options)
+  const routes = [...routesOf(agent), ...refoundingRoutes(options, agent), ...attached.routes]
   const server = await step(() => listen(options, routes, isSupervised))
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
@@ -136,6 +183,7 @@ async function start(
   agent.start()
   return {
     stop: async () => {
+      attached.stop?.()
       following.stop()
       await agent.stop()
       await server.close({ graceMs: REQUESTS_MS })
@@ -164,7 +212,11 @@ function routesOf(agent: Agent): readonly Route[] {
 }
 
 /** Creates and locks the folder. On a full or read-only disk, the port serves as the lock. */
-async function prepareData(data: string, isSupervised: boolean, { log }: Lifecycle): Promise<void> {
+export async function prepareData(
+  data: string,
+  isSupervised: boolean,
+  { log }: Lifecycle,
+): Promise<void> {
   try {
     mkdirSync(data, { recursive: true, mode: 0o700 })
   } catch (error) {

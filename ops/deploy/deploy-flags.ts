@@ -21,7 +21,7 @@ import { CA_DAYS } from './x509.ts'
 export type HostInZone = { readonly host: string; readonly zone: string }
 
 const ZONE = `an optional @ZONE of up to ${ZONE_CHARS_MAX} characters of A-Z a-z 0-9 . _ -`
-const host = valueKind('a host name or IP address, without a port', parseHost)
+export const host = valueKind('a host name or IP address, without a port', parseHost)
 const hostInZone = valueKind(
   `a host name or IP address, without a port and with ${ZONE}`,
   parseHostInZone,
@@ -32,7 +32,7 @@ const hosts = listKind(
   items => areDistinct(items.map(({ host }) => host)),
 )
 const ALIASES_MAX = 32
-const aliases = listKind(
+export const aliases = listKind(
   `a list of up to ${ALIASES_MAX} host names or IP addresses, without ports`,
   parseHost,
   items => items.length <= ALIASES_MAX,
@@ -43,6 +43,8 @@ const gids = listKind(
   areDistinct,
 )
 const groupCount = integer(1, GROUP_PORTS).optional()
+export const basePort = integer(1024, 65_200)
+export const BASE_PORT = 4100
 const days = integer(1, CA_DAYS)
 /** The default validity of certificates. */
 export const DAYS = 365
@@ -71,7 +73,7 @@ export const INIT_FLAGS = {
   basePort: flag(
     '<port>',
     'ports follow it, up to + 300 (default: 4100)',
-    integer(1024, 65_200).default(4100),
+    basePort.default(BASE_PORT),
   ),
   bind: flag(
     '<ip>',
@@ -90,6 +92,10 @@ export const INIT_FLAGS = {
     ),
     hasVariable: false,
   },
+}
+
+export const SECRET_FLAGS = {
+  out: flag('<dir>', 'folder for cluster.secret, admin.token and ca.crt', path),
 }
 
 export const ADD_FLAGS = {

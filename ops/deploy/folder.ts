@@ -53,7 +53,7 @@ export const TOKENS = [
   { name: 'prometheus', role: 'monitor', file: 'admin/prometheus/reader.token' },
   { name: 'backup', role: 'backup', file: BACKUP_TOKEN_FILE },
 ] as const
-const SECRET = /\.key$|\.token(\.retired)?$|tokens\.json$|\.env$/
+const SECRET = /\.key$|\.secret$|\.token(\.retired)?$|tokens\.json$|\.env$/
 const ENV =
   '# Settings for all processes of this machine, one per line.\nSHARDGLASS_LOG_LEVEL=info\n'
 

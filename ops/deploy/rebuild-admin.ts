@@ -16,7 +16,8 @@ import { DAYS, REBUILD_ADMIN_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
 import { quoted } from './machine-env.ts'
-import { type ManagedPlan, parseHost } from './plan.ts'
+import type { ManagedPlan } from './plan.ts'
+import { altNamesOf } from './x509.ts'
 
 export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
@@ -79,10 +80,7 @@ function emptyPlan(
   { cluster, basePort, shards, bind, host }: MachineFile,
   cert: string,
 ): ManagedPlan {
-  const names = new X509Certificate(cert).subjectAltName?.split(', ') ?? []
-  const aliases = names
-    .flatMap(name => parseHost(name.replace(/^(DNS|IP Address):/, '')) ?? [])
-    .filter(name => name !== host)
+  const aliases = altNamesOf(new X509Certificate(cert)).filter(name => name !== host)
   const settings = {
     cluster,
     basePort,

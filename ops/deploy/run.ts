@@ -1,9 +1,7 @@
 // `shardglass run DIR`: runs a machine's agent. A folder of an earlier release has no machine.json;
 // it is checked, and its Procfile runs under foreman.
 
-import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import { readSecret } from '../../server/credentials/secrets.ts'
@@ -13,7 +11,7 @@ import { readTextFile } from '../../server/process/text-file.ts'
 import { retryTransient } from '../../server/process/transient.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { isManaged } from '../agent/folder.ts'
-import { listenRefusal, printWait, runAgent } from '../agent/start.ts'
+import { checkAddress, printWait, runAgent } from '../agent/start.ts'
 import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
 import { readMachineEnv } from './machine-env.ts'
 
@@ -72,17 +70,8 @@ async function checkFolder(folder: string): Promise<void> {
     readSecret(secret)
   const [tlsCert, tlsKey, tlsCa] = ['tls-cert', 'tls-key', 'tls-ca'].map(flag => paths(flag)[0])
   await TlsContext.open({ tlsCert, tlsKey, tlsCa }, { isPeer: true })
-  for (const address of values('listen')) await checkAddress(address)
-}
-
-async function checkAddress(address: string): Promise<void> {
-  const { data: place } = hostPort.safeParse(address)
-  if (place === undefined) return
-  const server = createServer(socket => socket.destroy())
-  try {
-    await once(server.listen(place), 'listening')
-    await once(server.close(), 'close')
-  } catch (error) {
-    throw listenRefusal(place, error, false)
+  for (const address of values('listen')) {
+    const { data: place } = hostPort.safeParse(address)
+    if (place !== undefined) await checkAddress(place)
   }
 }

@@ -16,6 +16,7 @@ import { isIP, isIPv6 } from 'node:net'
 import type * as Schema from '@peculiar/asn1-schema'
 import type * as X509 from '@peculiar/asn1-x509'
 import { Refusal } from '../../server/process/lifecycle.ts'
+import { parseHost } from './plan.ts'
 
 /** In PEM format. */
 export type Issued = { readonly cert: string; readonly key: string }
@@ -164,6 +165,12 @@ export function subjectAltName(...hosts: readonly string[]): X509.Extension {
     return new GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress })
   })
   return extension(id_ce_subjectAltName, new SubjectAlternativeName(names))
+}
+
+/** The host names and IP addresses for which a certificate is valid. */
+export function altNamesOf(certificate: X509Certificate): readonly string[] {
+  const names = certificate.subjectAltName?.split(', ') ?? []
+  return names.flatMap(name => parseHost(name.replace(/^(DNS|IP Address):/, '')) ?? [])
 }
 
 /** The authority's identifier is copied from the CA, which may have derived it in another way. */

@@ -76,15 +76,7 @@ export class ManagedCluster {
 
   /** Reserves addresses and a folder, for a test that runs `init` itself. */
   static async empty(sharesSession = false): Promise<ManagedCluster> {
-    const net = `127.${64 + randomInt(64)}.${randomInt(256)}`
-    return new ManagedCluster({
-      parentFolder: tmpdir(),
-      basePort: await freeBase(),
-      hostPrefix: `${net}.`,
-      machinesMax: MACHINES_MAX,
-      sharesSession,
-      enter: () => [],
-    })
+    return new ManagedCluster(await loopbackHosting(sharesSession))
   }
 
   /** Writes the folders, and starts nothing. */
@@ -317,9 +309,21 @@ export class ManagedCluster {
     return agent
   }
 
-  private keep<Client extends { close(): Promise<void> }>(client: Client): Client {
+  protected keep<Client extends { close(): Promise<void> }>(client: Client): Client {
     this.clients.push(client)
     return client
+  }
+}
+
+/** Free ports on loopback addresses of their own. */
+export async function loopbackHosting(sharesSession = false): Promise<Hosting> {
+  return {
+    parentFolder: tmpdir(),
+    basePort: await freeBase(),
+    hostPrefix: `127.${64 + randomInt(64)}.${randomInt(256)}.`,
+    machinesMax: MACHINES_MAX,
+    sharesSession,
+    enter: () => [],
   }
 }
 

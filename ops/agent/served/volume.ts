@@ -1,0 +1,64 @@
+// The folder of --data. It is laid out as a machine's folder from `shardglass init`, so the agent
+// and its children need not know which of the two they run in.
+
+import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
+import { accessProblem, ownAccount, whyNotMade } from '../../../server/process/file-access.ts'
+import { Refusal } from '../../../server/process/lifecycle.ts'
+import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { FILES } from '../folder.ts'
+
+const TLS_FOLDER = dirname(FILES.tlsKey)
+const TOKEN_FILES = [FILES.tokens, FILES.peerToken, FILES.peerToken + RETIRED_SUFFIX]
+const GROUP_AND_OTHERS = 0o077
+
+export class Volume {
+  readonly folder: string
+
+  /** Creates the folder. Throws a Refusal if it cannot be written. */
+  constructor(folder: string) {
+    this.folder = folder
+    try {
+      mkdirSync(this.at(TLS_FOLDER), { recursive: true, mode: 0o700 })
+    } catch (error) {
+      throw new Refusal(whyNotMade(folder, error))
+    }
+    for (const path of ['.', TLS_FOLDER, FILES.data]) {
+      const problem = accessProblem(this.at(path))
+      if (problem !== null) throw new Refusal(problem)
+    }
+  }
+
+  at(path: string): string {
+    return join(this.folder, path)
+  }
+
+  read(path: string): string | null {
+    return existsSync(this.at(path)) ? readFileSync(this.at(path), 'utf8') : null
+  }
+
+  /** Writes only what differs, so that a machine starts on a full disk. Returns whether any did. */
+  write(files: Readonly<Record<string, string>>): boolean {
+    const changed = Object.entries(files).filter(([path, text]) => this.read(path) !== text)
+    for (const [path, text] of changed)
+      writeFileAtomically(dirname(this.at(path)), basename(path), text)
+    return changed.length > 0
+  }
+
+  /**
+   * Kubernetes opens every file to the pod's `fsGroup` when it mounts a volume, and the processes
+   * refuse secrets that a group can read. Other entries, such as lost+found, are left alone.
+   */
+  makePrivate(): void {
+    const { uid } = ownAccount()
+    for (const path of [...TOKEN_FILES, TLS_FOLDER, FILES.data]) makePrivate(this.at(path), uid)
+  }
+}
+
+function makePrivate(path: string, uid: number): void {
+  const found = lstatSync(path, { throwIfNoEntry: false })
+  if (found === undefined || found.uid !== uid || found.isSymbolicLink()) return
+  if ((found.mode & GROUP_AND_OTHERS) !== 0) chmodSync(path, found.mode & 0o7700)
+  if (found.isDirectory()) for (const name of readdirSync(path)) makePrivate(join(path, name), uid)
+}

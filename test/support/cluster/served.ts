@@ -1,0 +1,112 @@
+// A cluster of machines under `shardglass serve`. `admin` is the folder of `shardglass secret`, and
+// `home(n)` a machine's --data.
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { secret } from '../../../ops/deploy/served/secret.ts'
+import { Clerk } from '../../../server/client/clerk.ts'
+import type { Child } from './child.ts'
+import { until } from './cluster.ts'
+import { loopbackHosting, ManagedCluster, numbersTo, PATIENCE_MS, SHARDGLASS } from './managed.ts'
+import { shardctlSays } from './shardctl.ts'
+
+export type ServedOptions = {
+  /** How many machines --join names. Default: 3. */
+  readonly machines?: number
+  /** Further flags of every `shardglass serve`. */
+  readonly flags?: readonly string[]
+}
+
+export class ServedCluster extends ManagedCluster {
+  /** The machines of --join. */
+  founders: readonly number[] = []
+  flags: readonly string[] = []
+  /** The URL that `shardctl` and `clerk` get. Null: the API port of the first running founder. */
+  address: string | null = null
+
+  /** Writes the secret, and starts nothing. */
+  static async init({ machines = 3, flags = [] }: ServedOptions = {}): Promise<ServedCluster> {
+    const cluster = new ServedCluster(await loopbackHosting())
+    cluster.founders = numbersTo(machines)
+    cluster.flags = flags
+    await secret(['--out', cluster.admin])
+    return cluster
+  }
+
+  /** Starts the machines, runs `shardctl create`, and resolves once group 1 has settled. */
+  static async start(options: ServedOptions = {}): Promise<ServedCluster> {
+    const cluster = await ServedCluster.init(options)
+    try {
+      await cluster.startAll()
+      await cluster.shardctl('create', '--shards', '6')
+      await cluster.settled()
+      return cluster
+    } catch (error) {
+      const report = cluster.report()
+      await cluster.stop()
+      throw new Error(report, { cause: error })
+    }
+  }
+
+  get secretFile(): string {
+    return join(this.admin, 'cluster.secret')
+  }
+
+  get apiUrl(): string {
+    const running = this.founders.find(number => this.agent(number).isRunning)
+    return this.address ?? this.url(running ?? 1, 'api')
+  }
+
+  /** The flags with which a command reaches the cluster as its admin. */
+  get access(): readonly string[] {
+    const [token, ca] = ['admin.token', 'ca.crt'].map(name => join(this.admin, name))
+    return ['--shardmasters', this.apiUrl, '--token-file', token, '--tls-ca', ca]
+  }
+
+  /** Boots any machine, a founder or not. Its settings are variables, which `flags` override. */
+  start(number: number, flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Child {
+    const settings = {
+      NODE: process.execPath,
+      SHARDGLASS_HOSTS: '1',
+      SHARDGLASS_JOIN: this.founders.map(one => this.host(one)).join(),
+      SHARDGLASS_DATA: this.home(number),
+      SHARDGLASS_SECRET_FILE: this.secretFile,
+      SHARDGLASS_HOST: this.host(number),
+      SHARDGLASS_BASE_PORT: `${this.basePort}`,
+    }
+    const command = ['sh', SHARDGLASS, 'serve', ...this.flags, ...flags]
+    return this.agent(number).run(command, { ...settings, ...env }, { detached: true })
+  }
+
+  /** Boots the founders, and waits until they are live. */
+  async startAll(): Promise<void> {
+    for (const number of this.founders) this.start(number)
+    for (const number of this.founders) await this.untilLive(number)
+  }
+
+  async untilLive(number: number): Promise<void> {
+    const agent = this.agent(number)
+    const isLive = async (): Promise<boolean> =>
+      (await this.request(this.url(number, 'agent'), '/healthz')).status === 200
+    await until(`machine ${number} is live`, async () => !agent.isRunning || isLive(), PATIENCE_MS)
+    if (!agent.isRunning) throw new Error(`machine ${number} has ended: ${agent.output}`)
+  }
+
+  /** Kills the machine and deletes its volume. */
+  async wipe(number: number): Promise<void> {
+    await this.kill(number)
+    rmSync(this.home(number), { recursive: true, force: true })
+  }
+
+  /** Runs shardctl with one address, the token and the CA. Rejects if it fails. */
+  shardctl(...args: readonly string[]): Promise<string> {
+    return shardctlSays([...this.access, ...args], {})
+  }
+
+  /** Knows only `address`, or else the founders' API ports. */
+  clerk(options: object = {}): Clerk {
+    const endpoints = this.address ? [this.address] : this.founders.map(one => this.url(one, 'api'))
+    const access = { token: this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
+    return this.keep(new Clerk({ endpoints, ...access, ...options }))
+  }
+}
