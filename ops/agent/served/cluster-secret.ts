@@ -34,7 +34,7 @@ export type ClusterSecret = z.infer<typeof CLUSTER_SECRET>
 /** Throws an error that names the file, and never quotes it. */
 export function readClusterSecret(path: string): ClusterSecret {
   try {
-    const { data } = CLUSTER_SECRET.safeParse(jsonOf(readSecret(path)))
+    const { data } = CLUSTER_SECRET.safeParse(jsonOf(Buffer.from(readSecret(path))))
     if (data !== undefined) return data
   } catch (error) {
     throw isCode(error, 'ENOENT') ? new Refusal(`${path} does not exist`) : error
