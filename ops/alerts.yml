@@ -347,6 +347,30 @@ groups:
           action: "Read its log, and stop the program that ss -ltnp shows on the base port + 100."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassapiportclosed"
+      - alert: ShardglassRolloutBlocked
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_unready_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 120
+        for: 780s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machine {{ $labels.machine }} is not ready, so a rollout stops there"
+          description: "It is copying data, a process cannot start, or one of its groups is down."
+          action: "Read /readyz/rollout on its base port. To go on despite a dead group, run shardctl machine override."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassrolloutblocked"
+      - alert: ShardglassReadinessOverridden
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_readiness_is_overridden unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "An operator has overridden the readiness of machine {{ $labels.machine }}"
+          description: "A rollout does not protect the groups that the override names."
+          action: "Repair what /readyz/rollout on its base port lists, and replace no disk until then."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassreadinessoverridden"
       - alert: ShardglassProcessCrashing
         expr: |
           max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) ((shardglass_machine_unclean_exits_total unless on (cluster, role, group, replica, instance) up == 0) >= 3), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))

@@ -38,6 +38,8 @@ import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts
 import { FILES, type MachineFile } from './folder.ts'
 import { Forwarder } from './forwarder.ts'
 import { listenAddress } from './programs.ts'
+import type { Facts } from './readiness/decision.ts'
+import { Readiness } from './readiness/readiness.ts'
 import { Reporter, type ReportOutcome } from './reporter.ts'
 import type { StateFile } from './state-file.ts'
 
@@ -64,6 +66,7 @@ const REPORT_PAUSE_MS_MIN = 100
 
 export class Agent {
   readonly identity: AgentIdentity
+  readonly readiness: Readiness
   /** The base URL of the last shardmaster that has called this agent; '' if none has. */
   introduced = ''
   private readonly options: AgentOptions
@@ -78,6 +81,8 @@ export class Agent {
   private outcome: ReportOutcome | null = null
   private advice: string | null = null
   private isConfirmed = false
+  /** Known only while the shardmasters do not respond. */
+  private reachesNoKeys = false
   /** Ends the pause before the next report. */
   private reportSoon: () => void = () => {}
   private isStopping = false
@@ -103,6 +108,7 @@ export class Agent {
       }),
       onExit: () => this.reportSoon(),
     })
+    this.readiness = new Readiness(() => this.facts(), options.log)
     this.reporter = new Reporter({
       peerToken,
       shardmasters: () => [
@@ -159,6 +165,7 @@ export class Agent {
       const outcome = await this.reporter.send(await this.report(), limitMs)
       if (this.isStopping) return
       this.accept(outcome)
+      void this.checkReach()
       this.acting ??= this.act().finally(() => {
         this.acting = null
       })
@@ -166,6 +173,25 @@ export class Agent {
       const timer = setTimeout(this.reportSoon, Math.max(0, dueAt - performance.now()))
       await news
       clearTimeout(timer)
+    }
+  }
+
+  private async checkReach(): Promise<void> {
+    this.reachesNoKeys = !this.standing.isHeard && (await this.children.reachesNoKeys())
+  }
+
+  private facts(): Facts {
+    const { children } = this
+    const { isHeard } = this.standing
+    return {
+      state: this.options.file.state,
+      isStopping: this.isStopping,
+      ordersProblem: this.problem,
+      isHeard,
+      isCutOff: !isHeard && this.reachesNoKeys,
+      isApiServed: children.isApiServed,
+      problemOf: entry => children.problemOf(entry),
+      isServing: service => children.isServing(service),
     }
   }
 
@@ -186,6 +212,7 @@ export class Agent {
     return buildReport(file.state, {
       ...{ name, host, basePort, zone, isFilled, version, ...space },
       ...this.children.takeReport(),
+      ...this.readiness.report(),
       directories: this.listed,
       boot: this.identity.boot,
       wallMs: Date.now(),

@@ -6,7 +6,7 @@ import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { isRecord } from '../../server/base/json.ts'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
 import { serverNameError } from '../../server/client/connect.ts'
-import { Connections } from '../../server/client/connections.ts'
+import { type Answer, Connections } from '../../server/client/connections.ts'
 import { dashboardToken } from '../../server/http/gate/auth.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { Log } from '../../server/process/log.ts'
@@ -16,6 +16,7 @@ import type {
   ReplicaProcess,
 } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
+import type { Listener } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import type { ReportedService } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
@@ -35,7 +36,8 @@ import {
   type Surroundings,
   serviceProgram,
 } from './programs.ts'
-import type { RunningReplica } from './running-replica.ts'
+import { replicaProblem } from './readiness/decision.ts'
+import { currentProblem, type RunningReplica } from './running-replica.ts'
 
 export type ChildrenOptions = {
   readonly folder: string
@@ -58,9 +60,12 @@ export class Children {
   /** By gid. */
   private readonly replicas = new Map<number, RunningReplica>()
   private readonly services = new Map<Service, Child>()
+  /** When each service last responded, in ms of the monotonic clock. */
+  private readonly servedAt = new Map<Service, number>()
   private readonly hosts: Hosts
   private shardmaster: Child | null = null
   private polling: Promise<void> | null = null
+  private probing: Promise<void> | null = null
   private isStopping = false
 
   constructor(options: ChildrenOptions) {
@@ -71,7 +76,7 @@ export class Children {
       count: hostCount(process.env[HOSTS_VARIABLE]),
       start: (name, handlers) => this.startHost(name, handlers),
     })
-    // The shardmaster is polled where it listens. The machine's address may lead through a NAT, or
+    // A child is polled where it listens. The machine's address may lead through a NAT, or
     // to another machine if this folder is a stray copy.
     const checkServerIdentity = (_: string, certificate: Parameters<typeof serverNameError>[1]) =>
       serverNameError(machine.host, certificate)
@@ -130,7 +135,33 @@ export class Children {
     this.polling ??= this.pollShardmaster().finally(() => {
       this.polling = null
     })
+    this.probing ??= this.probeServices().finally(() => {
+      this.probing = null
+    })
     await Promise.all([this.polling, this.hosts.poll()])
+  }
+
+  /** As `replicaProblem`. */
+  problemOf(replica: Pick<PlannedReplica, 'gid' | 'replica' | 'since'>): string | null {
+    const running = this.replicas.get(replica.gid)
+    if (running === undefined || !isSameReplica(running.planned, replica)) return 'has not started'
+    return currentProblem(running, performance.now())
+  }
+
+  /** Whether the service has responded since it last started, and so accepts its settings. */
+  isServing(service: Service): boolean {
+    const at = this.servedAt.get(service)
+    return at !== undefined && this.services.get(service)?.exits.hasRunSince(at) === true
+  }
+
+  get isApiServed(): boolean {
+    return this.hosts.isApiServed
+  }
+
+  /** Whether the API port says that it reaches no ready replica, here or on another machine. */
+  async reachesNoKeys(): Promise<boolean> {
+    const response = await this.get('api', '/readyz')
+    return response.type === 'answer' && response.status === 503
   }
 
   /** The newest recovery epoch that the running replica has shown. */
@@ -191,7 +222,8 @@ export class Children {
       replicaProgram(surroundings, this.replicas.get(0)?.planned ?? planned),
     )
     this.shardmaster = child
-    return { planned, exits: child.exits, observed: null, epoch: 0, stop: () => child.stop() }
+    const stop = (): Promise<void> => child.stop()
+    return { planned, exits: child.exits, observed: null, seen: null, epoch: 0, stop }
   }
 
   private startHost(name: string, handlers: HostHandlers): Child {
@@ -225,22 +257,31 @@ export class Children {
     return new Child({ ...options, cwd, env, log, print })
   }
 
+  private get(listener: Listener, path: string, token?: string): Promise<Answer> {
+    const { host, port } = listenAddress(this.options.machine, listener)
+    const url = `https://${formatHostPort({ host: LOOPBACK[host] ?? host, port })}`
+    const call = { path, timeoutMs: STATUS_TIMEOUT_MS, connections: this.connections }
+    return callNode(url, { ...call, ...(token !== undefined && { token }) })
+  }
+
+  private async probeServices(): Promise<void> {
+    for (const [service, { exits }] of this.services) {
+      if (!exits.isRunning || this.isServing(service)) continue
+      const response = await this.get(service, '/healthz')
+      if (response.type === 'answer') this.servedAt.set(service, performance.now())
+    }
+  }
+
   private async pollShardmaster(): Promise<void> {
     const [running, child] = [this.replicas.get(0), this.shardmaster]
     if (running === undefined || !child?.exits.isRunning) return
     const { gid, replica } = running.planned
-    const { host, port } = listenAddress(this.options.machine, gid)
-    const url = `https://${formatHostPort({ host: LOOPBACK[host] ?? host, port })}`
-    const response = await callNode(url, {
-      path: '/v1/status',
-      token: dashboardToken(this.options.peerToken()),
-      timeoutMs: STATUS_TIMEOUT_MS,
-      connections: this.connections,
-    })
+    const response = await this.get(gid, '/v1/status', dashboardToken(this.options.peerToken()))
     if (response.type !== 'answer' || response.status !== 200) return
     const status = jsonOf(response.body)
     if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
     running.observed = observe(status)
+    running.seen = { problem: replicaProblem(status), at: performance.now() }
     running.epoch = Math.max(running.epoch, epochOf(status))
     if (missesPeer(status, child.startedAs, running.planned.peers)) child.restart()
   }

@@ -47,6 +47,11 @@ export class Exits {
     return this.startedAt !== null && performance.now() - this.startedAt >= STEADY_MS
   }
 
+  /** Whether the current run had begun by this time of the monotonic clock, in ms. */
+  hasRunSince(at: number): boolean {
+    return this.startedAt !== null && this.startedAt <= at
+  }
+
   onRunning(): void {
     this.startedAt ??= performance.now()
   }

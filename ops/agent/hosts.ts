@@ -9,7 +9,7 @@ import { replicaName } from './directories.ts'
 import { type Exit, Exits } from './exits.ts'
 import { type HostHandlers, HostLink } from './host-link.ts'
 import { argumentsOf, replicaProgram, type Surroundings } from './programs.ts'
-import type { RunningReplica } from './running-replica.ts'
+import { type RunningReplica, SILENT_MS } from './running-replica.ts'
 
 export type HostsOptions = {
   /** See `hostCount`. */
@@ -35,9 +35,10 @@ const SPLIT_AFTER_CRASHES = 3
 const SILENT_POLLS = 10
 
 export class Hosts {
-  /** Both are about host 0. */
+  /** These three are about host 0. */
   private unansweredPolls = 0
   private isListenFailing = false
+  private reportedAt = Number.NEGATIVE_INFINITY
   private readonly options: HostsOptions
   /** By index. */
   private readonly hosts = new Map<number, HostProcess>()
@@ -52,6 +53,12 @@ export class Hosts {
     return this.isListenFailing || isSilent
   }
 
+  /** Whether host 0 runs, responds and listens. */
+  get isApiServed(): boolean {
+    const isRunning = this.hosts.get(0)?.link.child.exits.hasRunSince(this.reportedAt) === true
+    return isRunning && !this.isListenFailing && performance.now() - this.reportedAt <= SILENT_MS
+  }
+
   /** Starts host 0, unless it runs. */
   open(): void {
     this.hostAt(0)
@@ -62,7 +69,7 @@ export class Hosts {
     const { gid } = planned
     const { count } = this.options
     const stop = (): Promise<void> => this.remove(gid)
-    const replica = { planned, exits: new Exits(), observed: null, epoch: 0, stop }
+    const replica = { planned, exits: new Exits(), observed: null, seen: null, epoch: 0, stop }
     // Group 1 is in host 0, which then can serve keys on the machine's port by itself.
     const index = Number.isFinite(count) ? (gid - 1) % count : this.emptyIndex(0)
     this.hostAt(index).replicas.set(gid, replica)
@@ -139,13 +146,15 @@ export class Hosts {
     if (message.type !== 'report') return
     if (index === 0) {
       this.unansweredPolls = 0
+      this.reportedAt = performance.now()
       this.isListenFailing = message.isApiPortClosed === true
     }
-    for (const { gid, isRunning, observed, epoch } of message.replicas) {
+    for (const { gid, isRunning, observed, epoch, problem } of message.replicas) {
       const replica = replicas.get(gid)
       if (replica === undefined) continue
       if (isRunning) replica.exits.onRunning()
       replica.observed = observed
+      replica.seen = problem === undefined ? null : { problem, at: performance.now() }
       replica.epoch = Math.max(replica.epoch, epoch)
     }
   }

@@ -33,6 +33,7 @@ import { credentialRoutes, finishInstall } from './credentials.ts'
 import { readAgentEnv } from './environment.ts'
 import { FILES, type FirstStartFile, type MachineFile, readMachineFile } from './folder.ts'
 import { listenAddress } from './programs.ts'
+import { readinessRoutes } from './readiness/routes.ts'
 import { refoundingRoutes } from './refounding.ts'
 import { StateFile } from './state-file.ts'
 
@@ -197,6 +198,7 @@ function routesOf(agent: Agent): readonly Route[] {
       summary: 'The machine follows current orders',
       unready: () => agent.problem,
     }),
+    ...readinessRoutes(agent.readiness),
     {
       method: 'GET',
       path: '/v1/agent',

@@ -40,6 +40,8 @@ export type HostedReport = {
   readonly observed: ReplicaObservation | null
   /** See `epochOf`. */
   readonly epoch: number
+  /** See `replicaProblem`. Absent while the replica has no status. */
+  readonly problem?: string | null
 }
 
 export type HostMessage =

@@ -10,6 +10,7 @@ import { nameOf, shardkvOptions } from '../../server/runtime/options.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
 import { missesPeer } from '../agent/programs.ts'
+import { replicaProblem } from '../agent/readiness/decision.ts'
 import { apiReplicasOf } from './api-replicas.ts'
 import type { HostedPlan, HostedReport } from './protocol.ts'
 
@@ -47,6 +48,7 @@ export class ReplicaSlot {
       isRunning,
       observed: status && observe(status),
       epoch: status ? epochOf(status) : 0,
+      ...(status && { problem: replicaProblem(status) }),
     }
   }
 

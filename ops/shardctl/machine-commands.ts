@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { addGroup } from './group-add.ts'
 import { admit, decommission } from './machine-decommission.ts'
 import { drainMachine } from './machine-drain.ts'
+import { overrideMachine } from './machine-override.ts'
 import { machines } from './machines.ts'
 import { repairAfter, repairStatus, steer } from './repair.ts'
 import type { Run } from './session.ts'
@@ -23,6 +24,12 @@ export function addMachineCommands(program: Command, run: Run): void {
     .option('--for <duration>', 'how long repair leaves the machine alone', '30min')
     .option('--undo', 'let it lead, and let repair act on it, again')
     .action(run(drainMachine))
+  machine
+    .command('override <name> <groups...>')
+    .description(
+      'let a rollout go on past a machine (or HOST:BASE_PORT) that waits for dead groups',
+    )
+    .action(run(overrideMachine))
   withWait(machine.command('decommission <name>'), 'the machine is retired')
     .description('move its replicas and services away, then retire it')
     .option('--yes', 'do not ask for confirmation')

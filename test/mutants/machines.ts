@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.ts'
 const SEATS = 'test/server/paxos/seats.test.ts'
 const MEMBERS = 'test/server/shardkv/config/members-config.test.ts'
 const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
+const READINESS = 'test/ops/agent/readiness.test.ts'
 const PORTS = 'test/server/shardmaster/fleet/ports.test.ts'
 const MACHINES = 'test/simulation/machines/machines.test.ts'
 const AGENT_PLAN = 'test/server/shardmaster/fleet/agent-plan.test.ts'
@@ -13,6 +14,28 @@ const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
 const CHANGE = 'test/server/shardmaster/change.test.ts'
 
 export const MACHINES_MUTANTS: readonly Mutant[] = [
+  // A rollout passes a machine only when its groups can spare the next one.
+  {
+    name: 'ready-between-two-copies',
+    file: 'ops/agent/readiness/decision.ts',
+    find: 'assignment.awaited ?? []',
+    replace: '[]',
+    by: { file: READINESS, test: 'is to get back' },
+  },
+  {
+    name: 'ready-before-full-strength',
+    file: 'server/shardmaster/fleet/assignment.ts',
+    find: "order !== 'delete'",
+    replace: "order === 'run'",
+    by: { file: ADMISSION, test: 'still lack the lost replicas' },
+  },
+  {
+    name: 'ready-by-an-outdated-override',
+    file: 'ops/agent/readiness/decision.ts',
+    find: 'one.type === other.type && ',
+    replace: '',
+    by: { file: READINESS, test: 'once it learns of them' },
+  },
   // No two groups have one port on a machine.
   {
     name: 'port-given-to-two-groups',

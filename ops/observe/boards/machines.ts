@@ -83,6 +83,8 @@ export const MACHINES: Row = {
           'ShardglassDiskFailed',
           'ShardglassPortTaken',
           'ShardglassApiPortClosed',
+          'ShardglassRolloutBlocked',
+          'ShardglassReadinessOverridden',
         ],
         description: 'Exits in the last five minutes, and processes that should run and do not.',
         unit: 'count',
@@ -92,6 +94,8 @@ export const MACHINES: Row = {
         '{{machine}} {{process}} exits',
       ],
       [maxBy('machine', inCluster('machine_api_port_is_closed')), '{{machine}} API port closed'],
+      [`count by (machine) (${inCluster('machine_unready_seconds')})`, '{{machine}} not ready'],
+      [maxBy('machine', inCluster('machine_readiness_is_overridden')), '{{machine}} overridden'],
       [
         `count by (machine) (${inCluster('machine_process_is_up')} == 0)`,
         '{{machine}} processes down',

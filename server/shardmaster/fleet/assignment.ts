@@ -5,7 +5,8 @@ import { RETIRED_IDS_MAX } from './limits.ts'
 import { urlAt } from './ports.ts'
 import type { MachineRecord, Service } from './registry.ts'
 import type { Assignment } from './report.ts'
-import type { Scene } from './step-effects.ts'
+import type { FleetState } from './state.ts'
+import { runningOf, type Scene } from './step-effects.ts'
 
 /** `shardmasters`: their base URLs from this node's flags, until a configuration lists them. */
 export function assignmentOf(
@@ -23,5 +24,21 @@ export function assignmentOf(
     return host === undefined ? null : urlAt(host, service)
   }
   const services = { archive: urlOf('archive'), dashboard: urlOf('dashboard') }
-  return { record, groups, services, retired: fleet.settings.retired.slice(-RETIRED_IDS_MAX) }
+  const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
+  const awaited = awaitedBy(record, fleet)
+  return { record, groups, services, retired, ...(awaited.length > 0 && { awaited }) }
+}
+
+/**
+ * The groups that a former disk or a predecessor had, and that this machine does not run yet. Copies
+ * are assigned one at a time, and may go to another machine. The order `delete` shows that the group
+ * is at full strength again (controller-cleanup.ts).
+ */
+function awaitedBy(record: MachineRecord, fleet: FleetState): readonly number[] {
+  const gids = [...fleet.alike(record), ...fleet.succeededBy(record.id)]
+    .filter(({ id }) => id !== record.id)
+    .flatMap(({ replicas }) => replicas)
+    .filter(({ order, founders }) => order !== 'delete' && founders === null)
+    .map(({ gid }) => gid)
+  return [...new Set(gids)].filter(gid => runningOf(record, gid) === undefined)
 }

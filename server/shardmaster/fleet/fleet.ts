@@ -287,9 +287,10 @@ export class Fleet {
     const { replicas, services, freeBytes, totalBytes, certificateEnd, version } = contact.report
     const clockOffsetMs = Math.round(contact.report.wallMs - (now.wallMs - silentMs))
     const last = { replicas, services, freeBytes, totalBytes, certificateEnd, version }
-    const { keptDirectories = 0, isApiPortClosed } = contact.report
+    const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
-    return { ...record, silentMs, last: { ...last, ...more } }
+    const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
+    return { ...record, silentMs, last: { ...last, ...more, ...readiness } }
   }
 }
 

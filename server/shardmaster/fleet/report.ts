@@ -85,6 +85,10 @@ export type MachineReport = MachineAddress & {
   readonly keptDirectories?: number
   /** The machine does not serve its API port. Absent means that it does. */
   readonly isApiPortClosed?: boolean
+  /** For how long its probe for rollouts has failed. Absent while it is ready. */
+  readonly unreadyMs?: number
+  /** An operator has waived something that this probe waits for. */
+  readonly isOverridden?: boolean
   readonly wallMs: number
   /** When its certificate expires, in ms since 1970. */
   readonly certificateEnd: number
@@ -99,6 +103,8 @@ export type Assignment = {
   readonly services: Readonly<Record<Service, string | null>>
   /** The most recently retired ids. */
   readonly retired: readonly string[]
+  /** The groups that have yet to replace a replica of its former disk. Absent if there are none. */
+  readonly awaited?: readonly number[]
 }
 
 /** `reason` is one sentence, which names what to do. */

@@ -173,6 +173,8 @@ const conditionFields = {
   totalBytes: measured,
   keptDirectories: optional(uint),
   isApiPortClosed: optional(flag),
+  unreadyMs: optional(uint),
+  isOverridden: optional(flag),
   certificateEnd: measured,
   version: text(100),
 }
@@ -209,6 +211,7 @@ export const assignment = object<Assignment>({
     dashboard: nullable(words),
   }),
   retired: retiredIds,
+  awaited: optional(list(anyGid, LISTED_MAX)),
 })
 
 export const orders = union<Orders, 'type'>('type', {

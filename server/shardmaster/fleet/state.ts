@@ -163,6 +163,11 @@ export class FleetState {
     return this.find(`name ${machine.name}`, `address ${endpointOf(machine)}`)
   }
 
+  /** The live machines whose replicas this one is to take over. */
+  succeededBy(id: string): readonly MachineRecord[] {
+    return this.find(`successor ${id}`)
+  }
+
   hostOf(service: Service): MachineRecord | undefined {
     return this.find(`service ${service}`)[0]
   }
@@ -297,7 +302,8 @@ export function endpointOf(machine: Pick<MachineAddress, 'host' | 'basePort'>): 
 
 function keysOf(record: MachineRecord): readonly string[] {
   const services = record.services.map(service => `service ${service}`)
-  return [`name ${record.name}`, `address ${endpointOf(record)}`, ...services]
+  const successor = record.successor === null ? [] : [`successor ${record.successor}`]
+  return [`name ${record.name}`, `address ${endpointOf(record)}`, ...services, ...successor]
 }
 
 function byId(one: MachineRecord, other: MachineRecord): number {

@@ -22,6 +22,8 @@ export type MachineView = MachineRecord & {
         | 'totalBytes'
         | 'keptDirectories'
         | 'isApiPortClosed'
+        | 'unreadyMs'
+        | 'isOverridden'
         | 'certificateEnd'
         | 'version'
       > & {

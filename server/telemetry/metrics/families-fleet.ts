@@ -64,6 +64,16 @@ export const FLEET_FAMILIES = {
   machine_api_port_is_closed: gauge(MASTERS, '1 for a machine that does not serve its API port', {
     machine,
   }),
+  machine_unready_seconds: gauge(
+    MASTERS,
+    "For how long an admitted machine's /readyz/rollout has failed",
+    { machine },
+  ),
+  machine_readiness_is_overridden: gauge(
+    MASTERS,
+    '1 for a machine on which shardctl machine override is in effect',
+    { machine },
+  ),
   machine_certificate_expiry_timestamp_seconds: gauge(
     MASTERS,
     "When the certificate of the machine's agent expires",

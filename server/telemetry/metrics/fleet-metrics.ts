@@ -75,6 +75,12 @@ export function fleetSources(
     machine_api_port_is_closed: byMachine(one =>
       one.last?.isApiPortClosed && !isSilent(one) ? 1 : null,
     ),
+    machine_unready_seconds: byMachine(one =>
+      one.last?.unreadyMs && !isSilent(one) ? one.last.unreadyMs / 1000 : null,
+    ),
+    machine_readiness_is_overridden: byMachine(one =>
+      one.last?.isOverridden && !isSilent(one) ? 1 : null,
+    ),
     machine_certificate_expiry_timestamp_seconds: byMachine(({ last }) =>
       last?.certificateEnd ? last.certificateEnd / 1000 : null,
     ),

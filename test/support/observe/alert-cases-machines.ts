@@ -11,6 +11,8 @@ const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
 const ARCHIVE = leader('service_is_running', 'service="archive"')
 const CLOSED = leader('machine_api_port_is_closed', 'machine="m2"')
+const UNREADY = leader('machine_unready_seconds', 'machine="m2"')
+const OVERRIDDEN = leader('machine_readiness_is_overridden', 'machine="m2"')
 const KEPT = leader('machine_kept_directories', 'machine="m2"')
 const PAUSED = leader('controller_is_paused')
 const STANDSTILL = leader('controller_is_at_standstill')
@@ -137,6 +139,16 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassApiPortClosed',
     fires: { what: 'another program has it', series: { [CLOSED]: '1x100' }, at: '2m' },
     spares: { what: 'that program has ended', series: { [CLOSED]: '1x15 stale' }, at: '2m' },
+  },
+  {
+    alert: 'ShardglassRolloutBlocked',
+    fires: { what: 'a group stays dead', series: { [UNREADY]: '200x300' }, at: '14m' },
+    spares: { what: 'each restart is short', series: { [UNREADY]: '20x300' }, at: '14m' },
+  },
+  {
+    alert: 'ShardglassReadinessOverridden',
+    fires: { what: 'its cause lasts', series: { [OVERRIDDEN]: '1x100' }, at: '2m' },
+    spares: { what: 'its cause has ended', series: { [OVERRIDDEN]: '1x15 stale' }, at: '2m' },
   },
   {
     alert: 'ShardglassProcessCrashing',

@@ -129,6 +129,25 @@ test('a new id under a known name waits for its mount, and then starts empty', (
   assert.equal(entriesOf(masters.recordOf(old)), ['1/0 run'])
 })
 
+test('a new disk or a successor is told which groups still lack the lost replicas', () => {
+  for (const heir of [newDisk(), new Agent(4, replacing('m1'))]) {
+    const masters = new Shardmasters()
+    const [old, ...others] = masters.admit(3)
+    for (const gid of [1, 2]) masters.seat(gid, [old, ...others])
+    masters.act({ op: 'repairAfter', ms: 1_000 })
+    masters.run(7, [...others, heir])
+    const awaited = (agent = heir) => agent.report(masters).assignment.awaited
+    assert.equal([awaited(), awaited(others[0])], [[1, 2], undefined])
+    masters.take({ op: 'place', ...seatingOf(1, [heir, ...others]) })
+    assert.equal(awaited(), [2])
+    const { since } = masters.recordOf(old).replicas.find(({ gid }) => gid === 2)
+    masters.take({ op: 'stop', machine: old.id, gid: 2, since })
+    assert.equal(awaited(), [2])
+    masters.take({ op: 'delete', machine: old.id, gid: 2, since })
+    assert.is(awaited(), undefined)
+  }
+})
+
 test('the wait for a mount starts again when the old disk reports, and under a new leader', () => {
   const masters = new Shardmasters()
   const [old] = masters.admit(1)

@@ -29,6 +29,7 @@ test('every gauge has series, with the labels of the catalog', () => {
     obstacle: 'port',
   })
   fleet.machines[0].last.isApiPortClosed = true
+  Object.assign(fleet.machines[0].last, { unreadyMs: 9_000, isOverridden: true })
   // With every spare drained, the replicas of m2 are stranded.
   for (const spare of fleet.machines.slice(3)) spare.drainedUntil = Date.now() + 3_600_000
   const names = Object.keys(fleetGauges(fleet))
