@@ -1,8 +1,8 @@
 // The routes to which every node of a kind gives the same response, and which can therefore be
 // forwarded. Any other route is about one replica.
 
-/** Who serves a path: any shardkv node, any shardmaster, either, or whichever port is asked. */
-export type PathKind = 'keys' | 'shardmasters' | 'any' | 'port'
+/** Who serves a path: any shardkv node, any shardmaster, either, the agent, or the port itself. */
+export type PathKind = 'keys' | 'shardmasters' | 'any' | 'agent' | 'port'
 
 /** Each stands for the paths below it too. */
 const PATHS: readonly (readonly [PathKind, readonly string[]])[] = [
@@ -14,6 +14,7 @@ const PATHS: readonly (readonly [PathKind, readonly string[]])[] = [
   ['shardmasters', ['/v1/config', '/v1/machines', '/v1/tokens', '/v1/upgrade', '/v1/rebuild']],
   ['shardmasters', ['/v1/last-backup', '/v1/backup-jobs']],
   ['any', ['/v1/members', '/v1/targets']],
+  ['agent', ['/v1/cluster']],
   ['port', ['/healthz', '/readyz', '/docs', '/openapi.json']],
 ]
 const KINDS = new Map(PATHS.flatMap(([kind, paths]) => paths.map(path => [path, kind])))

@@ -13,7 +13,13 @@ import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import type { Assignment } from '../../server/shardmaster/fleet/report.ts'
 import { assignment } from '../../server/shardmaster/fleet/schema.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
-import { FILES, FIRST_START_FILE, readFirstStart, readJsonFile } from './folder.ts'
+import {
+  FILES,
+  FIRST_START_FILE,
+  type FirstStartFile,
+  readFirstStart,
+  readJsonFile,
+} from './folder.ts'
 
 const STATE_FILE = z.object({
   format: z.literal(1),
@@ -45,17 +51,21 @@ export class StateFile {
   /** Path → the text that was last written there. */
   private readonly written = new Map<string, string>()
 
-  /** Throws a Refusal if the file is damaged, or a new id cannot be saved. */
-  constructor(folder: string, log: Log) {
+  /**
+   * Throws a Refusal if the file is damaged, or a new id cannot be saved. `given` takes the place of
+   * the folder's orders for a first start.
+   */
+  constructor(folder: string, log: Log, given: FirstStartFile | null = null) {
     this.folder = folder
     const file = join(folder, FILES.state)
-    const firstStart = readFirstStart(folder)
+    const firstStart = given ?? readFirstStart(folder)
+    const isFromFile = given === null && firstStart !== null
     const saved = existsSync(file) ? readState(file) : null
     this.state = saved ?? initialState(randomBytes(8).toString('hex'), null)
     if (saved !== null) this.written.set(FILES.state, stateText(saved))
     if (firstStart !== null && this.state.assignment === null)
       this.state = { ...this.state, firstStart }
-    else if (firstStart !== null)
+    else if (isFromFile)
       log('warn', `ignoring ${FILES.firstStart}: this machine is part of a cluster already`)
     try {
       this.write(FILES.state, stateText(this.state))
@@ -63,7 +73,7 @@ export class StateFile {
       const cause = accessProblem(join(folder, FILES.data)) ?? describe(error)
       throw new Refusal(`cannot write ${file}: ${cause}`)
     }
-    if (firstStart !== null) this.markFirstStartUsed(log)
+    if (isFromFile) this.markFirstStartUsed(log)
   }
 
   /** Throws if the disk has gone. What lies at its mount point must not take the machine's id. */
@@ -89,7 +99,7 @@ export class StateFile {
     try {
       renameSync(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
     } catch (error) {
-      const text = `delete ${FILES.firstStart}, or it is used again if ${FILES.data}/ is ever empty`
+      const text = `delete ${FILES.firstStart}, or it founds a new, empty cluster if every ${FILES.data}/ is ever lost; shardglass serve needs no such file`
       log('warn', text, { error: describe(error) })
     }
   }

@@ -16,7 +16,7 @@ import type { HostPlan } from './protocol.ts'
 
 export class MachineApi {
   private readonly open: (plan: HostPlan) => ApiPort
-  private targets: ApiTargets = { keys: [], shardmasters: [], any: [], ownPorts: [] }
+  private targets: ApiTargets = { keys: [], shardmasters: [], any: [], agent: [], ownPorts: [] }
   private port: ApiPort | null = null
 
   /** Throws a Refusal if the peer token or a setting cannot be read. */

@@ -5,7 +5,9 @@ import { replicaName } from '../agent/directories.ts'
 import type { HostPlan } from './protocol.ts'
 
 /** Base URLs by the kind of path, best first. */
-export type ApiTargets = Readonly<Record<'keys' | 'shardmasters' | 'any', readonly string[]>> & {
+export type ApiTargets = Readonly<
+  Record<'keys' | 'shardmasters' | 'any' | 'agent', readonly string[]>
+> & {
   /** The machine's replicas, each as `kv1 on 4201`. */
   readonly ownPorts: readonly string[]
 }
@@ -29,5 +31,11 @@ export function apiTargetsOf({ machine, id, groups, shardmasters: known }: HostP
     urls.filter(isOwn).map(url => `${replicaName(Number(gid))} on ${portIn(url)}`),
   )
   // The shardmasters have the newest addresses.
-  return { keys, shardmasters, any: [...shardmasters, ...keys], ownPorts }
+  return {
+    keys,
+    shardmasters,
+    any: [...shardmasters, ...keys],
+    agent: [urlAt(machine, 'agent')],
+    ownPorts,
+  }
 }

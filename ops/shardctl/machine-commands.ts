@@ -1,8 +1,10 @@
-// shardctl's commands for a cluster that runs under agents: machines, machine, repair and group.
+// shardctl's commands for a cluster that runs under agents: create, machines,
+// machine, repair and group.
 
 import type { Command } from 'commander'
+import { create } from './create.ts'
 import { addGroup } from './group-add.ts'
-import { admit, decommission } from './machine-decommission.ts'
+import { admit, decommission, readmitMachine } from './machine-decommission.ts'
 import { drainMachine } from './machine-drain.ts'
 import { overrideMachine } from './machine-override.ts'
 import { machines } from './machines.ts'
@@ -10,6 +12,16 @@ import { repairAfter, repairStatus, steer } from './repair.ts'
 import type { Run } from './session.ts'
 
 export function addMachineCommands(program: Command, run: Run): void {
+  program
+    .command('create')
+    .description('found a cluster on the empty machines that run shardglass serve; safe to repeat')
+    .option('--shards <n>', 'the number of shards, which never changes (default: 64)')
+    .option(
+      '--wait-seconds <n>',
+      'how long to wait (default: --timeout for the machines, then until there is no progress for 300 s)',
+    )
+    .action(run(create))
+
   program
     .command('machines')
     .description("list the machines with their replicas and services, and the controller's work")
@@ -39,6 +51,10 @@ export function addMachineCommands(program: Command, run: Run): void {
     .command('admit <name>')
     .description('let a retired machine join again, with an empty data folder')
     .action(run(admit))
+  machine
+    .command('readmit <name>')
+    .description('let a retired machine join again, with its old data folder or an empty one')
+    .action(run(readmitMachine))
 
   const repair = program.command('repair').description('watch and steer the controller')
   repair

@@ -1,5 +1,5 @@
 // `shardctl machine decommission`: previews the moves, gives the order, and waits for retirement.
-// `shardctl machine admit` lets the name in again.
+// `shardctl machine admit` lets the name in again, and `readmit` also the data that it had.
 
 import { escaped } from '../../server/process/log.ts'
 import { type FleetView, isSilent } from '../../server/shardmaster/fleet/view.ts'
@@ -61,6 +61,25 @@ export async function admit(session: Session, text: string): Promise<number> {
   const { name } = fleet.barred?.find(one => one.name === text) ?? machineNamed(fleet, text)
   showResult(session, await session.shardmasters.changeMachines({ op: 'admit', name }))
   return CODE.ok
+}
+
+export async function readmitMachine(session: Session, text: string): Promise<number> {
+  const fleet = await managedFleet(session)
+  const { name } = fleet.barred?.find(one => one.name === text) ?? machineNamed(fleet, text)
+  const op = readmissionOf(fleet, name)
+  showResult(session, await session.shardmasters.changeMachines({ op, name }))
+  return CODE.ok
+}
+
+/**
+ * The action that lets in the data that the machine has now. A machine that is off gets its old
+ * record back, and an empty folder then counts as a lost disk.
+ */
+function readmissionOf(fleet: FleetView, name: string): 'admit' | 'readmit' | 'recommission' {
+  const records = fleet.machines.filter(one => one.name === name)
+  const applicants = fleet.applicants.filter(one => one.name === name)
+  if (records.length === 0 || applicants.some(({ state }) => state === 'waiting')) return 'admit'
+  return machineNamed(fleet, name).state === 'decommissioning' ? 'recommission' : 'readmit'
 }
 
 async function waitForRetirement(

@@ -125,9 +125,10 @@ export class Admission {
     if (rules.machinesMax === 0)
       return waiting(`${NO_FLEET_YET}; a new cluster gets there by itself`)
     if (wasRetired(report, this.fleet)) {
-      const admit = rules.barredMachinesKept === 0 ? '' : ` and run shardctl machine admit ${name}`
+      // Only a machine whose record is still kept can come back with its data.
+      const first = this.fleet.get(id) === undefined ? 'move its data folder away and ' : ''
       return refused(
-        `machine ${name} (${id}) is retired: switch it off, or move its data folder away${admit} to let it join as a new machine`,
+        `machine ${name} (${id}) is retired: switch it off, or ${first}run shardctl machine readmit ${name} to let it join again`,
       )
     }
     // The dashboard has the highest port.
@@ -154,7 +155,7 @@ export class Admission {
       const subject =
         bar.name === name ? name : `${bar.name}, which had the name or the host of ${name},`
       return waiting(
-        `machine ${subject} was taken out of the cluster: switch it off, or run shardctl machine admit ${bar.name} to let it join`,
+        `machine ${subject} was taken out of the cluster: switch it off, or run shardctl machine readmit ${bar.name} to let it join`,
       )
     }
     // A replica of a joined group implies configurations, whose loss takes a rebuild to repair.
@@ -178,6 +179,11 @@ export class Admission {
       return accepted(relabel(known, machine, fleet) && { op: 'admit', machine, silent: [] })
     }
     const predecessors = predecessorsOf(machine, fleet)
+    // A served machine offers to replace its own lost disk, without knowing whether it had one.
+    if (firstStart?.replaces === name && predecessors.length === 0) {
+      const newcomer = { ...machine, firstStart: { ...firstStart, replaces: null } }
+      return accepted({ op: 'admit', machine: newcomer, silent: [] })
+    }
     for (const predecessor of predecessors) {
       const reason = this.whyWait(report, predecessor, verifiedAt, at.now)
       if (reason !== null) return waiting(reason)

@@ -67,7 +67,12 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   const isAdded = present === undefined && entries.every(({ since }) => since > 0)
   // Agents start added groups one at a time, so each join renews the wait of the others.
   const stalled = round.heldFor(`founding ${gid} beside ${round.survey.groups.size}`)
-  if (!isAdded || stalled < Math.max(round.repairAfter, FOUNDING_MICROS_MIN)) {
+  const isOverdue = stalled >= Math.max(round.repairAfter, FOUNDING_MICROS_MIN)
+  // A group needs all of its founders to start, and a replaced machine does not come back.
+  const hasLostFounder = entries.some(
+    ({ machine }) => machine.report === null && machine.record.successor !== null,
+  )
+  if (!isAdded || !(isOverdue || hasLostFounder)) {
     const reason = `group ${gid} joins once all of its replicas have started`
     return round.report('waiting', 'group', gid, reason)
   }

@@ -67,7 +67,7 @@ step('with an emptied folder it waits, and gets no certificate, until it is admi
   await removeEmptyMachine(4)
   cluster.start(4)
   await cluster.untilFleet('it waits', ({ applicants }) =>
-    applicants.some(({ reason }) => reason.includes(`shardctl machine admit ${name}`)),
+    applicants.some(({ reason }) => reason.includes(`shardctl machine readmit ${name}`)),
   )
   const certificates = () =>
     [cluster.home(4), join(cluster.out, name)].map(folder =>

@@ -48,7 +48,7 @@ test('however a machine has left and returns, it waits for one command', () => {
       const back = comeBack(agents[0])
       const { type, reason } = masters.run(8, [back])
       assert.is(type, 'waiting', `${exit}, ${way}`)
-      assert.match(reason, 'run shardctl machine admit m1')
+      assert.match(reason, 'run shardctl machine readmit m1')
       assert.is(masters.recordOf(back), undefined)
       assert.equal(masters.view().barred, [{ name: 'm1', host: 'm1.test' }])
       masters.act(ADMIT)
