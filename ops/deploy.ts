@@ -1,8 +1,9 @@
-// The entry point of `shardglass run` and of the commands that write a deployment's folder: see
-// docs/operate/deploy.md.
+// The entry point of `shardglass serve` and `run`, and of the commands that write a deployment's
+// files: see docs/operate/deploy.md.
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
+import { serve } from './agent/served/serve.ts'
 import { add, refresh, remove, replace } from './deploy/commands.ts'
 import { convert } from './deploy/convert.ts'
 import { evict } from './deploy/evict.ts'
@@ -12,9 +13,11 @@ import { rebuildAdmin } from './deploy/rebuild-admin.ts'
 import { refound } from './deploy/refound.ts'
 import { renew } from './deploy/renew.ts'
 import { run } from './deploy/run.ts'
+import { secret } from './deploy/served/secret.ts'
 
 const COMMANDS = new Map(
   Object.entries({
+    secret,
     init,
     add,
     replace,
@@ -29,11 +32,13 @@ const COMMANDS = new Map(
 )
 const [name = '', ...argv] = process.argv.slice(2)
 
-// `run` needs no guard against failed output: it only prints a log, and handles signals itself.
-if (name !== 'run') guardOutput(detail => console.error(`shardglass ${name}: ${detail}`))
+// An agent needs no guard against failed output: it only prints a log, and handles signals itself.
+if (name !== 'run' && name !== 'serve')
+  guardOutput(detail => console.error(`shardglass ${name}: ${detail}`))
 try {
   const command = COMMANDS.get(name)
   if (name === 'run') process.exitCode = await run(argv)
+  else if (name === 'serve') await serve(argv)
   else if (name === 'env') console.log(exportLines(process.cwd()).join('\n'))
   else if (command === undefined) throw new Refusal('there is no such command')
   else console.log((await command(argv)).join('\n'))

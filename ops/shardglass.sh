@@ -7,6 +7,9 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass dev [--json]         run a disposable cluster in one process, for development and tests
        shardglass reset [--data DIR]   delete the data of that cluster
        shardglass observe              run Prometheus for it, if installed
+       shardglass secret --out DIR     write the secret of a new cluster, or rotate it
+       shardglass serve --join A,B,C --data DIR --secret-file FILE
+                                       run a machine, the same on each; then run shardctl create
        shardglass init --machines A,B,C --out DIR
                                        write certificates, secrets and settings for several machines
        shardglass run DIR/A            run one of those machines
@@ -55,7 +58,7 @@ case $command in
     unset NODE_EXTRA_CA_CERTS
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
-  init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
+  secret | serve | init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

@@ -153,7 +153,7 @@ export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promi
   const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, lifecycle))
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
-  const file = await step(() => new StateFile(folder, log))
+  const file = await step(() => new StateFile(folder, log, setup.firstStart))
   const peerToken = (): string => peerTokens()[0]
   const following = await step(() =>
     followCluster(`agent ${machine.name}`, tokens, {

@@ -1,0 +1,104 @@
+// `shardglass serve`: makes a machine's folder from flags and the secret, waits for a cluster, and
+// runs the agent there. No failed step is repeated: the exit stops a rollout at its first machine.
+
+import { resolve } from 'node:path'
+import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
+import { type Lifecycle, Refusal, type Running } from '../../../server/process/lifecycle.ts'
+import { credentialRoutes } from '../credentials.ts'
+import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
+import { awaitCluster } from '../founding/await-cluster.ts'
+import { listenAddress } from '../programs.ts'
+import { checkAddress, loadTls, prepareData, runAgentProcess, startAgent } from '../start.ts'
+import { joinTokensOf, readClusterSecret } from './cluster-secret.ts'
+import { blaming, DerivedCredentials } from './derived-credentials.ts'
+import { findOwnAddress, joinPlaces, type OwnAddress, placeText } from './own-address.ts'
+import { secretRoutes } from './secret-routes.ts'
+import type { ServeOptions } from './serve-flags.ts'
+import { takeSettings } from './settings.ts'
+import { Volume } from './volume.ts'
+
+type Prepared = {
+  readonly self: OwnAddress & Pick<MachineFile, 'zone' | 'bind'>
+  readonly volume: Volume
+  readonly credentials: DerivedCredentials
+}
+
+/** Runs until it is stopped, and then exits the process. */
+export async function serve(argv: readonly string[]): Promise<void> {
+  const options = takeSettings(argv)
+  await runAgentProcess(lifecycle => start(options, lifecycle))
+}
+
+async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> {
+  const { self, volume, credentials } = await outer.unlessStopped(prepare(options, outer))
+  const { folder } = volume
+  const lifecycle = reloadingOnChange(credentials, outer)
+  await loadTls(folder, self, lifecycle)
+  const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], lifecycle)
+  const membership = await lifecycle.unlessStopped(
+    awaitCluster({
+      ...{ self, lifecycle, auth: tokens.auth },
+      data: volume.at(FILES.data),
+      join: joinPlaces(options),
+      joinTokens: () => joinTokensOf(credentials.secret),
+    }),
+  )
+  tokens.stop()
+  const { cluster, shards, seeds, firstStart } = membership
+  const machine: MachineFile = {
+    format: 1,
+    cluster,
+    ...self,
+    shards,
+    isFilled: true,
+    seeds: [...seeds],
+  }
+  credentials.enter(machine)
+  return await startAgent(lifecycle, {
+    ...{ folder, machine, firstStart, isSupervised: false },
+    step: async work => await work(),
+    attach: (agent, agentOptions) => {
+      const attached = membership.attach(agent, agentOptions)
+      const ofFolder = credentialRoutes(agentOptions, () => agent.reload())
+      const routes = [...attached.routes, ...secretRoutes(credentials, ofFolder)]
+      return { routes, stop: () => attached.stop() }
+    },
+  })
+}
+
+/** Checks the settings against the machine, locks the volume, and writes the credentials. */
+async function prepare(options: ServeOptions, lifecycle: Lifecycle): Promise<Prepared> {
+  const { zone, bind } = options
+  const secret = await blaming('--secret-file', () => readClusterSecret(options.secretFile))
+  const address = await findOwnAddress(options)
+  const volume = await blaming('--data', () => new Volume(resolve(options.data)))
+  await blaming('--data', () => prepareData(volume.at(FILES.data), false, lifecycle))
+  volume.makePrivate()
+  const self = { ...address, name: nameIn(volume, address), zone, bind }
+  await blaming(`${bind === null ? '--host' : '--bind'} or --base-port`, () =>
+    checkAddress(listenAddress(self, 'agent')),
+  )
+  const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)
+  await credentials.update()
+  return { self, volume, credentials }
+}
+
+/** A machine keeps its name and address, since its replicas are members under them. */
+function nameIn({ folder }: Volume, address: OwnAddress): string {
+  const saved = isManaged(folder) ? readMachineFile(folder) : address
+  if (placeText(saved) === placeText(address)) return saved.name
+  throw new Refusal(
+    `--host and --base-port give ${placeText(address)}, but ${folder} belongs to the machine at ${placeText(saved)}`,
+  )
+}
+
+/** A lifecycle that reloads whenever the credentials have changed, as well as at SIGHUP. */
+function reloadingOnChange(credentials: DerivedCredentials, lifecycle: Lifecycle): Lifecycle {
+  const readers: (() => void)[] = []
+  const reload = (): void => {
+    for (const read of readers) read()
+  }
+  lifecycle.onReload(reload)
+  credentials.follow(lifecycle, reload)
+  return { ...lifecycle, onReload: read => void readers.push(read) }
+}
