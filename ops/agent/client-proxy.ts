@@ -6,6 +6,7 @@
 import type { Agent, ClientRequest, IncomingMessage, ServerResponse } from 'node:http'
 import { request } from 'node:https'
 import { ConnectionPool } from '../../server/client/connections.ts'
+import { RELAY_HEADER } from '../../server/client/relay/protocol.ts'
 import { type Auth, FORWARDED_FOR } from '../../server/http/gate/auth.ts'
 import { hasNoBody } from '../../server/http/node-exchange.ts'
 import { peerCertificateProblem } from '../../server/http/tls-listener.ts'
@@ -19,7 +20,15 @@ export type ProxyOptions = {
   readonly times?: Partial<ProbeTimes>
 }
 
-type Call = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
+export type Call = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
+
+type Hop = {
+  readonly url: string
+  /** End the request if the target stops answering probes. */
+  readonly isWatched?: boolean
+  /** The request target of a relayed request, whose client has chosen the process. */
+  readonly path?: string
+}
 
 const CONNECT_MS = 3_000
 const ATTEMPTS_MAX = 9
@@ -47,10 +56,15 @@ export class ClientProxy {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const url = hasChoice ? (await this.targets.choose(left))?.url : left[0]
       if (url === undefined) return false
-      if (call.outgoing.destroyed || (await this.send(call, url, hasChoice))) return true
+      if ((await this.send(call, { url, isWatched: hasChoice })) === null) return true
       left = left.filter(other => other !== url)
     }
     return false
+  }
+
+  /** Sends the request to one process, and never with a certificate. Resolves as `send` does. */
+  relay(call: Call, hop: Required<Pick<Hop, 'url' | 'path'>>): Promise<string | null> {
+    return this.send(call, hop)
   }
 
   async close(): Promise<void> {
@@ -58,13 +72,16 @@ export class ClientProxy {
     await this.targets.close()
   }
 
-  /** Resolves to false if another target may be tried. */
-  private send({ incoming, outgoing }: Call, url: string, isWatched: boolean): Promise<boolean> {
-    const upstream = this.requestAt(new URL(url), incoming)
+  /** Resolves to an error code if the request has had no effect and still needs a response. */
+  private async send({ incoming, outgoing }: Call, hop: Hop): Promise<string | null> {
+    if (outgoing.destroyed) return null
+    const { url, isWatched } = hop
+    const upstream = this.requestAt(hop, incoming)
     const isRead = (incoming.method === 'GET' || incoming.method === 'HEAD') && hasNoBody(incoming)
     return new Promise(resolve => {
       let mayHaveRun = false
       let isOver = false
+      let code = 'ETIMEDOUT'
       let response: IncomingMessage | null = null
       const end = (): void => {
         if (isOver) return
@@ -76,14 +93,17 @@ export class ClientProxy {
         const isFinal = mayHaveRun || outgoing.headersSent || outgoing.destroyed
         // A closed connection tells the client that the outcome is unknown.
         if (isFinal && !outgoing.writableEnded) outgoing.destroy()
-        resolve(isFinal)
+        resolve(isFinal ? null : code)
       }
       const onLost = (): void => void (response?.complete || end())
       const connecting = setTimeout(end, CONNECT_MS)
       const unwatch = isWatched ? this.targets.watch(url, onLost) : null
       outgoing.once('close', end)
       // Once a response has begun, it reports its own errors.
-      upstream.on('error', () => response ?? end())
+      upstream.on('error', (error: NodeJS.ErrnoException) => {
+        code = error.code ?? 'EHOSTUNREACH'
+        if (response === null) end()
+      })
       upstream.on('continue', () => outgoing.writeContinue())
       upstream.once('socket', () => {
         if (isOver) return
@@ -95,6 +115,7 @@ export class ClientProxy {
       upstream.on('response', received => {
         response = received
         const headers = without(received.rawHeaders, [...HOP_HEADERS, 'transfer-encoding'])
+        if (hop.path !== undefined) headers.push(RELAY_HEADER, 'passed')
         // The rest of a rejected body will not be read.
         if (!incoming.complete) outgoing.shouldKeepAlive = false
         outgoing.writeHead(received.statusCode ?? 502, headers)
@@ -116,12 +137,15 @@ export class ClientProxy {
     return pool.agent
   }
 
-  private requestAt(target: URL, incoming: IncomingMessage): ClientRequest {
-    const { method, url: path, rawHeaders, headers, socket } = incoming
+  private requestAt(hop: Hop, incoming: IncomingMessage): ClientRequest {
+    const { method, rawHeaders, headers, socket } = incoming
+    const target = new URL(hop.url)
+    const path = hop.path ?? incoming.url
+    const isCertified = hop.path === undefined && peerCertificateProblem(socket) === null
     const isSameOrigin = headers.origin === `https://${headers.host}`
     const replaced = ['host', FORWARDED_FOR, ...(isSameOrigin ? ['origin'] : [])]
     return request({
-      agent: this.agentFor(target, peerCertificateProblem(socket) === null),
+      agent: this.agentFor(target, isCertified),
       ...{ host: target.hostname.replace(/^\[|\]$/g, ''), port: target.port, method, path },
       headers: [
         ...['Host', target.host, 'Via', VIA],

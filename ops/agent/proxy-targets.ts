@@ -1,7 +1,7 @@
 // Tells the proxy which of its targets can serve. A write cannot be taken back once it is sent, so
 // a target must have answered `/readyz` just before. Without requests, nothing is probed.
 
-import { Connections } from '../../server/client/connections.ts'
+import { Connections, type Exchange } from '../../server/client/connections.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 
 /** Marks a forwarded request. Two machines with outdated addresses could otherwise form a loop. */
@@ -102,9 +102,9 @@ export class ProxyTargets {
     }
   }
 
-  /** The body of a public page; null unless the target serves it. */
-  async read(url: string, path: string): Promise<Buffer | null> {
-    const answer = await this.get(url, path)
+  /** The body of a page; null unless the target serves it. */
+  async read(url: string, path: string, headers: Exchange['headers'] = {}): Promise<Buffer | null> {
+    const answer = await this.get(url, path, headers)
     return answer.type === 'answer' && answer.status === 200 ? answer.body : null
   }
 
@@ -140,8 +140,12 @@ export class ProxyTargets {
     return probe
   }
 
-  private get(url: string, path: string): ReturnType<Connections['exchange']> {
-    const request = { method: 'GET', path, headers: { via: VIA } } as const
+  private get(
+    url: string,
+    path: string,
+    headers: Exchange['headers'] = {},
+  ): ReturnType<Connections['exchange']> {
+    const request = { method: 'GET', path, headers: { ...headers, via: VIA } } as const
     return this.connections.exchange(url, request, { timeoutMs: this.times.silenceMs })
   }
 }

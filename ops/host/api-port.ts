@@ -1,7 +1,9 @@
 // A machine's port for the whole API, which host 0 serves. A request for keys goes to a ready replica
 // in this process (api-replicas.ts). Without one, and for the shardmasters' routes, it is forwarded.
+// A request that names its process is relayed there (api-relay.ts).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { splitTarget } from '../../server/http/gate/target.ts'
@@ -9,8 +11,11 @@ import { NodeExchange } from '../../server/http/node-exchange.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import { ClientProxy, type ProxyOptions } from '../agent/client-proxy.ts'
+import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
+import { type Call, ClientProxy, type ProxyOptions } from '../agent/client-proxy.ts'
 import { kindOf } from '../agent/cluster-paths.ts'
+import { OwnNodes } from './api-nodes.ts'
+import { relay } from './api-relay.ts'
 import type { ApiReplicas } from './api-replicas.ts'
 import { apiPortRoutes } from './api-routes.ts'
 import type { ApiTargets } from './api-targets.ts'
@@ -20,6 +25,8 @@ export type ApiPortOptions = Pick<GateOptions, 'corsOrigins'> &
     readonly address: { readonly host: string; readonly port: number }
     readonly replicas: ApiReplicas
     readonly targets: () => ApiTargets
+    /** For the port's own reads of the cluster's addresses. No client's request gets it. */
+    readonly readerToken: () => string
     readonly log: Log
   }
 
@@ -32,6 +39,7 @@ const NO_PEERS = JSON.stringify({ detail: "this is a machine's API port, not a r
 export class ApiPort {
   private readonly options: ApiPortOptions
   private readonly proxy: ClientProxy
+  private readonly nodes: OwnNodes
   private readonly app: HttpApp
   /** The connections that have left the fast path because no replica was ready. */
   private readonly detoured = new WeakSet<object>()
@@ -42,13 +50,17 @@ export class ApiPort {
   constructor(options: ApiPortOptions) {
     this.options = options
     this.proxy = new ClientProxy(options)
-    const { targets } = this.proxy
+    this.nodes = new OwnNodes({
+      planned: () => options.targets().planned,
+      read: (kind, path) =>
+        this.read(kind, path, {
+          authorization: `Bearer ${options.readerToken()}`,
+          [GROUP_IDS_HEADER]: 'all',
+        }),
+    })
     const routes = apiPortRoutes({
       isReady: async () => options.replicas.readyFor('') !== null || this.reachesReadyNode(),
-      readDocument: async kind => {
-        const choice = await targets.choose(options.targets()[kind])
-        return choice && targets.read(choice.url, '/openapi.json')
-      },
+      readDocument: kind => this.read(kind, '/openapi.json'),
     })
     const onFault = (error: unknown): void =>
       options.log('error', 'a request failed unexpectedly', { error: describe(error) })
@@ -101,17 +113,40 @@ export class ApiPort {
 
   private async serve(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const { path } = splitTarget(incoming.url ?? '')
+    const call = { incoming, outgoing }
+    if (incoming.url?.startsWith(RELAY_PATH)) {
+      const refusal = await relay(call, this.nodes, this.proxy)
+      if (refusal !== null) this.refuse(call, refusal)
+      return
+    }
     const kind = kindOf(path)
+    if (kind !== 'keys' && kind !== null) outgoing.setHeader(RELAY_HEADER, 'offered')
     const targets = this.options.targets()
     if (kind === 'port') return this.app.listener(incoming, outgoing)
     if (kind === 'keys' && (await this.serveHere(path, incoming, outgoing))) return
-    if (kind !== null && (await this.proxy.forward({ incoming, outgoing }, targets[kind]))) return
+    if (kind !== null && (await this.proxy.forward(call, targets[kind]))) return
     const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
-    const exchange = new NodeExchange({ incoming, outgoing }, this.app.shared)
+    if (kind === null) return this.refuse(call, notHere(targets))
+    // A load balancer can give the client's next connection to another machine. While only the
+    // shardmasters are down, that would cost a handshake per retry and gain nothing.
+    if (this.options.replicas.readyFor('') === null) outgoing.shouldKeepAlive = false
+    this.refuse(call, problem('not-ready', `this machine reaches no ${wanted}`))
+  }
+
+  private refuse(call: Call, refusal: Problem): void {
+    const exchange = new NodeExchange(call, this.app.shared)
     exchange.begin(null)
-    exchange.respond(
-      kind === null ? notHere(targets) : problem('not-ready', `this machine reaches no ${wanted}`),
-    )
+    exchange.respond(refusal)
+  }
+
+  private async read(
+    kind: 'keys' | 'shardmasters' | 'any',
+    path: string,
+    headers: Readonly<Record<string, string>> = {},
+  ): Promise<Buffer | null> {
+    const { targets } = this.proxy
+    const choice = await targets.choose(this.options.targets()[kind])
+    return choice && targets.read(choice.url, path, headers)
   }
 
   /** An unready replica serves only if no other is ready: it still has stale reads, and waits for a leader. */
@@ -140,6 +175,6 @@ function notHere({ ownPorts }: ApiTargets): Problem {
   const ports = ownPorts.join(', ') || 'this machine has no replica, see shardctl members'
   return problem(
     'not-found',
-    `the API port has no such resource (see /docs). Routes about one replica, such as /v1/status and /metrics, are on its own port: ${ports}`,
+    `the API port has no such resource (see /docs). Routes about one replica, such as /v1/status and /metrics, are on its own port: ${ports}. This port passes them on as ${RELAY_PATH}HOST:PORT/PATH`,
   )
 }

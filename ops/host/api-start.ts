@@ -1,7 +1,7 @@
 // Opens the machine's API port when a host learns that it is host 0, and keeps its targets current.
 
 import { assert } from '../../server/base/assert.ts'
-import { createAuth } from '../../server/http/gate/auth.ts'
+import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { peerTokensOf } from '../../server/runtime/host-credentials.ts'
@@ -16,7 +16,14 @@ import type { HostPlan } from './protocol.ts'
 
 export class MachineApi {
   private readonly open: (plan: HostPlan) => ApiPort
-  private targets: ApiTargets = { keys: [], shardmasters: [], any: [], agent: [], ownPorts: [] }
+  private targets: ApiTargets = {
+    keys: [],
+    shardmasters: [],
+    any: [],
+    agent: [],
+    ownPorts: [],
+    planned: [],
+  }
   private port: ApiPort | null = null
 
   /** Throws a Refusal if the peer token or a setting cannot be read. */
@@ -28,15 +35,14 @@ export class MachineApi {
       { corsOrigin: API_SERVER_FLAGS.corsOrigin },
       [],
     )
+    const peerTokens = peerTokensOf(run, FILES.peerToken)
     // The replica that serves a request checks its token.
-    const auth = createAuth({
-      tokens: [],
-      peerTokens: peerTokensOf(run, FILES.peerToken),
-    })
+    const auth = createAuth({ tokens: [], peerTokens })
     this.open = ({ machine }) =>
       new ApiPort({
         ...{ tls, auth, corsOrigins: corsOrigin, log: run.log, replicas: apiReplicasOf(run) },
         address: listenAddress(machine, 'api'),
+        readerToken: () => dashboardToken(peerTokens()[0] ?? ''),
         targets: () => this.targets,
       })
   }

@@ -1,6 +1,6 @@
 // Where a machine's API port forwards to, from the addresses in its host's plan.
 
-import { portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import { GROUP_PORTS, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { replicaName } from '../agent/directories.ts'
 import type { HostPlan } from './protocol.ts'
 
@@ -10,6 +10,8 @@ export type ApiTargets = Readonly<
 > & {
   /** The machine's replicas, each as `kv1 on 4201`. */
   readonly ownPorts: readonly string[]
+  /** All replicas, their agents and the machine's own agent. */
+  readonly planned: readonly string[]
 }
 
 /** The machine's own come first. Its id rotates the others, so that machines choose differently. */
@@ -31,11 +33,17 @@ export function apiTargetsOf({ machine, id, groups, shardmasters: known }: HostP
     urls.filter(isOwn).map(url => `${replicaName(Number(gid))} on ${portIn(url)}`),
   )
   // The shardmasters have the newest addresses.
-  return {
-    keys,
-    shardmasters,
-    any: [...shardmasters, ...keys],
-    agent: [urlAt(machine, 'agent')],
-    ownPorts,
-  }
+  const any = [...shardmasters, ...keys]
+  const agent = [urlAt(machine, 'agent')]
+  const planned = [...any, ...agent, ...agentsOf({ ...groups, 0: shardmasters })]
+  return { keys, shardmasters, any, agent, ownPorts, planned }
+}
+
+/** A replica's port gives its machine's base port, unless the group's id is above 99. */
+function agentsOf(groups: HostPlan['groups']): readonly string[] {
+  return Object.entries(groups).flatMap(([gid, urls]) => {
+    if (Number(gid) > GROUP_PORTS) return []
+    const offset = portOf({ basePort: 0 }, Number(gid))
+    return urls.map(url => url.replace(/(?<=:)\d+$/, port => String(Number(port) - offset)))
+  })
 }

@@ -9,7 +9,9 @@ import {
   setPlainRule,
   setTlsConnector,
 } from '../../server/client/connect.ts'
+import { connectionDefaults } from '../../server/client/connection-defaults.ts'
 import { setProcessToken } from '../../server/client/connections.ts'
+import { Relays } from '../../server/client/relay/relays.ts'
 import { reloadedFile } from '../../server/credentials/reloaded-file.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { splitList } from '../../server/process/arguments.ts'
@@ -70,6 +72,8 @@ export type Session = {
    * --endpoints, those that the nodes have named so far.
    */
   readonly givenMasters: readonly string[]
+  /** The base URLs in --shardmasters and --endpoints. Any of them may be an API port. */
+  readonly entries: readonly string[]
   /** Whether the flags give these addresses, or name no cluster so that the defaults apply. */
   readonly isKnown: { readonly shardmasters: boolean; readonly archive: boolean }
   /** Other nodes, from --endpoints or the local cluster's defaults. */
@@ -110,6 +114,7 @@ export function openSession(options: GlobalOptions): Session {
   // The local cluster does not list its archive.
   const localArchive = named.every(url => isLocalNode(url, local)) ? local.archive.url : null
   setPlainRule(options.allowHttp === true ? ANY_PLAIN : plainRuleFor(named, archives))
+  connectionDefaults().relays = new Relays(named)
   // The token file is reloaded, because watch, lock and backup --follow may outlive a token.
   const currentToken = tokenOf(options, local)
   setProcessToken(currentToken)
@@ -144,11 +149,13 @@ export function openSession(options: GlobalOptions): Session {
       return usesEndpoints ? masters.addresses : shardmasters
     },
     isKnown: { shardmasters: !usesEndpoints, archive: isLocal || Boolean(options.archive?.trim()) },
+    entries: named,
     knownNodes: others,
     close: async () => {
       await Promise.all([clerk.close(), masters.close()])
       setProcessToken(null)
       setPlainRule(null)
+      connectionDefaults().relays = null
     },
   }
 }

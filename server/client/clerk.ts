@@ -49,6 +49,7 @@ import { NODE_CONNECTIONS } from './node-queue.ts'
 import { Numbering } from './numbering.ts'
 import type { Operation, Result, WriteCondition } from './operation.ts'
 import { ShardglassError } from './problem.ts'
+import { Relays } from './relay/relays.ts'
 import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
@@ -93,7 +94,7 @@ export type { Counter, Entry } from './unwrap-result.ts'
 export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
 export type ClerkOptions = AccessOptions & {
-  /** Base URLs of some or all shardmasters. Requests then go directly to each key's group. */
+  /** Base URLs of shardmasters or API ports. Requests then go to each key's group, directly if possible. */
   readonly shardmasters?: readonly string[]
   /** Base URLs of any nodes. They forward requests without `shardmasters`, or while those are down. */
   readonly endpoints?: readonly string[]
@@ -173,7 +174,9 @@ export class Clerk {
   constructor(options: ClerkOptions) {
     checkOptions(options, CLERK_OPTIONS)
     const { shardmasters, endpoints = [], refreshMs = REFRESH_MS, ...common } = options
-    const { token, settings } = accessOf(options, [...(shardmasters ?? []), ...endpoints])
+    const given = [...(shardmasters ?? []), ...endpoints]
+    const { token, settings: access } = accessOf(options, given)
+    const settings = { ...access, relays: new Relays(given) }
     this.options = { ...common, token }
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
     this.unbatched = new Connections({ perNode: 64, ...settings })
@@ -181,13 +184,14 @@ export class Clerk {
     this.shardmasters =
       shardmasters === undefined
         ? null
-        : new ShardmasterClient({ ...common, shardmasters, endpoints })
+        : new ShardmasterClient({ ...common, shardmasters, endpoints }, settings.relays)
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }
     this.router = new Router(
       this.shardmasters,
-      [...endpoints],
+      // A single address with TLS may be an API port, which serves keys without the shardmasters.
+      given.length === 1 && given[0]?.startsWith('https:') ? given : [...endpoints],
       base => this.connections.probe(base),
       servesKeys(this.connections, token),
     )

@@ -2,6 +2,7 @@
 // within `withOwnDefaults`, which lets a program run beside others in one process.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Relays } from './relay/relays.ts'
 import type { TlsConnector } from './tls-sessions.ts'
 
 /** Whether an http:// address may be reached without TLS. If not, TLS is used on the same port. */
@@ -14,6 +15,8 @@ export class ConnectionDefaults {
   /** Overrides each connection's own rule. */
   plainRule: PlainRule | null = null
   token: (() => string) | null = null
+  /** Overrides each connection's own relays, in a program that talks to one cluster. */
+  relays: Relays | null = null
   /** Set once `withOwnDefaults` has returned: no connection may be opened any more. */
   hasEnded = false
   /** What to close at the end. Null for the process's defaults, which have no end. */

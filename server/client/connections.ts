@@ -15,6 +15,7 @@ import { type ConnectionDefaults, connectionDefaults } from './connection-defaul
 import { RunningExchange } from './exchange.ts'
 import { watchLiveness } from './liveness.ts'
 import { ShardglassError } from './problem.ts'
+import type { Carrier, Relays } from './relay/relays.ts'
 import { explainTls, TlsError } from './tls-error.ts'
 import { TlsPool } from './tls-pool.ts'
 import { TlsSessions } from './tls-sessions.ts'
@@ -95,6 +96,8 @@ export type ConnectionsOptions = {
   readonly mayBePlain?: PlainRule
   /** The current token, which replaces the one that a request was built with. */
   readonly token?: () => string
+  /** The way to nodes that cannot be reached directly. Shared by all connections of a client. */
+  readonly relays?: Relays
 }
 
 /** Sets the default for the option `token` of all connections, in a process with a single token. */
@@ -124,12 +127,45 @@ export class Connections {
 
   /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
   exchange(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
+    const { relays } = this
+    if (!relays?.covers(base)) return this.send(base, request, limits)
+    let endsAt: number | undefined
+    const send: Carrier['send'] = way => {
+      const timeoutMs = endsAt === undefined ? limits.timeoutMs : endsAt - performance.now()
+      if (endsAt !== undefined && timeoutMs <= 0) return null
+      endsAt ??= performance.now() + timeoutMs
+      return this.send(way, request, { ...limits, timeoutMs })
+    }
+    return relays.deliver(base, this.carrier(request, send))
+  }
+
+  private get relays(): Relays | undefined {
+    return this.defaults.relays ?? this.options.relays
+  }
+
+  private carrier({ method }: Exchange, send: Carrier['send']): Carrier {
+    return {
+      isRead: method === 'GET',
+      send,
+      probe: async base => {
+        const answer = await this.send(base, PROBE, { timeoutMs: 2 * PROBE_TIMEOUT_MS })
+        return answer.type === 'answer'
+      },
+      closeIdle: base => {
+        this.closeIdle(base)
+        this.streamPools.get(base)?.closeIdle()
+      },
+    }
+  }
+
+  private send(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
     return new Promise(resolve => {
       let stopProbing: (() => void) | undefined
       const running = new RunningExchange(limits, answer => {
         stopProbing?.()
         const index = this.running.indexOf(running)
         if (index >= 0) this.running.splice(index, 1)
+        if (answer.type === 'answer') this.relays?.onResponse(base, answer.headers)
         resolve(answer)
       })
       if (this.isClosed) return running.fail('aborted', closed())
@@ -175,9 +211,35 @@ export class Connections {
     request: Exchange,
     signal: AbortSignal,
   ): Promise<AsyncIterable<string> | StreamRefusal> {
+    let stream: AsyncIterable<string> | undefined
+    const send = async (way: string): Promise<Answer> => {
+      try {
+        const response = await this.open(way, request, signal)
+        const { statusCode: status = 0, headers } = response
+        this.relays?.onResponse(way, headers)
+        // A character may be split between chunks.
+        const texts = response.setEncoding('utf8')
+        if (status === 200) stream = texts
+        const body = Buffer.from(status === 200 ? '' : await refusalIn(texts))
+        return { type: 'answer', status, headers, body }
+      } catch (cause) {
+        const reason = signal.aborted || this.isClosed ? 'aborted' : 'unreachable'
+        // Not `instanceof`: under Jest, Node's errors belong to another realm.
+        return { type: 'failed', isDefinite: false, reason, cause: cause as Error }
+      }
+    }
+    const { relays } = this
+    const answer = await (relays?.covers(base)
+      ? relays.deliver(base, this.carrier(request, send))
+      : send(base))
+    if (answer.type === 'failed') throw answer.cause
+    return stream ?? { status: answer.status, body: answer.body.toString() }
+  }
+
+  private open(base: string, request: Exchange, signal: AbortSignal): Promise<IncomingMessage> {
     if (this.isClosed) throw closed()
     const sent = this.streamPool(base).request(request)
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    return new Promise<IncomingMessage>((resolve, reject) => {
       const abort = (): void => {
         sent.destroy()
         // A request that still waits for a connection emits no error.
@@ -189,15 +251,6 @@ export class Connections {
       sent.end(request.body)
       if (signal.aborted) abort()
     })
-    // A character may be split between chunks.
-    const texts = response.setEncoding('utf8')
-    if (response.statusCode === 200) return texts
-    let body = ''
-    for await (const text of texts) {
-      body += text
-      if (body.length > REFUSAL_CHARS_MAX) break
-    }
-    return { status: response.statusCode ?? 0, body }
   }
 
   /** Makes the next exchange with the node open a new connection, unless one is in use. */
@@ -249,6 +302,15 @@ export function failure(
   const reason = answer.cause instanceof TlsError ? 'tls' : answer.reason
   const code = answer.isFinal === true ? 'bad-request' : reason
   return new ShardglassError({ code, detail, outcome, cause: answer.cause })
+}
+
+async function refusalIn(texts: AsyncIterable<string>): Promise<string> {
+  let body = ''
+  for await (const text of texts) {
+    body += text
+    if (body.length > REFUSAL_CHARS_MAX) break
+  }
+  return body
 }
 
 function closed(): Error {

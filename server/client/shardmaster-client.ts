@@ -42,6 +42,7 @@ import { PROBE_AFTER_MS } from './liveness.ts'
 import { Numbering, sessionHeaders } from './numbering.ts'
 import { errorOf, notUnderstood, readProblem, type ShardglassError } from './problem.ts'
 import { RecoveryCalls } from './recovery-calls.ts'
+import { Relays } from './relay/relays.ts'
 import { type Attempt, type CallOptions, CallTime, moreInformative, untilDone } from './retry.ts'
 import { ShardmasterDiscovery } from './shardmaster-discovery.ts'
 import { TokenCalls } from './token-calls.ts'
@@ -110,14 +111,16 @@ export class ShardmasterClient {
   private readonly numbering = new Numbering()
   private readonly places: ShardmasterDiscovery
 
-  constructor(options: ShardmasterClientOptions) {
+  /** `shared` is for the Clerk, whose other connections use the same relays. */
+  constructor(options: ShardmasterClientOptions, shared?: Relays) {
     checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
     const { shardmasters = [], endpoints = [], traceParent } = options
     if (shardmasters.length + endpoints.length === 0)
       throw new ArgumentError('no shardmaster was given')
     const { token, settings } = accessOf(options, [...shardmasters, ...endpoints])
     this.options = { ...options, shardmasters: [...shardmasters] }
-    this.connections = new Connections({ perNode: 4, ...settings })
+    const relays = shared ?? new Relays([...shardmasters, ...endpoints])
+    this.connections = new Connections({ perNode: 4, relays, ...settings })
     this.places = new ShardmasterDiscovery(this.options.shardmasters)
     this.places.nodes = endpoints
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }

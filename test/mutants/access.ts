@@ -25,6 +25,43 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/host/api-port.test.ts', test: 'only from a signed header' },
   },
 
+  // A relay adds no rights, and repeats no write.
+  {
+    name: 'relay-dials-any-address',
+    file: 'ops/host/api-nodes.ts',
+    find: 'return found ?? null',
+    replace: "return found ?? 'https://' + host",
+    by: { file: 'test/ops/host/api-port.test.ts', test: 'that the cluster lists' },
+  },
+  {
+    name: 'relay-lends-its-certificate',
+    file: 'ops/agent/client-proxy.ts',
+    find: 'hop.path === undefined && ',
+    replace: '',
+    by: { file: 'test/ops/host/api-port.test.ts', test: 'and no certificate' },
+  },
+  {
+    name: 'relay-passes-peer-routes',
+    file: 'ops/host/api-relay.ts',
+    find: 'path.startsWith(PEER_PREFIX)',
+    replace: 'false',
+    by: { file: 'test/ops/host/api-port.test.ts', test: 'nor a second hop' },
+  },
+  {
+    name: 'client-takes-any-relay',
+    file: 'server/client/relay/relays.ts',
+    find: ' && this.entries.includes(base)',
+    replace: '',
+    by: { file: 'test/server/client/relays.test.ts', test: 'may offer to relay' },
+  },
+  {
+    name: 'client-relays-write-twice',
+    file: 'server/client/relay/relays.ts',
+    find: '(answer.isDefinite || isRead)',
+    replace: 'true',
+    by: { file: 'test/server/client/relays.test.ts', test: 'no second way' },
+  },
+
   // A revoked token never returns.
   {
     name: 'old-copy-undoes-a-revocation',

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { VIA } from '../../../ops/agent/proxy-targets.ts'
 import { createCa } from '../../../ops/deploy/x509.ts'
 import { ApiPort } from '../../../ops/host/api-port.ts'
 import { ApiReplicas } from '../../../ops/host/api-replicas.ts'
@@ -43,16 +44,24 @@ test.after(() => rmSync(folder, { recursive: true }))
 /** A node on another machine. `state` is `ready`, `unready`, `frozen` or `dying`. */
 async function remote(name: string, state = 'ready') {
   const [port] = await freePorts(1)
-  const node = { state, port, url: `https://127.0.0.1:${port}`, requests: 0 }
-  const server = createServer(own, ({ url, headers, socket }, response) => {
+  const node = { state, port, url: `https://127.0.0.1:${port}`, requests: 0, listed: [] }
+  const options = { ...own, ca: ca.cert, requestCert: true, rejectUnauthorized: false }
+  const server = createServer(options, ({ url, headers, socket }, response) => {
     if (url !== '/readyz') node.requests += 1
     if (node.state === 'frozen') return
     if (url === '/readyz') response.writeHead(node.state === 'unready' ? 503 : 200).end()
     else if (node.state === 'dying') socket.destroy()
+    else if (url === '/v1/targets') response.end(JSON.stringify(node.listed))
+    else if (url.startsWith('/echo'))
+      response.end(
+        JSON.stringify({
+          seen: [url, headers.authorization, socket.getPeerCertificate().raw !== undefined],
+        }),
+      )
     else if (url === '/v1/watch') response.writeHead(200).write('first')
     else
       response.end(
-        JSON.stringify({ by: name, address: auth.signedAddress(headers[FORWARDED_FOR]) }),
+        JSON.stringify({ by: name, address: auth.signedAddress(headers[FORWARDED_FOR] ?? '') }),
       )
   })
   await once(server.listen(port, '127.0.0.1'), 'listening')
@@ -61,21 +70,29 @@ async function remote(name: string, state = 'ready') {
   return Object.assign(node, { close })
 }
 
-async function machine({ keys = [], shardmasters = [], times = {}, port = 0 } = {}) {
+async function machine({
+  keys = [],
+  shardmasters = [],
+  times = {},
+  port = 0,
+  certificate = {},
+} = {}) {
   const address = { host: '127.0.0.1', port: port || (await freePorts(1))[0] }
   const [replicas, lines] = [new ApiReplicas(), []]
   const urls = nodes => nodes.map(({ url }) => url)
   const api = new ApiPort({
     ...{ address, tls, auth, replicas, corsOrigins: [ORIGIN], log: (_, text) => lines.push(text) },
     times: { freshMs: 0, hedgeMs: PATIENCE_MS, silenceMs: PATIENCE_MS, ...times },
+    readerToken: () => 'of the machine',
     targets: () => ({
       keys: urls(keys),
       shardmasters: urls(shardmasters),
-      any: [],
+      any: urls(shardmasters),
+      planned: urls(keys),
       ownPorts: ['kv1 on 4201'],
     }),
   })
-  const client = new Connections({ perNode: 8, tls: { ca: ca.cert } })
+  const client = new Connections({ perNode: 8, tls: { ca: ca.cert, ...certificate } })
   cleanUps.push(
     () => api.stop(),
     () => client.close(),
@@ -244,6 +261,55 @@ test("the port's own refusals name the cause, and have the CORS headers", async 
     [503, 'not_applied', ORIGIN],
   )
   assert.is((await ask('/openapi.json')).status, 503)
+})
+
+const relayed = ({ port }, path: string) => `/v1/relay/127.0.0.1:${port}${path}`
+
+test("a relayed request reaches an unready node with the caller's token, and no certificate", async () => {
+  const node = await remote('node', 'unready')
+  const { ask } = await machine({ keys: [node], certificate: own })
+  assert.is((await ask('/healthz')).headers['shardglass-relay'], 'offered')
+  const path = '/echo/../%2F?a=/b'
+  const { seen, headers } = await ask(relayed(node, path), 'GET', { authorization: 'mine' })
+  assert.equal([...seen, headers['shardglass-relay']], [path, 'mine', false, 'passed'])
+  assert.equal((await ask(relayed(node, '/echo'))).seen, ['/echo', null, false])
+})
+
+test('only addresses that the cluster lists are relayed to', async () => {
+  const [master, archive, dashboard, stranger] = [
+    await remote('master'),
+    await remote('archive'),
+    await remote('dashboard'),
+    await remote('stranger'),
+  ]
+  master.listed = Object.entries({ archive, dashboard }).map(([role, { port }]) => ({
+    targets: [`127.0.0.1:${port}`],
+    labels: { role, __scheme__: 'https', __metrics_path__: '/metrics' },
+  }))
+  const { ask } = await machine({ shardmasters: [master] })
+  assert.is((await ask(relayed(archive, '/metrics'))).by, 'archive')
+  for (const other of [dashboard, stranger, { port: `${archive.port}@127.0.0.1:${stranger.port}` }])
+    assert.is((await ask(relayed(other, '/metrics'))).status, 403)
+  assert.is(dashboard.requests + stranger.requests, 0)
+})
+
+test("neither a peer's route nor a second hop is relayed", async () => {
+  const node = await remote('node')
+  const { ask } = await machine({ keys: [node] })
+  for (const path of ['/peer/v1', relayed(node, '/metrics')])
+    assert.is((await ask(relayed(node, path), 'POST')).status, 403)
+  assert.is((await ask(relayed(node, '/metrics'), 'GET', { via: VIA })).status, 403)
+  assert.equal([(await ask(relayed(node, ''))).status, node.requests], [400, 0])
+})
+
+test('a relayed write is sent once, and is said to have failed only if it was not sent', async () => {
+  const node = await remote('node', 'dying')
+  const { ask } = await machine({ keys: [node] })
+  const write = () => ask(relayed(node, '/v1/drain'), 'POST')
+  assert.equal([(await write()).isDefinite, node.requests], [false, 1])
+  node.close()
+  const { outcome, headers } = await write()
+  assert.equal([outcome, headers['shardglass-relay']], ['not_applied', 'failed ECONNREFUSED'])
 })
 
 test('a port that is in use is reported, and opened once it is free', async () => {
