@@ -7,16 +7,17 @@ import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
 import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { type NamedMachine, Names } from '../views/names.ts'
+import { type Observer, outOfReach } from '../views/reach/out-of-reach.ts'
 import { HealthMonitor } from './monitor.ts'
+import { verdictOnEntry, withDoubt, withoutUnreached } from './reach.ts'
 import { hasExpired, roleOf, scrape, selecting, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
 
-export type HealthCheckOptions = {
+export type HealthCheckOptions = Observer & {
   /** The shardmasters' base URLs. */
   readonly shardmasters: readonly string[]
   /** Used unless the cluster lists an archive. */
   readonly archive: string | null
-  readonly token: string
   /** Known nodes. They supply names for findings, and list the cluster if no shardmaster does. */
   readonly nodes: readonly { readonly name: string; readonly url: string }[]
 }
@@ -31,7 +32,13 @@ const NODES_QUERIED_MAX = 12
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
   const { replicas, archive, isUnlisted } = await discover(options)
-  const found = await verdictOn(replicas, archive, options.token)
+  const [entry, ...others] = options.entries ?? []
+  // An API port always has TLS.
+  if (isUnlisted && others.length === 0 && entry?.startsWith('https:')) {
+    const verdict = await verdictOnEntry(entry, options.token)
+    if (verdict !== null) return verdict
+  }
+  const found = await verdictOn(replicas, archive, options)
   const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
   if (archive !== null) return verdict
   const note = unknown({
@@ -60,8 +67,9 @@ function withSilentNodes(verdict: Verdict): Verdict {
 async function verdictOn(
   replicas: readonly Target[],
   archive: string | null,
-  token: string,
+  observer: Observer,
 ): Promise<Verdict> {
+  const { token } = observer
   if (replicas.length === 0) {
     const since = Date.now()
     const action = 'Check the addresses, the token and the CA.'
@@ -83,7 +91,22 @@ async function verdictOn(
       targets.map(async one => ({ ...one, ...(await scrape(one, { token, headers })) })),
     )
     const verdict = monitor.observe(Date.now(), scraped)
-    if (monitor.isSettled) return verdict
+    const sightings = scraped.map(one => ({
+      ...one,
+      isSilent: one.type === 'down' || one.type === 'timeout',
+    }))
+    const nodes = sightings.filter(({ role }) => role !== 'archive')
+    const isAllSilent = nodes.every(({ isSilent }) => isSilent)
+    if (isAllSilent && (await outOfReach(observer, nodes)).length > 0)
+      return withoutUnreached(verdictOf(verdict.at, []), nodes)
+    if (monitor.isSettled) {
+      if (isAllSilent) return withDoubt(verdict)
+      const urls = await outOfReach(observer, sightings)
+      return withoutUnreached(
+        verdict,
+        targets.filter(({ url }) => urls.includes(url)),
+      )
+    }
     await sleep(SETTLE_INTERVAL_MS)
   }
 }

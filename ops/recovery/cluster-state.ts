@@ -3,13 +3,21 @@
 
 import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/config-decode.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import { leaderOf, type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
+import {
+  type Observer,
+  outOfReach,
+  REACH_ADVICE,
+  reachText,
+  sightingOf,
+} from '../views/reach/out-of-reach.ts'
 
-export type ClusterAccess = { readonly shardmasters: ShardmasterClient; readonly token: string }
+export type ClusterAccess = Observer & { readonly shardmasters: ShardmasterClient }
 
 export type ClusterState = {
   /** Base URLs by gid and replica id, also of the shardmasters and of groups that have left. */
@@ -27,14 +35,16 @@ export type ClusterState = {
 const FLEET_VERSION = 4
 const SECOND_TRY_MS = 5_000
 
-/** Rejects with a ShardglassError if no shardmaster responds. */
+/** Rejects with a ShardglassError if no shardmaster responds, or if a replica is out of reach. */
 export async function readCluster(
-  { shardmasters, token }: ClusterAccess,
+  access: ClusterAccess,
   { hasHistory = true } = {},
 ): Promise<ClusterState> {
+  const { shardmasters, token } = access
   const members = await shardmasters.members()
   const listed = Object.values(members).flat().filter(Boolean)
   const first = await withSecondTry(await nodeViews([...new Set(listed)], token), members, token)
+  await requireReach(access, first)
   const masters = first.filter(({ status }) => status?.gid === 0)
   const configs = hasHistory ? await historyAt(shardmasters, masters) : []
   const machines = await machinesAt(shardmasters, masters)
@@ -48,6 +58,14 @@ export async function readCluster(
   const others = [...all].filter(url => url !== '' && !listed.includes(url))
   const views = [...first, ...(await nodeViews(others, token))]
   return { groups, present: Object.keys(members).map(Number), configs, machines, views }
+}
+
+/** Rejects if a preview would give up replicas only because this process cannot reach them. */
+export async function requireReach(observer: Observer, views: readonly NodeView[]): Promise<void> {
+  const urls = await outOfReach(observer, views.map(sightingOf))
+  if (urls.length === 0) return
+  const detail = `${reachText(urls)} ${REACH_ADVICE}`
+  throw new ShardglassError({ code: 'unreachable', detail, outcome: 'not_applied' })
 }
 
 /**

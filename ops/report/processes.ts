@@ -7,7 +7,7 @@ import { FLEET_HISTORY_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { ArchiveClient } from '../archive/client.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
 import { readClients } from '../views/clients.ts'
-import { readStatus, statusTable } from '../views/cluster-view.ts'
+import { nodeViews, readStatus, statusTable } from '../views/cluster-view.ts'
 import { retentionText } from '../views/retention.ts'
 import type { Bundle } from './bundle.ts'
 import { addTraces, type TraceSelection } from './traces.ts'
@@ -33,7 +33,14 @@ export async function addNodes(
   if (targets === null) {
     bundle.addMissing('list of nodes', 'no known node gave it; name any live node with --endpoints')
   }
-  const urls = [...new Set([...(targets ?? []).filter(isNode).map(urlOfTarget), ...seeds])]
+  const listed = (targets ?? []).filter(isNode).map(urlOfTarget)
+  const unlisted = await nodeViews(
+    targets === null ? [] : seeds.filter(url => !listed.includes(url)),
+    access.token,
+  )
+  // An API port has no status of its own.
+  const ports = unlisted.filter(({ error }) => error === 'http-404').map(({ url }) => url)
+  const urls = [...new Set([...listed, ...seeds.filter(url => !ports.includes(url))])]
   const views = await Promise.all(
     urls.map(async (url, at) => {
       const view = await readStatus(url, access)

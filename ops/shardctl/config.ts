@@ -23,6 +23,8 @@ import {
   progressOf,
   statusTable,
 } from '../views/cluster-view.ts'
+import { outOfReach, REACH_ADVICE, reachText, sightingOf } from '../views/reach/out-of-reach.ts'
+import { viewsBehind } from '../views/reach/views-behind.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
@@ -133,8 +135,13 @@ export async function status(session: Session): Promise<number> {
   const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
-  const nodes = views.map(({ url, json = null, error }) => ({ url, status: json, error }))
-  show(session, { config: latest, nodes }, head + statusTable(views) + recoveryNotes(views) + last)
+  const unreached = await outOfReach(session, views.map(sightingOf))
+  const nodes = views.map(({ url, json = null, error }) => {
+    return { url, status: json, error, ...(unreached.includes(url) && { isOutOfReach: true }) }
+  })
+  const doubt = unreached.length === 0 ? '' : `\n\n${reachText(unreached)} ${REACH_ADVICE}`
+  const table = statusTable(views, unreached) + doubt
+  show(session, { config: latest, nodes }, head + table + recoveryNotes(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
 }
 
@@ -155,7 +162,7 @@ export async function allNodes(session: Session): Promise<{
   const members = latest === null ? [] : nodesOf(latest)
   const masters = latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
   const urls = [...new Set([...masters, ...session.knownNodes, ...members])]
-  return { latest, failure, views: await nodeViews(urls, session.token) }
+  return { latest, failure, views: await viewsBehind(urls, session.token) }
 }
 
 /** The status of groups that have left but still serve shards that others await. */

@@ -23,12 +23,12 @@ export async function health(session: Session): Promise<number> {
 export async function healthOf(session: Session): Promise<Verdict> {
   // Loaded on demand: other commands should not wait for the PromQL parser.
   const { checkHealth } = await import('../health/check.ts')
-  const { isKnown, givenMasters, knownNodes, archiveUrl, token } = session
+  const { isKnown, givenMasters, knownNodes, archiveUrl, token, entries } = session
   const shardmasters = isKnown.shardmasters ? givenMasters : []
   const local = localCluster(invocation().env).nodes
   const nodes = [...knownNodes, ...shardmasters].map(
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )
   const archive = isKnown.archive ? archiveUrl : null
-  return checkHealth({ shardmasters, nodes, archive, token })
+  return checkHealth({ shardmasters, nodes, archive, token, entries })
 }

@@ -11,6 +11,7 @@ import {
 import { keepReplaced, type Removal, replacedBy } from '../../server/shardmaster/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
 import { cutsIn } from '../views/group-cuts.ts'
+import { viewsBehind } from '../views/reach/views-behind.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
 import { voterStateOf } from './voters.ts'
@@ -52,7 +53,7 @@ export async function keepingReplaced(
   const voters = views.filter(({ status }) => status?.gid === gid).flatMap(membersOf)
   const history = await shardmasters.history(HISTORY_LIMIT)
   const reached = replacedBy({ gid, before, after, voters, history }).map(async ({ id, url }) => {
-    const candidates = await nodeViews(url === null ? givenMasters : [url], token)
+    const candidates = await viewsBehind(url === null ? givenMasters : [url], token)
     const running = candidates.find(({ status }) => status?.gid === gid && status.replica === id)
     return { id, url: running?.url ?? null }
   })

@@ -6,6 +6,7 @@ import { HISTORY_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { clusterProcedure } from '../recovery/cluster-recovery.ts'
+import { requireReach } from '../recovery/cluster-state.ts'
 import { lostShards, reopenShards } from '../recovery/group-recovery.ts'
 import { chooseRecovery } from '../recovery/recovery-choice.ts'
 import { columns, leaderOf, nodeViews } from '../views/cluster-view.ts'
@@ -63,7 +64,7 @@ export async function recover(
   const procedure = await (gid === null
     ? clusterProcedure(session)
     : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
-  ).catch(withAdvice)
+  ).catch(error => withAdvice(session, error))
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
@@ -79,10 +80,13 @@ export async function recover(
   return result.type === 'done' ? CODE.ok : CODE.unavailable
 }
 
-function withAdvice(error: unknown): never {
+function withAdvice({ entries }: Session, error: unknown): never {
   if (!(error instanceof ShardglassError) || error.code !== 'timeout') throw error
-  const advice =
-    'A recovery needs a shardmaster: start one that has its data, or all with empty directories (under agents: shardglass refound)'
+  // The silence of one address, which may be a load balancer, says nothing about the cluster.
+  const isCutOff = error.status === null && entries.length === 1 && entries[0]?.startsWith('https:')
+  const advice = isCutOff
+    ? 'Check the address and the network from here, or give the address of another machine'
+    : 'A recovery needs a shardmaster. If none runs, start one that has its data, or all with empty directories (under agents: shardglass refound)'
   throw new ShardglassError({ ...error, detail: `${error.detail}. ${advice}` })
 }
 
@@ -119,6 +123,7 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
   const change = { op: 'abandon', gid: wholeNumber(name, 'gid', 1) } as const
   await session.shardmasters.plan(change)
   const { views } = await allNodes(session)
+  await requireReach(session, views)
   const held = views.flatMap(({ status }) =>
     status?.role === 'leader' ? status.machine.shards : [],
   )

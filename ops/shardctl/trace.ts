@@ -16,6 +16,7 @@ import { explainAbsentInstance } from '../views/absence.ts'
 import { type ActiveMove, activeMoves, activeMovesText } from '../views/active-moves.ts'
 import { columns, nodeViews } from '../views/cluster-view.ts'
 import { bytesText, durationText, timeText } from '../views/format.ts'
+import { viewsBehind } from '../views/reach/views-behind.ts'
 import { NO_NAMES, type ReplicaNames, replicaNames } from '../views/replica-names.ts'
 import { retentionText } from '../views/retention.ts'
 import { durationFormat } from '../views/time-scale.ts'
@@ -155,7 +156,7 @@ async function namesFor(session: Session, found: Found<unknown>): Promise<Replic
     .history(RECENT_CONFIGS, { timeoutMs: CONFIG_TIMEOUT_MS })
     .catch(() => [])
   if (recent[0] === undefined) return NO_NAMES
-  const nodes = await nodeViews(
+  const nodes = await viewsBehind(
     [...new Set([...session.givenMasters, ...nodesOf(recent[0])])],
     session.token,
   )

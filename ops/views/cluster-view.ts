@@ -69,7 +69,10 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
 }
 
 /** One row per node, followed by TLS errors, state machine problems and disk findings. */
-export function statusTable(views: readonly NodeView[]): string {
+export function statusTable(
+  views: readonly NodeView[],
+  outOfReach: readonly string[] = [],
+): string {
   const head = [
     'NODE',
     'GROUP',
@@ -82,6 +85,7 @@ export function statusTable(views: readonly NodeView[]): string {
     'SHARDS',
   ]
   const rows = views.map(({ url, status, error }) => {
+    if (outOfReach.includes(url)) return [url, '-', '-', 'unknown', '?', '-', '-', '-', '-']
     if (status === null) return [url, '-', '-', error, 'no', '-', '-', '-', '-']
     const { machine, slots } = status
     const group = status.kind === 'shardmaster' ? 'masters' : text(status.gid)

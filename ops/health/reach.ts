@@ -1,0 +1,63 @@
+// Corrects a verdict for what its observer cannot reach. The alert rules take every silent process
+// for a dead one, and would advise a recovery of a healthy cluster.
+
+import { callNode } from '../../server/client/call-node.ts'
+import { readProblem } from '../../server/client/problem.ts'
+import { TlsError } from '../../server/client/tls-error.ts'
+import { REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
+import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
+import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
+
+const CONDITION = 'OutOfReach'
+
+/** Replaces the findings that rest on the silence of these targets. */
+export function withoutUnreached(verdict: Verdict, unreached: readonly Target[]): Verdict {
+  if (unreached.length === 0) return verdict
+  const nodes = unreached.map(({ url }) => url)
+  const isFounded = (one: Finding): boolean => {
+    if (one.condition === 'NoGroups' || one.nodes.some(url => nodes.includes(url))) return false
+    const isAboutGroup = one.nodes.length === 0 || one.recovery !== undefined
+    return (
+      !isAboutGroup || !unreached.some(({ gid, role }) => role !== 'archive' && gid === one.gid)
+    )
+  }
+  const kept = [...verdict.findings, ...verdict.notes].flatMap(one => {
+    const symptoms = one.symptoms.filter(isFounded)
+    return isFounded(one) ? [{ ...one, symptoms }] : symptoms.filter(own => own.nodes.length > 0)
+  })
+  const gap = { condition: CONDITION, text: reachText(nodes), action: REACH_ADVICE, nodes }
+  return verdictOf(verdict.at, [...kept, unknown({ ...gap, since: verdict.at })])
+}
+
+/**
+ * The verdict when the only address, which may be a load balancer, has not listed the cluster. Null
+ * if its certificate is at fault, which a scrape explains.
+ */
+export async function verdictOnEntry(url: string, token: string): Promise<Verdict | null> {
+  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs: SCRAPE_TIMEOUT_MS })
+  if (answer.type === 'failed' && answer.cause instanceof TlsError) return null
+  const status = answer.type === 'failed' ? 0 : answer.status
+  const failure =
+    answer.type === 'failed' ? answer.cause.message : readProblem(status, answer.body).detail
+  const since = Date.now()
+  const finding = unknown({
+    condition: status === 401 || status === 403 ? 'MetricsDenied' : CONDITION,
+    text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : failure}.`,
+    action:
+      'Check the address, the token and the network from here, or give the address of another machine.',
+    nodes: [url],
+    since,
+  })
+  return verdictOf(since, [finding])
+}
+
+/** For a verdict on addresses of which none responds: the observer itself may be cut off. */
+export function withDoubt({ at, findings, notes }: Verdict): Verdict {
+  const text =
+    'No given address responds: the shardmasters are down, or cannot be reached from here.'
+  const action = 'Check the network from here, and start those that do not run.'
+  const doubted = findings.map(({ recovery, ...one }) =>
+    recovery === undefined ? one : { ...one, text, action },
+  )
+  return verdictOf(at, [...doubted, ...notes])
+}

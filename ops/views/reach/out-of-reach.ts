@@ -1,0 +1,82 @@
+// Tells the processes that an observer cannot reach from those that are down. An observer with only
+// an API port or a load balancer may have no way to them, as before release 0.5.0, which first relays.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { callNode, jsonOf } from '../../../server/client/call-node.ts'
+import { decodeOrNull } from '../../../server/client/config-decode.ts'
+import { RelayError } from '../../../server/client/relay/relays.ts'
+import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
+import { GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'
+import type { NodeView } from '../cluster-view.ts'
+
+export type Observer = {
+  /** The base URLs that the observer was given. */
+  readonly entries?: readonly string[]
+  readonly token: string
+}
+
+/** A process that the cluster has just listed, and whether it then failed to respond. */
+export type Sighting = { readonly url: string; readonly isSilent: boolean }
+
+export const REACH_ADVICE =
+  'Check the network from here, or run shardctl on a machine of the cluster. One address is enough once all machines run release 0.5.0.'
+
+const CALL_MS = 3_000
+/** Agents report every second. Their reports then describe a time after the process fell silent. */
+const NEXT_REPORT_MS = 3_000
+const NAMED_MAX = 3
+
+/** The silent processes whose silence says nothing about them. */
+export async function outOfReach(
+  observer: Observer,
+  sightings: readonly Sighting[],
+): Promise<readonly string[]> {
+  const { entries = [] } = observer
+  const silent = sightings.filter(({ isSilent }) => isSilent).map(({ url }) => url)
+  const isInside = entries.length === 0 || sightings.some(({ url }) => entries.includes(url))
+  if (isInside || silent.length === 0) return []
+  // One of them has made the list, so they are not all down.
+  if (silent.length === sightings.length) return silent
+  let running = await reportedRunning(observer)
+  if (silent.some(url => running.has(url))) {
+    await sleep(NEXT_REPORT_MS)
+    running = await reportedRunning(observer)
+  }
+  const checks = silent.map(async url => {
+    const answer = await callNode(url, { path: '/healthz', timeoutMs: CALL_MS })
+    if (answer.type === 'answer') return []
+    const isUnasked = answer.cause instanceof RelayError && answer.cause.fault === 'entry'
+    return isUnasked || running.has(url) ? [url] : []
+  })
+  return (await Promise.all(checks)).flat()
+}
+
+export function sightingOf({ url, error }: NodeView): Sighting {
+  return { url, isSilent: error === 'unreachable' || error === 'timeout' }
+}
+
+export function reachText(urls: readonly string[]): string {
+  const more = urls.length > NAMED_MAX ? ` and ${urls.length - NAMED_MAX} more` : ''
+  return `Cannot reach ${urls.slice(0, NAMED_MAX).join(', ')}${more} from here, which is no sign of a failure in the cluster.`
+}
+
+/** The base URLs of the processes that their agents have just seen running. */
+async function reportedRunning({ entries = [], token }: Observer): Promise<ReadonlySet<string>> {
+  const headers = { [GROUP_IDS_HEADER]: 'all' }
+  const call = { path: '/v1/machines?history=0', headers, token, timeoutMs: CALL_MS }
+  const answers = await Promise.all(entries.map(url => callNode(url, call)))
+  const machines = answers.flatMap(answer =>
+    answer.type === 'answer' ? (decodeOrNull(fleetView, jsonOf(answer.body))?.machines ?? []) : [],
+  )
+  const urls = machines.flatMap(machine => {
+    const { last, silentMs, replicas } = machine
+    if (last === null || silentMs >= NEXT_REPORT_MS / 2) return []
+    const observed = replicas.filter(({ gid, since }) =>
+      last.replicas.some(one => one.gid === gid && one.since === since && one.observed !== null),
+    )
+    const services = last.services.filter(one => one.isRunning).map(one => one.service)
+    return [...observed.map(portIndexOf), ...services].map(listener => urlAt(machine, listener))
+  })
+  return new Set(urls)
+}

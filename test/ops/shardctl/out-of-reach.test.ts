@@ -1,0 +1,59 @@
+// shardctl with only an address that lists the nodes and cannot relay, as an API port before 0.5.0.
+
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { HiddenAddresses } from '../../support/network/hidden-addresses.ts'
+
+const test = suite('nodes that shardctl cannot reach')
+const masters = [1, 2, 3].map(number => `https://pod-${number}.invalid:4101`)
+const PAGES = {
+  '/v1/members': { groups: { 0: masters } },
+  '/v1/targets': targetsOf({
+    cluster: 'c',
+    shardmasters: () => masters,
+    config: () => null,
+    leavers: () => ({}),
+  }),
+}
+const hidden = new HiddenAddresses(() => true)
+const server = createServer(({ url }, response) =>
+  response.writeHead(url in PAGES ? 200 : 404).end(JSON.stringify(PAGES[url] ?? {})),
+)
+test.before(async () => void (await once(server.listen(0, '127.0.0.1'), 'listening')))
+test.after(() => {
+  hidden.close()
+  server.close()
+})
+
+async function assertDoubts(url: string, command: string, expected: RegExp): Promise<void> {
+  const { code, out, err } = await runShardctl([
+    '--shardmasters',
+    url,
+    '--token',
+    't',
+    ...command.split(' '),
+  ])
+  assert.match(out + err, expected, out + err)
+  assert.not.match(out + err, /\bdown\b|recover|refound/)
+  assert.is(code, 3)
+}
+
+test('listed nodes that are all silent are out of reach, and get no recovery', async () => {
+  for (const command of ['health', 'status', 'recover', 'recover 0 --yes', 'recover 1'])
+    await assertDoubts(
+      `http://127.0.0.1:${server.address().port}`,
+      command,
+      /Cannot reach https:..pod-1/,
+    )
+})
+
+test('the silence of the only address says nothing about the cluster', async () => {
+  for (const command of ['health', '--timeout 0.2 recover'])
+    await assertDoubts('https://balancer.invalid:4200', command, /the network from here/)
+})
+
+test.run()
