@@ -3,8 +3,6 @@
 // cut, so no moment is left uncovered. A chain belongs to one cluster: if another appears at the
 // same addresses, the chain ends and that cluster gets its own.
 
-import { existsSync } from 'node:fs'
-import { rmdir } from 'node:fs/promises'
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
@@ -15,10 +13,11 @@ import { clusterText, isStill } from './origin.ts'
 import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
+import { storageOf } from './storage/location.ts'
+import type { Storage } from './storage/storage.ts'
 
 /** The interval between cuts while nothing changes. Such cuts only show that the backup runs. */
 const IDLE_CUT_MS = 60_000
-const PRUNE_EVERY_MS = 60_000
 const RETRY_MS = 1_000
 /** The last cut waits this long for the tokens: the shardmasters may have been stopped first. */
 const LAST_TOKENS_MS = 2_000
@@ -71,6 +70,7 @@ type LastCut = { readonly origin: Origin; readonly at: number; readonly tokens: 
 
 class Chains {
   private readonly options: ContinuousOptions
+  private readonly storage: Storage
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
   /** The abort signal, and thus the identity, of the chain with the newest finished full scan. */
@@ -83,10 +83,11 @@ class Chains {
 
   constructor(options: ContinuousOptions) {
     this.options = options
+    this.storage = storageOf(options.folder)
   }
 
   async run(): Promise<boolean> {
-    if (existsSync(this.options.folder)) await this.inspectFolder()
+    if (await this.storage.isFolder(this.options.folder)) await this.inspectFolder()
     this.start()
     // The iterator also yields the chains that start meanwhile.
     for (const ended of this.running.values()) await ended
@@ -198,7 +199,7 @@ class Chains {
           await capture.follow(this.options.cutEveryMs, finishing)
         } while (isIdle() && port.now() < dueAt)
         signal.throwIfAborted()
-        const isBroken = Number.isFinite(successorAt) && chain.hasLostFullBackup
+        const isBroken = Number.isFinite(successorAt) && (await chain.hasLostFullBackup())
         if (isBroken) onWarning(`the full backup of ${chain.path} is gone: a new chain begins`)
         else if (port.now() < successorAt) continue
         successorAt = Number.POSITIVE_INFINITY
@@ -206,8 +207,7 @@ class Chains {
       }
     } finally {
       await file.abort()
-      // Remove the chain's empty directory. This fails, as it should, if a file was completed.
-      if (isFull) await Promise.allSettled([rmdir(chain.path)])
+      await chain.close()
     }
   }
 
@@ -297,7 +297,9 @@ class Chains {
   private async lastCutInFolder({ origin, port }: Run): Promise<number> {
     const { folder, onWarning } = this.options
     const ids = [origin.identity?.id, origin.restoredFrom]
-    const chains = existsSync(folder) ? await inspectChains(await chainsIn(folder)) : []
+    const chains = (await this.storage.isFolder(folder))
+      ? await inspectChains(await chainsIn(folder))
+      : []
     const own = chains.filter(
       chain => chain.origin?.identity && ids.includes(chain.origin.identity.id),
     )
@@ -317,27 +319,13 @@ class Chains {
    * files. Never rejects.
    */
   private prune(origin: Origin, port: Port): Promise<void> {
-    const { folder, keepMs, onChainDeleted: onDeleted } = this.options
-    if (!existsSync(folder)) return Promise.resolve()
-    this.pruneAt = port.now() + PRUNE_EVERY_MS
-    // A chain must be outdated by the cluster's clock and by this machine's: either may be ahead.
-    const keepFromMs = Math.min(port.wallMs(), Date.now()) - keepMs
-    const { damaged } = this
-    const onDamaged = ({ path }: KnownChain, { message }: Error): void => {
-      damaged.add(path)
-      this.options.onWarning(`${message}; older chains stay until a later one can replace them`)
-    }
-    this.pruning ??= pruneFolder(folder, {
-      origin,
-      keepFromMs,
-      onDeleted,
-      onDamaged,
-      damaged,
-    }).then(
+    this.pruneAt = port.now() + this.storage.pruneEveryMs
+    this.pruning ??= this.deleteOutdated(origin, port).then(
       () => {
         this.pruning = null
       },
       error => {
+        if (this.options.signal.aborted) return
         if (!isCode(error, 'ENOENT')) return this.fail(error)
         // Another program is deleting files in the folder, which is no reason to stop the backup.
         this.options.onWarning(`pruning is postponed: ${error.message}`)
@@ -345,5 +333,19 @@ class Chains {
       },
     )
     return this.pruning
+  }
+
+  private async deleteOutdated(origin: Origin, port: Port): Promise<void> {
+    const { folder, keepMs, onChainDeleted: onDeleted } = this.options
+    const { storage, damaged } = this
+    if (!(await storage.isFolder(folder))) return
+    // A chain must be outdated by the clocks of the cluster, this machine and the storage: any of
+    // them may be ahead.
+    const keepFromMs = Math.min(port.wallMs(), Date.now(), storage.now()) - keepMs
+    const onDamaged = ({ path }: KnownChain, { message }: Error): void => {
+      damaged.add(path)
+      this.options.onWarning(`${message}; older chains stay until a later one can replace them`)
+    }
+    await pruneFolder(folder, { origin, keepFromMs, onDeleted, onDamaged, damaged })
   }
 }

@@ -1,12 +1,12 @@
 // Measures what a backup job holds: its size, and its first and last restore point.
 
-import { stat } from 'node:fs/promises'
 import type { BackupExtent } from '../../server/shardmaster/last-backup.ts'
 import { chainsIn } from './folder.ts'
 import { inspectChains } from './inspection.ts'
 import { isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 import type { FinishedFile } from './source.ts'
+import { storageOf } from './storage/location.ts'
 
 /** Another program may delete files, so a folder is read again after this time. */
 const RESCAN_MS = 3_600_000
@@ -64,6 +64,10 @@ async function scan(folder: string, own: Origin, to: number): Promise<BackupExte
     .flatMap(chain => chain.files.filter(({ at }) => at <= to))
   const from = files.find(({ sequence }) => sequence === 0)?.at
   let bytes = 0
-  for (const { path } of files) bytes += (await stat(path)).size
+  for (const file of files) {
+    const size = file.bytes ?? (await storageOf(folder).stat(file.path))?.bytes
+    if (size === undefined) return null
+    bytes += size
+  }
   return from === undefined ? null : { bytes, from, to }
 }

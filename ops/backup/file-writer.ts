@@ -9,7 +9,8 @@ import { Compressor } from './compression.ts'
 import { Encryption } from './encryption/encrypt.ts'
 import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
 import { type BackupRecord, type Cut, type Origin, writeRecord } from './records.ts'
-import { type Sink, sinkAt, streamSink } from './sink.ts'
+import { type Sink, streamSink } from './sink.ts'
+import { storageOf } from './storage/location.ts'
 
 /** A block is closed once it has this many bytes. */
 const BLOCK_BYTES = 256 * 1024
@@ -55,7 +56,7 @@ export class BackupWriter {
   }
 
   static async toFile(path: string, origin: Origin, writing: Writing = {}): Promise<BackupWriter> {
-    return new BackupWriter(await sinkAt(path, writing.signal), origin, writing)
+    return new BackupWriter(await storageOf(path).create(path, writing.signal), origin, writing)
   }
 
   static toStream(stream: Writable, origin: Origin, writing: Writing = {}): BackupWriter {

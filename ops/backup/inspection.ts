@@ -1,12 +1,12 @@
 // Reads the metadata of backup files, for pruning, the overwrite checks and the choice of a chain
 // to restore. An encrypted file needs no key for this: its header and cut are in clear text.
 
-import { createReadStream, statSync } from 'node:fs'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
 import type { Chain } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
 import type { Cut } from './records.ts'
+import { storageOf } from './storage/location.ts'
 
 /**
  * A chain with at least one file. `at` and `lastAt` are the times of its first and last cuts.
@@ -22,7 +22,7 @@ export function partsOf(
   path: string,
   reading: Reading = { acceptsSummary: true },
 ): AsyncGenerator<FilePart> {
-  return readBackup(createReadStream(path), path, reading)
+  return readBackup(storageOf(path).read(path), path, reading)
 }
 
 /** Reads only the start of the file. */
@@ -93,8 +93,7 @@ export async function firstReadable<T>(
 
 /** Whether the path is a file with an encrypted backup. Reads only its start. */
 export async function isEncrypted(path: string): Promise<boolean> {
-  if (!statSync(path, { throwIfNoEntry: false })?.isFile() || statSync(path).size === 0)
-    return false
+  if (!(await storageOf(path).stat(path))?.bytes) return false
   let isFound = false
   const onEncrypted = (): void => {
     isFound = true

@@ -1,16 +1,16 @@
 // What a continuous backup deletes from its folder: its own cluster's outdated chains, and files
 // that a killed process has left unfinished.
 
-import { readdir, rm, rmdir, stat } from 'node:fs/promises'
-import { join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
-import { type Chain, chainsIn, writerOf } from './folder.ts'
+import { type Chain, chainsIn } from './folder.ts'
 import { BackupError } from './frames.ts'
 import { hasKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 import { PARTIAL_SUFFIX } from './sink.ts'
 import { filesOf, verify } from './snapshot.ts'
+import { isOfUpload, writerOf } from './storage/chain-names.ts'
+import { storageOf } from './storage/location.ts'
 
 export type Pruning = {
   /** The cluster that is being backed up. Chains of other clusters are never deleted. */
@@ -82,9 +82,9 @@ export async function removeAbandonedFiles(folder: string): Promise<readonly str
   for (const chain of await chainsIn(folder)) {
     for (const path of await partialFilesOf(chain)) {
       if (!(await isAbandoned(path))) continue
-      await rm(path, { force: true })
+      await storageOf(path).removePartial(path)
       removed.push(path)
-      await removeIfEmpty(chain.path)
+      await storageOf(path).removeIfEmpty(chain.path)
     }
   }
   return removed
@@ -107,8 +107,9 @@ async function isAbandoned(path: string): Promise<boolean> {
   const writer = writerOf(path)
   if (writer === null) return true
   if (writer.isLocal) return writer.pid === process.pid || !isRunning(writer.pid)
-  const stats = await stat(path).catch(() => null)
-  return stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS
+  const storage = storageOf(path)
+  const file = await storage.stat(path)
+  return file !== null && storage.now() - file.modifiedAt > ABANDONED_MS
 }
 
 function isRunning(pid: number): boolean {
@@ -121,20 +122,23 @@ function isRunning(pid: number): boolean {
 
 /** Deletes a chain, newest file first, so that an interruption still leaves a valid chain. */
 async function removeChain(chain: Chain): Promise<void> {
-  for (const file of chain.files.toReversed()) await rm(file.path, { force: true })
-  for (const path of await partialFilesOf(chain)) await rm(path, { force: true })
-  await removeIfEmpty(chain.path)
+  const storage = storageOf(chain.path)
+  const paths = chain.files.map(({ path }) => path)
+  await storage.remove(paths.slice(1).reverse())
+  for (const path of await partialFilesOf(chain)) await storage.removePartial(path)
+  await storage.remove([...new Set([...paths.slice(0, 1), ...(await pathsIn(chain, isOfUpload))])])
+  await storage.removeIfEmpty(chain.path)
 }
 
-async function partialFilesOf({ path }: Chain): Promise<readonly string[]> {
-  const names = await readdir(path)
-  return names.filter(name => name.endsWith(PARTIAL_SUFFIX)).map(name => join(path, name))
+function partialFilesOf(chain: Chain): Promise<readonly string[]> {
+  return pathsIn(chain, name => name.endsWith(PARTIAL_SUFFIX))
 }
 
-async function removeIfEmpty(directory: string): Promise<void> {
-  try {
-    await rmdir(directory)
-  } catch (error) {
-    if (!isCode(error, 'ENOTEMPTY')) throw error
-  }
+async function pathsIn(
+  { path }: Chain,
+  isWanted: (name: string) => boolean,
+): Promise<readonly string[]> {
+  const storage = storageOf(path)
+  const names = (await storage.list(path)).map(({ name }) => name)
+  return names.filter(isWanted).map(name => storage.join(path, name))
 }

@@ -1,15 +1,13 @@
 // Keeps `shardctl backup FILE` from overwriting an irreplaceable backup. After a disaster, the
 // nightly job backs up the new, empty cluster to the very file that can restore the old cluster.
 
-import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
-import { link, rename } from 'node:fs/promises'
-import { dirname, format, join, parse } from 'node:path'
-import { stampOf } from './folder.ts'
+import { format, parse } from 'node:path'
 import { BackupError } from './frames.ts'
 import { cutOf, headerOf } from './inspection.ts'
 import { clusterText, isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
-import { syncDirectory } from './sink.ts'
+import { stampOf } from './storage/chain-names.ts'
+import { storageOf } from './storage/location.ts'
 
 /** An earlier file that was kept at `path`. `reason` completes the sentence "The file …". */
 export type Kept = { readonly path: string; readonly reason: string }
@@ -18,12 +16,8 @@ type Successor = { readonly origin: Origin; readonly puts: number }
 
 /** Whether `path` holds something other than a backup, such as a token. It must stay in place. */
 export async function isOtherFile(path: string): Promise<boolean> {
-  return hasContent(path) && (await headerOf(path).then(() => false, isNotABackup))
-}
-
-function hasContent(path: string): boolean {
-  const stats = statSync(path, { throwIfNoEntry: false })
-  return stats?.isFile() === true && stats.size > 0
+  const file = await storageOf(path).stat(path)
+  return Boolean(file?.bytes) && (await headerOf(path).then(() => false, isNotABackup))
 }
 
 function isNotABackup(error: unknown): boolean {
@@ -35,29 +29,30 @@ export async function keepIfIrreplaceable(
   path: string,
   successor: Successor,
 ): Promise<Kept | null> {
-  if (!hasContent(path)) return null
-  const stats = statSync(path)
+  const storage = storageOf(path)
+  const earlier = await storage.stat(path)
+  if (!earlier?.bytes) return null
   const reason = await whyIrreplaceable(path, successor)
   if (reason === null) return null
-  const file = realpathSync(path)
+  const file = storage.resolve(path)
   const { dir, name, ext } = parse(file)
   const nameOf = (suffix: string): string =>
-    format({ dir, name: `${name}.kept-${stampOf(stats.mtimeMs)}${suffix}`, ext })
+    format({ dir, name: `${name}.kept-${stampOf(earlier.modifiedAt)}${suffix}`, ext })
   let kept = nameOf('')
-  for (let count = 2; existsSync(kept); count++) kept = nameOf(`-${count}`)
-  // A hard link leaves the file in place if the new backup fails after all. FAT and some network
-  // file systems have no links, so the file is renamed there.
-  await link(file, kept).catch(() => rename(file, kept))
-  await syncDirectory(dirname(file))
+  for (let count = 2; await storage.stat(kept); count++) kept = nameOf(`-${count}`)
+  await storage.keep({ from: file, to: kept })
   return { path: kept, reason }
 }
 
 /** The earlier files that were kept beside `path`, oldest first. */
-export function keptFilesOf(path: string): readonly string[] {
-  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return []
-  const { dir, name } = parse(realpathSync(path))
-  const names = readdirSync(dir).filter(other => other.startsWith(`${name}.kept-`))
-  return names.sort().map(other => join(dir, other))
+export async function keptFilesOf(path: string): Promise<readonly string[]> {
+  const storage = storageOf(path)
+  if ((await storage.isFolder(path)) || (await storage.stat(path)) === null) return []
+  const { dir, name } = parse(storage.resolve(path))
+  const names = (await storage.list(dir)).map(entry => entry.name).sort()
+  return names
+    .filter(other => other.startsWith(`${name}.kept-`))
+    .map(other => storage.join(dir, other))
 }
 
 async function whyIrreplaceable(path: string, { origin, puts }: Successor): Promise<string | null> {

@@ -1,8 +1,6 @@
 // The state at one cut, as a backup file or a chain of them holds it. Opening reads and verifies
 // everything once, so that a restore never begins with a backup that it cannot finish.
 
-import { createReadStream } from 'node:fs'
-import { stat } from 'node:fs/promises'
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
@@ -11,11 +9,14 @@ import { cutOf, firstReadable, hasKeys, inspectChains, type KnownChain } from '.
 import { chooseCluster, type Wanted } from './lineage.ts'
 import type { Cut, KeyRecord, Origin } from './records.ts'
 import { tokensAfter } from './saved-tokens.ts'
+import { storageOf } from './storage/location.ts'
+import { readAhead } from './storage/read-ahead.ts'
 
 export type BackupFile = {
   readonly name: string
   /** The time of the cut according to the file's name. */
   readonly at?: number
+  readonly bytes?: number | undefined
   readonly reading?: Reading
   read(): AsyncIterable<Uint8Array>
 }
@@ -59,9 +60,6 @@ type Index = {
 type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
 type Read = (files: readonly BackupFile[]) => Promise<Verified>
 
-/** Several frames, since one that lies within a single read needs no copy. */
-const READ_BYTES = 1024 * 1024
-
 type Opening = Partial<Wanted> & { readonly onRead?: OnRead; readonly reading?: Reading }
 
 /** Opens a backup file, or a folder's last cut that is not after `at`. */
@@ -72,7 +70,8 @@ export async function openSnapshot(path: string, opening: Opening = {}): Promise
       files.map(file => ({ ...file, reading })),
       onRead,
     )
-  if (!(await stat(path)).isDirectory()) return notAfter(at, (await read([fileAt(path)])).snapshot)
+  if (!(await storageOf(path).isFolder(path)))
+    return notAfter(at, (await read([fileAt(path)])).snapshot)
   const known = await inspectChains(await usableChains(path))
   const choice = await chooseCluster(known, { at, fromCluster })
   const isLatest = !Number.isFinite(at)
@@ -155,11 +154,11 @@ function filesUpTo(chains: readonly Chain[], at: number): readonly BackupFile[] 
 }
 
 export function filesOf({ files }: Chain): readonly BackupFile[] {
-  return files.map(({ path, at }) => ({ ...fileAt(path), at }))
+  return files.map(({ path, at, bytes }) => ({ ...fileAt(path), at, bytes }))
 }
 
 export function fileAt(path: string): BackupFile {
-  return { name: path, read: () => createReadStream(path, { highWaterMark: READ_BYTES }) }
+  return { name: path, read: () => storageOf(path).read(path) }
 }
 
 /** Verifies a full backup and the files that follow it, reading each once. */
@@ -177,7 +176,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   let origin: Origin | null = null
   let last: { readonly id: string; readonly cut: Cut } | null = null
   try {
-    for (const file of files) {
+    for (const file of readAhead(files)) {
       for await (const part of readBackup(file.read(), file.name, file.reading)) {
         totals.bytes += part.bytes
         onRead?.(part.bytes)
@@ -237,13 +236,13 @@ async function* writesIn(
   onRead?: OnRead,
 ): AsyncGenerator<readonly KeyRecord[]> {
   let number = 0
-  for (const [position, file] of files.entries()) {
+  for (const file of readAhead(files.map((one, position) => ({ ...one, id: ids[position] })))) {
     for await (const part of readBackup(file.read(), file.name, {
       ...file.reading,
       acceptsSummary: false,
     })) {
       onRead?.(part.bytes)
-      if (part.type === 'header' && part.header.id !== ids[position]) {
+      if (part.type === 'header' && part.header.id !== file.id) {
         throw new BackupError('backup-damaged', `${file.name} was replaced while it was read`)
       }
       if (part.type !== 'records') continue

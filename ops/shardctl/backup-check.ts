@@ -1,8 +1,6 @@
 // `shardctl backup check`: reads every byte of a backup and says which moments it can restore.
 // Needs no cluster.
 
-import { statSync } from 'node:fs'
-import { givenPath } from '../../server/process/invocation.ts'
 import type { Reading } from '../backup/file-reader.ts'
 import {
   type BackupFile,
@@ -12,6 +10,7 @@ import {
   usableChains,
   verify,
 } from '../backup/snapshot.ts'
+import { givenLocation, storageOf } from '../backup/storage/location.ts'
 import { bytesText, plural } from '../views/format.ts'
 import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './backup-source.ts'
 import { Progress } from './progress.ts'
@@ -37,10 +36,12 @@ export async function check(output: Output, path: string, flags: CheckFlags): Pr
 }
 
 async function chainsAt(given: string): Promise<readonly (readonly BackupFile[])[]> {
-  const pipe = pipeAt(given)
+  const pipe = await pipeAt(given)
   if (pipe !== null) return [[pipe]]
-  const path = givenPath(given)
-  return statSync(path).isFile() ? [[fileAt(path)]] : (await usableChains(path)).map(filesOf)
+  const path = givenLocation(given)
+  return (await storageOf(path).isFolder(path))
+    ? (await usableChains(path)).map(filesOf)
+    : [[fileAt(path)]]
 }
 
 async function checkChain(

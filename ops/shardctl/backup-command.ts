@@ -13,12 +13,13 @@ Examples:
   shardctl backup nightly.backup
   shardctl backup nightly.backup --encrypt-to age1… --job nightly
   restic backup --stdin-from-command -- shardctl backup - --no-record && shardctl backup record
-  shardctl backup --follow backups --keep 30d`
+  shardctl backup --follow backups --keep 30d
+  AWS_REGION=eu-west-1 shardctl backup --follow s3://backups/prod`
 
 export function addBackupCommand(program: Command, run: Run): Command {
   const backup = program
     .command('backup [file]')
-    .description('back up the cluster to a file, or to standard output with -')
+    .description('back up the cluster to a file, to s3://BUCKET/FILE, or to standard output with -')
     .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
     .option('--allow-lost', 'back up shards that a recovery has lost as empty')
     .option(
@@ -26,7 +27,10 @@ export function addBackupCommand(program: Command, run: Run): Command {
       'encrypt to an age public key, or to those in a file; may be repeated',
       (key, earlier: string[] = []) => [...earlier, key],
     )
-    .option('--follow <dir>', 'back up continuously into a folder, until stopped')
+    .option(
+      '--follow <dir>',
+      'back up continuously into a folder or s3://BUCKET/FOLDER, until stopped',
+    )
     .option('--every <duration>', 'with --follow: time between restore points (default: 5s)')
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
     .option('--keep <duration>', 'with --follow: how far back restores can go (default: 7d)')

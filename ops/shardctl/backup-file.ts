@@ -8,18 +8,20 @@ import { BackupWriter } from '../backup/file-writer.ts'
 import { isEncrypted } from '../backup/inspection.ts'
 import { clusterText, isStill } from '../backup/origin.ts'
 import type { Origin } from '../backup/records.ts'
-import { keepIfIrreplaceable } from '../backup/replacement.ts'
+import { isOtherFile, keepIfIrreplaceable } from '../backup/replacement.ts'
 import { Contents } from '../backup/source.ts'
+import { storageOf } from '../backup/storage/location.ts'
 import { plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
-import { CODE, say, show } from './session.ts'
+import { CODE, say, show, UsageError } from './session.ts'
 
 export async function toFile(job: BackupJob, path: string): Promise<number> {
   const { session, source, interrupted: signal } = job
+  const isPiped = path === '-'
+  if (!isPiped) await checkDestination(job, path)
   const { origin, config } = await source.cluster.describe(signal)
   const contents = new Contents()
   contents.addTokens(await source.cluster.tokens(origin, signal))
-  const isPiped = path === '-'
   const writing = { ...source, signal }
   const file = isPiped
     ? BackupWriter.toStream(invocation().stdout, origin, writing)
@@ -58,6 +60,17 @@ export async function toFile(job: BackupJob, path: string): Promise<number> {
     return CODE.ok
   } finally {
     await file.abort()
+  }
+}
+
+async function checkDestination(job: BackupJob, path: string): Promise<void> {
+  const storage = storageOf(path)
+  await storage.prepareWrites(path, { signal: job.interrupted, onWarning: job.source.onWarning })
+  if (await storage.isFolder(path)) {
+    throw new UsageError(`${path} is a directory: give a file, or use --follow ${path}`)
+  }
+  if (await isOtherFile(path)) {
+    throw new UsageError(`${path} exists and is not a backup: give another name, or remove it`)
   }
 }
 

@@ -4,6 +4,7 @@ import { exitCodeOfSignal } from '../../server/process/invocation.ts'
 import { backUpContinuously, type ContinuousOptions } from '../backup/continuous.ts'
 import { FolderExtent } from '../backup/extent.ts'
 import { isoOf } from '../backup/snapshot.ts'
+import { storageOf } from '../backup/storage/location.ts'
 import { durationText, plural } from '../views/format.ts'
 import { type BackupJob, resultOf, textOf } from './backup-job.ts'
 import { CODE, say, sayFailure, show } from './session.ts'
@@ -21,6 +22,11 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     progress.clear()
     say(session.isJson ? JSON.stringify(value) : `shardctl: ${text}`)
   }
+  const signal = deadlineOfFinalCut(job)
+  await storageOf(folder.folder).prepareWrites(`${folder.folder}/`, {
+    signal,
+    onWarning: source.onWarning,
+  })
   const { keepMs } = folder
   const retention = `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
   note({ type: 'retention', keepMs }, retention)
@@ -31,7 +37,7 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     ...source,
     ...folder,
     finishing: interrupted,
-    signal: deadlineOfFinalCut(job),
+    signal,
     onFile(finished) {
       extent.add(finished)
       job.onFinished(() => extent.measure())

@@ -1,14 +1,17 @@
 // Opens the backup that a command names: a file, a folder, or a pipe.
 
-import { statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { isCode } from '../../server/credentials/secrets.ts'
-import { givenPath, invocation, isInputDirectory } from '../../server/process/invocation.ts'
+import { invocation, isInputDirectory } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { identitiesOf } from '../backup/encryption/keys.ts'
 import type { Reading } from '../backup/file-reader.ts'
 import { BackupError } from '../backup/frames.ts'
 import { clusterText } from '../backup/origin.ts'
+import { isBucketUrl } from '../backup/s3/address.ts'
+import { BucketError } from '../backup/s3/bucket-error.ts'
 import { type BackupFile, fileAt, isoOf, type Snapshot } from '../backup/snapshot.ts'
+import { givenLocation, storageOf } from '../backup/storage/location.ts'
 import type { ScratchFile } from '../restore/scratch-file.ts'
 import { bytesText, durationText } from '../views/format.ts'
 import { refuseRemote } from './local-path.ts'
@@ -16,20 +19,21 @@ import type { Progress } from './progress.ts'
 import { CODE, type Output, say, sayFailure, UsageError } from './session.ts'
 
 /** Standard input or a named pipe, which can be read only once; null for a file or a folder. */
-export function pipeAt(given: string): BackupFile | null {
-  const path = givenPath(given)
+export async function pipeAt(given: string): Promise<BackupFile | null> {
+  const path = givenLocation(given)
   if (path === '-') {
     if (invocation().stdin.isTTY || isInputDirectory()) {
       throw new UsageError('standard input must be a pipe or a backup file')
     }
     return { name: 'standard input', read: () => invocation().stdin }
   }
-  const stats = statSync(path, { throwIfNoEntry: false })
-  if (stats === undefined) {
+  const storage = storageOf(path)
+  if ((await storage.isFolder(path)) || (await storage.stat(path)) !== null) return null
+  if (!isBucketUrl(path)) {
+    if (existsSync(path)) return fileAt(path)
     refuseRemote(given, 'source')
-    throw new BackupError('no-backup', `${path} does not exist`)
   }
-  return stats.isFile() || stats.isDirectory() ? null : fileAt(path)
+  throw new BackupError('no-backup', `${path} does not exist`)
 }
 
 /**
@@ -90,8 +94,12 @@ export function backupText({ origin, cut }: Snapshot): string {
   return `backup of cluster ${escaped(clusterText(origin))} as of ${isoOf(cut.at)} (${age})`
 }
 
-/** Reports a backup that cannot be used, and rethrows any other error. */
+/** Reports a backup or a bucket that cannot be used, and rethrows any other error. */
 export function refuseBackup(error: unknown, { isJson }: Output): number {
+  if (error instanceof BucketError) {
+    sayFailure({ code: error.code, detail: error.message }, isJson)
+    return error.code === 'bucket-refused' ? CODE.refused : CODE.unavailable
+  }
   const isUnreadable = ['EACCES', 'ENOTDIR', 'EISDIR'].some(code => isCode(error, code))
   if (!(error instanceof BackupError || (isUnreadable && error instanceof Error))) throw error
   const code = error instanceof BackupError ? error.code : 'no-backup'

@@ -12,14 +12,16 @@ import { CaptureError } from '../backup/capture/port.ts'
 import { ClusterClock } from '../backup/cluster-clock.ts'
 import { mixedKeysWarning, recipientsOf } from '../backup/encryption/keys.ts'
 import { rateOf } from '../backup/rate-limit.ts'
-import { isOtherFile } from '../backup/replacement.ts'
+import { addressOf, isBucketUrl } from '../backup/s3/address.ts'
+import { BucketError } from '../backup/s3/bucket-error.ts'
+import { givenLocation } from '../backup/storage/location.ts'
 import { plural } from '../views/format.ts'
 import { HttpSourceCluster } from './backup-cluster.ts'
 import { toFile } from './backup-file.ts'
 import { type Folder, toFolder } from './backup-follow.ts'
 import { type BackupJob, skewText } from './backup-job.ts'
 import { BackupReporter, type JobFlags } from './backup-report.ts'
-import { sayWarning } from './backup-source.ts'
+import { refuseBackup, sayWarning } from './backup-source.ts'
 import { refuseRemote } from './local-path.ts'
 import { Progress } from './progress.ts'
 import { type Session, sayFailure, UsageError } from './session.ts'
@@ -52,9 +54,6 @@ export async function backup(
   flags: BackupFlags,
 ): Promise<number> {
   const target = flags.follow === undefined ? fileOf(file, flags) : folderOf(file, flags)
-  if (typeof target === 'string' && target !== '-' && (await isOtherFile(target))) {
-    throw new UsageError(`${target} exists and is not a backup: give another name, or remove it`)
-  }
   const scanBytesPerSecond =
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
   const reporter = new BackupReporter(session, flags)
@@ -100,6 +99,7 @@ export async function backup(
   } catch (error) {
     progress.clear()
     if (typeof target !== 'string' || !job.interrupted.aborted) {
+      if (error instanceof BucketError) return refuseBackup(error, session)
       if (isOutOfRoom(error) && error instanceof Error && target !== '-') {
         const path = typeof target === 'string' ? target : target.folder
         error.message = `cannot write ${path} on this machine: ${error.message}`
@@ -139,6 +139,7 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
     throw new UsageError('a backup is binary: redirect standard output, or give a file')
   }
   if (file === '-') return file
+  if (isBucketUrl(file)) return objectOf(file)
   refuseRemote(file, 'backup')
   refuseMistypedCommand(file)
   const path = givenPath(file)
@@ -147,6 +148,12 @@ function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlag
   }
   if (!isDirectory(dirname(path))) throw new UsageError(`there is no directory ${dirname(file)}`)
   return path
+}
+
+function objectOf(url: string): string {
+  const path = givenLocation(url)
+  if (addressOf(url).key !== '' && !url.endsWith('/')) return path
+  throw new UsageError(`${url} is a directory: give a file, or use --follow ${url}`)
 }
 
 /**
@@ -178,9 +185,9 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
   if (folder === '' || folder.startsWith('-') || isDirectory(givenPath(folder)) === false) {
     throw new UsageError(`--follow needs a directory, not "${folder}"`)
   }
-  refuseRemote(folder, '--follow')
+  if (!isBucketUrl(folder)) refuseRemote(folder, '--follow')
   return {
-    folder: givenPath(folder),
+    folder: givenLocation(folder),
     cutEveryMs: msOf(every, '--every'),
     fullEveryMs: msOf(fullEvery, '--full-every'),
     keepMs: msOf(keep, '--keep'),

@@ -1,4 +1,4 @@
-// Rejects a remote location where a local path is expected. `s3://bucket/prod` is also a valid
+// Rejects a remote location where a local path is expected. `gs://bucket/prod` is also a valid
 // relative path, and a backup written there would stay on the machine that it should outlive.
 
 import { UsageError } from './session.ts'
@@ -9,10 +9,10 @@ const REMOTE = /^(?:[\w.+-]+@)?[a-z\d][\w.+-]*:/i
 const TIME_OF_DAY = /^[^:@]*\d\d:[0-5]\d/
 
 const ALTERNATIVES = {
-  backup: 'pipe shardctl backup - into an upload, such as rclone rcat or aws s3 cp -',
+  backup: 'give s3://BUCKET/FILE, or pipe shardctl backup - into an upload, such as rclone rcat',
   '--follow':
-    'follow into a local folder and copy that with rclone sync, restic or rsync, or mount the storage',
-  source: 'download it first, or pipe it in and give - as the backup',
+    'give s3://BUCKET/FOLDER, or follow into a local folder and copy that with rclone sync, restic or rsync',
+  source: 'give s3://BUCKET/PATH, download it first, or pipe it in and give - as the backup',
   output: 'write a local file and copy that',
 } as const
 

@@ -17,7 +17,9 @@ export function addRestoreCommand(program: Command, run: Run): void {
   const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun', 'fromCluster']
   program
     .command('restore [backup]')
-    .description('restore a backup file or folder, or - for standard input, into an empty cluster')
+    .description(
+      'restore a backup file, folder or s3:// URL, or - for standard input, into an empty cluster',
+    )
     .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
     .option('--from-cluster <identity>', 'which cluster, if the folder has backups of several')
     .option('--no-tokens', "do not restore the backup's tokens and revocations")
@@ -51,7 +53,9 @@ export function addBackupCheck(backup: Command, run: Run): void {
     (await import('./backup-check.ts')).check(output, path, flags)
   backup
     .command('check <backup>')
-    .description('verify a backup file or folder, or - for standard input; needs no cluster')
+    .description(
+      'verify a backup file, folder or s3:// URL, or - for standard input; needs no cluster',
+    )
     .addOption(identityOption())
     .action(run(check, check))
 }

@@ -2,13 +2,14 @@
 // into a live one.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { exitCodeOfSignal, givenPath, invocation } from '../../server/process/invocation.ts'
+import { exitCodeOfSignal, invocation } from '../../server/process/invocation.ts'
 import { isRestoring } from '../../server/shardmaster/restore.ts'
 import { isNamedBy } from '../backup/lineage.ts'
 import { clusterText } from '../backup/origin.ts'
 import { RateLimit } from '../backup/rate-limit.ts'
 import { keptFilesOf } from '../backup/replacement.ts'
 import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../backup/snapshot.ts'
+import { givenLocation } from '../backup/storage/location.ts'
 import { HttpTarget } from '../restore/http-target.ts'
 import { momentOf } from '../restore/moment.ts'
 import { ScratchFile } from '../restore/scratch-file.ts'
@@ -87,7 +88,7 @@ async function restoreFrom(
   const momentAt = (nowMs: number): number =>
     flags.at === undefined ? Number.POSITIVE_INFINITY : momentOf(flags.at, nowMs)
   const rate = new RateLimit(flags.rate)
-  const pipe = pipeAt(path)
+  const pipe = await pipeAt(path)
   const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
   // If the cluster is down, still report a mistake in --at first.
@@ -103,10 +104,15 @@ async function restoreFrom(
     const onRead = meter(progress, 'verifying')
     const snapshot = pipe
       ? notAfter(at, await verify([{ ...rereadable(pipe, copy), reading }], onRead))
-      : await openSnapshot(givenPath(path), { at, fromCluster: flags.fromCluster, onRead, reading })
+      : await openSnapshot(givenLocation(path), {
+          at,
+          fromCluster: flags.fromCluster,
+          onRead,
+          reading,
+        })
     progress.clear()
     refuseOtherCluster(snapshot, flags.fromCluster)
-    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : keptFilesOf(givenPath(path)))
+    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : await keptFilesOf(givenLocation(path)))
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
     if (selection !== null) {

@@ -71,6 +71,9 @@ export const SHARDCTL_MEANINGS = {
   'backup-damaged': 'The file was changed or renamed.',
   'backup-incomplete': 'A file of the chain is missing.',
   'backup-too-new': 'The file needs a newer `shardctl`.',
+  'bucket-refused': 'The S3 server rejected a request, or cannot be trusted with backups.',
+  'bucket-unavailable':
+    'The S3 server kept failing or did not respond. A last write may be stored.',
   'backup-encrypted': 'The backup is encrypted, and no `--identity` opens it.',
   warning: 'A warning; the command continues.',
   retrying: 'A command with `--follow` met a failure and retries.',

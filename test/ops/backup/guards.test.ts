@@ -194,7 +194,7 @@ test('an empty backup is recognized, and the files kept beside it are found', as
   const path = join(dir, 'nightly.backup')
   fs.writeFileSync(path, 'an earlier file')
   const kept = await keepIfIrreplaceable(path, { origin: OLD, puts: 0 })
-  assert.deepEqual(keptFilesOf(path), [kept.path])
+  assert.deepEqual(await keptFilesOf(path), [kept.path])
 })
 
 /** An empty file with the time of this process, whose clock may be shifted from the kernel's. */
@@ -384,7 +384,8 @@ const LOCAL_CLOCK = {
   'ops/backup/cluster-clock.ts': [2, 'compared with the nodes'],
   'ops/backup/continuous.ts': [1, 'can only delay pruning'],
   'ops/backup/folder.ts': [1, 'names a directory'],
-  'ops/backup/pruning.ts': [1, "the age of another host's unfinished file"],
+  'ops/backup/s3/client.ts': [3, "signs requests, until the server's clock corrects it"],
+  'ops/backup/storage/file-system.ts': [1, "the age of another host's unfinished file"],
   'ops/backup/snapshot.ts': [1, 'versions decide'],
   'ops/shardctl/backup-jobs.ts': [1, 'only printed'],
   'ops/shardctl/backup-source.ts': [1, 'only printed'],

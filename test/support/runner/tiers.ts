@@ -81,6 +81,7 @@ export const CI: readonly string[] = [
   'test/ops/backup/capture.test.ts',
   'test/ops/backup/destinations.test.ts',
   'test/ops/backup/encryption.test.ts',
+  'test/ops/backup/s3/fake.test.ts',
   'test/ops/build.test.ts',
   'test/ops/client-package.test.ts',
   'test/ops/deploy/folder.test.ts',
@@ -226,6 +227,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/releases/conversion.test.ts',
     'test/releases/years-ahead.test.ts',
   ],
+  buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
   node: ['test/cluster/node-versions/'],
   packages: [
     'test/ops/deploy/manual.test.ts',
