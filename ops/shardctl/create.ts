@@ -29,6 +29,10 @@ export type CreateFlags = { readonly shards?: string; readonly waitSeconds?: str
 const POLL_MS = 300
 /** Longer than a coordinator waits for a silent machine, so that the response can name it. */
 const ROUND_MS = 15_000
+/** How long machines that are still starting get to respond. */
+const FIRST_ROUND_SECONDS = 30
+/** A shorter wait is not printed: each machine's ports close for a moment when its agent starts. */
+const QUIET_MS = 5_000
 const NOT_SERVED = 'this is not the API port of a machine that runs shardglass serve'
 
 export async function create(session: Session, flags: CreateFlags): Promise<number> {
@@ -40,8 +44,9 @@ export async function create(session: Session, flags: CreateFlags): Promise<numb
   const round = (cluster: string | null, isDone = false): Promise<Progress | string> =>
     runRound(session, connections, { shards, cluster, isDone })
   try {
-    const firstTimeout = new WaitTimeout(flags.waitSeconds ?? `${session.timeoutMs / 1000}`)
+    const firstTimeout = new WaitTimeout(flags.waitSeconds ?? `${FIRST_ROUND_SECONDS}`)
     const { cluster } = await repeat(session, firstTimeout, () => round(null))
+    if (!session.isJson) say(escaped(`starting cluster ${cluster}`))
     const fleet = await repeat(session, timeout, async () => {
       const progress = await round(cluster)
       return typeof progress === 'string' ? progress : addGroups(session, progress).catch(detailOf)
@@ -62,12 +67,17 @@ async function repeat<T extends object>(
   timeout: WaitTimeout,
   step: () => Promise<T | string>,
 ): Promise<T> {
-  const seen = new Set<string>()
+  const firstSeenAt = new Map<string, number>()
+  let printed = ''
   for (;;) {
     const result = await step()
     if (typeof result !== 'string') return result
-    if (!seen.has(result) && !session.isJson) say(escaped(`waiting: ${result}`))
-    timeout.note(`${seen.add(result).size}`)
+    const since = firstSeenAt.get(result) ?? performance.now()
+    timeout.note(`${firstSeenAt.set(result, since).size}`)
+    if (result !== printed && performance.now() - since >= QUIET_MS && !session.isJson) {
+      say(escaped(`waiting: ${result}`))
+      printed = result
+    }
     if (timeout.isOver()) {
       const detail = `${result}; shardctl create is safe to repeat`
       throw new ShardglassError({ code: 'not-finished', outcome: 'unknown', detail })

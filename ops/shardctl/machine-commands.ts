@@ -18,7 +18,7 @@ export function addMachineCommands(program: Command, run: Run): void {
     .option('--shards <n>', 'the number of shards, which never changes (default: 64)')
     .option(
       '--wait-seconds <n>',
-      'how long to wait (default: --timeout for the machines, then until there is no progress for 300 s)',
+      'how long to wait (default: 30 s for the machines, then until there is no progress for 300 s)',
     )
     .action(run(create))
 

@@ -6,6 +6,7 @@ import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
+import { FOUNDING_MUTANTS } from './founding.ts'
 import { HISTORY_MUTANTS } from './history.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
@@ -21,6 +22,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,
   ...MACHINES_MUTANTS,
+  ...FOUNDING_MUTANTS,
   ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,
   ...HISTORY_MUTANTS,

@@ -275,4 +275,10 @@ test('the view shows silence, and how far a clock is ahead', () => {
   assert.is(masters.replicas[1].machine.fleetView(masters.first.context().now), null)
 })
 
+test('a new machine that offers to replace its own disk is admitted like any other', () => {
+  const masters = new Shardmasters()
+  assert.is(new Agent(1, replacing('m1')).report(masters).type, 'assigned')
+  assert.is(masters.view().history[0].reason, 'machine m1 is admitted')
+})
+
 test.run()

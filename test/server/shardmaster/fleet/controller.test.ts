@@ -92,6 +92,19 @@ test('a machine receives one copy at a time, and one that makes no progress is g
   assertAtRest(fleet)
 })
 
+test('an added group that has not started is given up at once if a founder is replaced', () => {
+  const fleet = three()
+  const founders = fleet.machines.map(machine => urlAt(machine, 3))
+  fleet.groups.set(3, { voters: [] })
+  for (const [replica, { replicas }] of fleet.machines.entries())
+    replicas.push({ gid: 3, replica, since: 99, order: 'run', founders })
+  fleet.machine('c').isUp = false
+  assert.equal(fleet.run(10).taken('stop'), [])
+  fleet.add('d', { isFilled: false })
+  fleet.machine('c').successor = fleet.machine('d').id
+  assert.is(fleet.run(2).taken('stop').length, 3)
+})
+
 test('an added group that does not start is given up, but not while others join', () => {
   const fleet = three()
   const { machines } = fleet

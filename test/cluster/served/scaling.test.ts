@@ -1,0 +1,81 @@
+// Served machines under a writing client: a lost volume, and 3 → 5 → 3 → 5 machines.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Clerk } from '../../../server/client/clerk.ts'
+import { ServedCluster } from '../../support/cluster/served.ts'
+import { stepsOf } from '../../support/cluster/steps.ts'
+import { prepare } from '../../support/prepare.ts'
+
+const test = suite('scaling served machines')
+const step = stepsOf(test, () => cluster.report())
+let cluster: ServedCluster
+let clerk: Clerk
+let written = ''
+
+prepare(test, async () => {
+  cluster = await ServedCluster.start()
+  clerk = cluster.clerk()
+  await cluster.shardctl('repair', 'after', '1d')
+})
+test.after(() => cluster?.stop())
+
+/** Appends at each poll, until exactly these machines are in service and each runs a replica. */
+async function untilFilled(count: number): Promise<void> {
+  await cluster.untilFleet(`${count} machines have replicas`, async ({ machines, work }) => {
+    await clerk.append('log', '.')
+    written += '.'
+    const live = machines.filter(({ state }) => state !== 'retired')
+    const areFilled = live.every(({ last }) => last?.replicas.some(one => one.observed !== null))
+    return live.length === count && areFilled && work.length === 0
+  })
+  await cluster.fullStrength()
+  assert.is(await clerk.get('log'), written)
+}
+
+const decommission = (number: number): Promise<string> =>
+  cluster.shardctl('machine', 'decommission', cluster.host(number), '--yes', '--wait')
+const readmit = (number: number): Promise<string> =>
+  cluster.shardctl('machine', 'readmit', cluster.host(number))
+
+step(
+  'a machine that has lost its volume gets its replicas back before a repair is due',
+  async () => {
+    const { machines } = await cluster.fullStrength()
+    const lost = machines.find(({ name }) => name === cluster.host(1))
+    await cluster.wipe(1)
+    cluster.start(1)
+    await cluster.untilFleet('the lost volume is retired', view =>
+      view.machines.some(({ id, state }) => id === lost.id && state === 'retired'),
+    )
+    await untilFilled(3)
+  },
+)
+
+step('further machines join by themselves, and get replicas', async () => {
+  for (const number of [4, 5]) cluster.start(number)
+  await untilFilled(5)
+})
+
+step('a retired machine names the command that readmits it, with either volume', async () => {
+  await Promise.all([4, 5].map(decommission))
+  await untilFilled(3)
+  await cluster.reboot(4)
+  await cluster.wipe(5)
+  cluster.start(5)
+  for (const number of [4, 5]) {
+    await cluster.untilUnready(number, `shardctl machine readmit ${cluster.host(number)}`)
+    await readmit(number)
+  }
+  await untilFilled(5)
+})
+
+step('a machine may also be readmitted before it starts', async () => {
+  await Promise.all([4, 5].map(decommission))
+  await Promise.all([cluster.wipe(4), cluster.kill(5)])
+  for (const number of [4, 5]) await readmit(number)
+  for (const number of [4, 5]) cluster.start(number)
+  await untilFilled(5)
+})
+
+test.run()
