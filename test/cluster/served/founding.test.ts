@@ -8,20 +8,30 @@ import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
-import { stepsOf } from '../../support/cluster/steps.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('creating a cluster')
-const step = stepsOf(test, () => cluster.report())
 const KEYS = Array.from({ length: 30 }, (_, at) => `key-${at}`)
 let cluster: ServedCluster
 let firstId = ''
 let token = ''
+let hasFailed = false
 
 prepare(test, async () => {
   cluster = await ServedCluster.init()
 })
 test.after(() => cluster?.stop())
+
+function step(name: string, work: () => Promise<void>): void {
+  test(name, async () => {
+    assert.not(hasFailed, 'an earlier step failed')
+    await work().catch(error => {
+      hasFailed = true
+      console.log(cluster.report())
+      throw error
+    })
+  })
+}
 
 const create = (...flags: string[]) => runShardctl([...cluster.access, 'create', ...flags])
 const at = (name: string): string => join(cluster.folder, name)
@@ -36,7 +46,7 @@ async function assertRefused(): Promise<void> {
 
 async function assertRestored(): Promise<void> {
   const clerk = cluster.clerk({ token })
-  for (const key of KEYS) assert.is(await clerk.get(key), key)
+  for (const key of KEYS) assert.is((await clerk.get(key))?.value.toString(), key)
 }
 
 step('nothing is founded while a machine cannot be asked', async () => {

@@ -1,36 +1,22 @@
 // Served machines under a writing client: a lost volume, and 3 → 5 → 3 → 5 machines.
 
-import { suite } from 'uvu'
-import * as assert from 'uvu/assert'
-import type { Clerk } from '../../../server/client/clerk.ts'
+import { stepsUnderLoad } from '../../support/cluster/managed-steps.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
-import { stepsOf } from '../../support/cluster/steps.ts'
-import { prepare } from '../../support/prepare.ts'
 
-const test = suite('scaling served machines')
-const step = stepsOf(test, () => cluster.report())
 let cluster: ServedCluster
-let clerk: Clerk
-let written = ''
-
-prepare(test, async () => {
+const { add: step, run } = stepsUnderLoad('scaling served machines', async () => {
   cluster = await ServedCluster.start()
-  clerk = cluster.clerk()
-  await cluster.shardctl('repair', 'after', '1d')
+  return cluster
 })
-test.after(() => cluster?.stop())
 
-/** Appends at each poll, until exactly these machines are in service and each runs a replica. */
+/** Waits until this many machines are in service, and each runs a replica. */
 async function untilFilled(count: number): Promise<void> {
-  await cluster.untilFleet(`${count} machines have replicas`, async ({ machines, work }) => {
-    await clerk.append('log', '.')
-    written += '.'
+  await cluster.untilFleet(`${count} machines have replicas`, ({ machines, work }) => {
     const live = machines.filter(({ state }) => state !== 'retired')
     const areFilled = live.every(({ last }) => last?.replicas.some(one => one.observed !== null))
     return live.length === count && areFilled && work.length === 0
   })
   await cluster.fullStrength()
-  assert.is(await clerk.get('log'), written)
 }
 
 const decommission = (number: number): Promise<string> =>
@@ -38,19 +24,17 @@ const decommission = (number: number): Promise<string> =>
 const readmit = (number: number): Promise<string> =>
   cluster.shardctl('machine', 'readmit', cluster.host(number))
 
-step(
-  'a machine that has lost its volume gets its replicas back before a repair is due',
-  async () => {
-    const { machines } = await cluster.fullStrength()
-    const lost = machines.find(({ name }) => name === cluster.host(1))
-    await cluster.wipe(1)
-    cluster.start(1)
-    await cluster.untilFleet('the lost volume is retired', view =>
-      view.machines.some(({ id, state }) => id === lost.id && state === 'retired'),
-    )
-    await untilFilled(3)
-  },
-)
+step('a lost volume gets its replicas back before a repair is due', async () => {
+  await cluster.shardctl('repair', 'after', '1d')
+  const { machines } = await cluster.fullStrength()
+  const lost = machines.find(({ name }) => name === cluster.host(1))
+  await cluster.wipe(1)
+  cluster.start(1)
+  await cluster.untilFleet('the lost volume is retired', view =>
+    view.machines.some(({ id, state }) => id === lost.id && state === 'retired'),
+  )
+  await untilFilled(3)
+})
 
 step('further machines join by themselves, and get replicas', async () => {
   for (const number of [4, 5]) cluster.start(number)
@@ -78,4 +62,4 @@ step('a machine may also be readmitted before it starts', async () => {
   await untilFilled(5)
 })
 
-test.run()
+run()

@@ -8,16 +8,22 @@ import { until } from './cluster.ts'
 import { ManagedCluster, type ManagedOptions, PATIENCE_MS } from './managed.ts'
 import { Writers } from './writers.ts'
 
-type Work = (cluster: ManagedCluster) => Promise<void>
-
 /** `run` adds a last test: no request of the Clerk has failed, and no write is lost. */
 export function managedSteps(title: string, options: ManagedOptions) {
+  return stepsUnderLoad(title, () => ManagedCluster.start(options))
+}
+
+/** Like `managedSteps`, for a cluster of any kind. */
+export function stepsUnderLoad<Cluster extends ManagedCluster>(
+  title: string,
+  start: () => Promise<Cluster>,
+) {
   const test = suite(title)
-  let cluster: ManagedCluster
+  let cluster: Cluster
   let writers: Writers
   let hasFailed = false
   prepare(test, async () => {
-    cluster = await ManagedCluster.start(options)
+    cluster = await start()
     writers = new Writers(cluster.clerk(), 1)
   })
   test.after(async () => {
@@ -29,7 +35,7 @@ export function managedSteps(title: string, options: ManagedOptions) {
     const wanted = writers.acknowledged + 10
     await until('more writes', () => writers.acknowledged >= wanted, PATIENCE_MS)
   }
-  const step = (name: string, work: Work): void =>
+  const step = (name: string, work: (cluster: Cluster) => Promise<void>): void =>
     test(name, async () => {
       assert.not(hasFailed, 'an earlier step failed')
       try {

@@ -92,6 +92,13 @@ export class ServedCluster extends ManagedCluster {
     if (!agent.isRunning) throw new Error(`machine ${number} has ended: ${agent.output}`)
   }
 
+  /** Waits until the agent's `/readyz` gives a reason that contains this text. */
+  async untilUnready(number: number, text: string): Promise<void> {
+    const says = async (): Promise<boolean> =>
+      `${(await this.request(this.url(number, 'agent'), '/readyz')).body}`.includes(text)
+    await until(`machine ${number} says "${text}"`, says, PATIENCE_MS)
+  }
+
   /** Kills the machine and deletes its volume. */
   async wipe(number: number): Promise<void> {
     await this.kill(number)

@@ -217,6 +217,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/ops/local-machines.test.ts',
     'test/server/tls/migration.test.ts',
   ],
+  containers: ['test/cluster/served/founding.test.ts', 'test/cluster/served/scaling.test.ts'],
   upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',
     'test/releases/machines.test.ts',
