@@ -2,17 +2,20 @@
 // the token, once the cluster is ready, so that a test in any language can wait for them.
 
 import { checkFlags, readFlags } from '../server/process/flags.ts'
-import { describe, EXIT } from '../server/process/lifecycle.ts'
+import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { createLogs } from '../server/process/log.ts'
 import { DevCluster } from './dev/cluster.ts'
 import { DEV_FLAGS } from './dev/flags.ts'
+import { openServicePort } from './dev/service-port.ts'
 import type { ClusterAccess } from './dev/testing.ts'
 
 const COMMAND = 'shardglass dev'
 
 async function main(argv: readonly string[]): Promise<void> {
   const given = readFlags(COMMAND, DEV_FLAGS, argv)
-  const { json, untilStdinCloses, ...options } = checkFlags(DEV_FLAGS, given)
+  const { json, untilStdinCloses, listen, ...options } = checkFlags(DEV_FLAGS, given)
+  if (listen !== undefined && options.port !== undefined)
+    throw new Refusal('give either --listen or --port')
   // The data is discarded, so an orderly stop of the nodes would only take time.
   const stop = (): never => process.exit(EXIT.stopped)
   const onFatal = (error: unknown): never => fail(EXIT.failed, error)
@@ -22,7 +25,8 @@ async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => undefined) // the reader of the log may be gone
   const env = { ...process.env, SHARDGLASS_LOG_LEVEL: given.get('logLevel')?.text ?? 'error' }
   const { log } = createLogs('dev', env, argv, process.stderr)
-  const { access } = await DevCluster.start(options, { log, onFatal })
+  const cluster = await DevCluster.start(options, { log, onFatal })
+  const access = listen === undefined ? cluster.access : await openServicePort(cluster, listen, log)
   const text = json ? JSON.stringify({ ...access, pid: process.pid }) : shellText(access)
   process.stdout.write(`${text}\n`)
 }

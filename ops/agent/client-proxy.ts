@@ -4,7 +4,7 @@
 // A request goes to a second target only if it was not sent, or only reads. So none runs twice.
 
 import type { Agent, ClientRequest, IncomingMessage, ServerResponse } from 'node:http'
-import { request } from 'node:https'
+import { requestFor } from '../../server/client/connect.ts'
 import { ConnectionPool } from '../../server/client/connections.ts'
 import { RELAY_HEADER } from '../../server/client/relay/protocol.ts'
 import { type Auth, FORWARDED_FOR } from '../../server/http/gate/auth.ts'
@@ -15,7 +15,8 @@ import { IDLE_MS, type ProbeTimes, ProxyTargets, VIA } from './proxy-targets.ts'
 
 export type ProxyOptions = {
   readonly auth: Auth
-  readonly tls: TlsContext
+  /** Null in a development cluster, whose nodes serve plain HTTP. */
+  readonly tls: TlsContext | null
   /** Overrides the defaults, for tests. */
   readonly times?: Partial<ProbeTimes>
 }
@@ -125,14 +126,22 @@ export class ClientProxy {
     })
   }
 
+  private get scheme(): string {
+    return this.options.tls === null ? 'http' : 'https'
+  }
+
   /** The machine's certificate is shown only for a client that has one of the cluster itself. */
   private agentFor({ host }: URL, isCertified: boolean): Agent {
+    const { tls: context } = this.options
     const own = isCertified ? {} : { cert: undefined, key: undefined }
-    const tls = () => ({ ...this.options.tls.loaded.pem, ...own })
+    const tls = context && (() => ({ ...context.loaded.pem, ...own }))
     const key = `${host} ${isCertified}`
     const pool =
       this.pools.get(key) ??
-      new ConnectionPool(`https://${host}`, Number.POSITIVE_INFINITY, { tls, keepAliveMs: IDLE_MS })
+      new ConnectionPool(`${this.scheme}://${host}`, Number.POSITIVE_INFINITY, {
+        tls,
+        keepAliveMs: IDLE_MS,
+      })
     this.pools.set(key, pool)
     return pool.agent
   }
@@ -142,9 +151,9 @@ export class ClientProxy {
     const target = new URL(hop.url)
     const path = hop.path ?? incoming.url
     const isCertified = hop.path === undefined && peerCertificateProblem(socket) === null
-    const isSameOrigin = headers.origin === `https://${headers.host}`
+    const isSameOrigin = headers.origin === `${this.scheme}://${headers.host}`
     const replaced = ['host', FORWARDED_FOR, ...(isSameOrigin ? ['origin'] : [])]
-    return request({
+    return requestFor(new URL(`${this.scheme}://${target.host}`))({
       agent: this.agentFor(target, isCertified),
       ...{ host: target.hostname.replace(/^\[|\]$/g, ''), port: target.port, method, path },
       headers: [

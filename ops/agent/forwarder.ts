@@ -45,7 +45,7 @@ export class Forwarder {
       })
     forwarder.server = await listen({
       ...options.address,
-      tls: options.tls,
+      ...(options.tls !== null && { tls: options.tls }),
       hasPeers: options.listener !== 'dashboard',
       app: { ...forwarder.app, listener, router: null },
       onPeerPost: async () => ({ status: 410, body: JSON.stringify({ detail: MOVED }) }),

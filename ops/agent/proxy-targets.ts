@@ -43,11 +43,11 @@ export class ProxyTargets {
   /** The latest probe, by base URL. */
   private readonly probes = new Map<string, Probe>()
 
-  constructor(tls: TlsContext, times: Partial<ProbeTimes> = {}) {
+  constructor(tls: TlsContext | null, times: Partial<ProbeTimes> = {}) {
     this.times = { ...TIMES, ...times }
     this.connections = new Connections({
       perNode: 2,
-      tls: () => tls.loaded.pem,
+      tls: tls && (() => tls.loaded.pem),
       keepAliveMs: IDLE_MS,
     })
   }

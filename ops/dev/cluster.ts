@@ -30,7 +30,7 @@ const SILENT: Reporting = {
 export class DevCluster implements Running {
   readonly access: ClusterAccess
   private readonly id = `dev-${randomBytes(6).toString('hex')}`
-  private readonly credentials: Credentials
+  readonly credentials: Credentials
   private readonly reporting: Reporting
   /** Base URL → the node that listens there. */
   private readonly nodes = new Map<string, Running | ShardkvNode>()

@@ -10,6 +10,7 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 
 export type Credentials = {
   readonly files: { readonly tokensFile: string; readonly peerTokenFile: string }
+  readonly peerToken: string
   remove(): void
 }
 
@@ -48,9 +49,10 @@ function writeFiles(adminToken: string): Credentials {
   try {
     const admin = { name: 'admin', role: 'admin', hash: hashToken(adminToken) }
     const tokensFile = write('tokens.json', JSON.stringify([admin]))
-    const peerTokenFile = write('peer.token', `sgp_${randomBytes(32).toString('base64url')}`)
+    const peerToken = `sgp_${randomBytes(32).toString('base64url')}`
+    const peerTokenFile = write('peer.token', peerToken)
     if (canReopen) removeFolder()
-    return { files: { tokensFile, peerTokenFile }, remove }
+    return { files: { tokensFile, peerTokenFile }, peerToken, remove }
   } catch (error) {
     remove()
     throw error

@@ -1,7 +1,7 @@
 // Flags of `shardglass dev`. None has a variable: SHARDGLASS_TOKEN, for example, may hold the token
 // of a real cluster, which must not be printed.
 
-import { integer, valueKind } from '../../server/process/flag-values.ts'
+import { hostPort, integer, valueKind } from '../../server/process/flag-values.ts'
 import { type Flag, flag, toggle } from '../../server/process/flags.ts'
 
 const token = valueKind('up to 512 letters, digits and -._~', text =>
@@ -11,6 +11,13 @@ const token = valueKind('up to 512 letters, digits and -._~', text =>
 export const DEV_FLAGS = {
   port: withoutVariable(
     flag('<port>', 'port of the printed URL (default: a free one)', integer(0, 65_535).optional()),
+  ),
+  listen: withoutVariable(
+    flag(
+      '<host:port>',
+      'serve the whole API here, such as 0.0.0.0:4200 in a container',
+      hostPort.optional(),
+    ),
   ),
   token: withoutVariable(flag('<token>', 'admin token (default: a random one)', token.optional())),
   groups: withoutVariable(flag('<n>', 'groups, 1 to 9 (default: 2)', integer(1, 9).optional())),

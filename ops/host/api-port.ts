@@ -73,6 +73,11 @@ export class ApiPort {
     return this.lastError !== ''
   }
 
+  /** The port number, or why the current attempt to listen has failed. */
+  async opened(): Promise<number | string> {
+    return (await this.opening)?.port ?? this.lastError
+  }
+
   async stop(): Promise<void> {
     const server = await this.opening
     clearTimeout(this.retry)
@@ -90,7 +95,7 @@ export class ApiPort {
     try {
       const server = await startHttpServer({
         ...address,
-        tls,
+        ...(tls !== null && { tls }),
         app: { ...this.app, listener, router: replicas },
         onPeerPost: async () => ({ status: 404, body: NO_PEERS }),
         onUpgrade: (_, socket) => socket.destroy(),

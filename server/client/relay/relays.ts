@@ -32,8 +32,8 @@ const PROBE_AGAIN_MS = 30_000
 const ENTRY_ATTEMPTS_MAX = 4
 /** More nodes than a cluster has. */
 const WAYS_MAX = 4_096
-/** The form of the addresses that agents give to their processes. */
-const RELAYABLE = /^https:\/\/[^/]+\/?$/
+/** The form of the addresses that agents give to their processes, and `shardglass dev` to its nodes. */
+const RELAYABLE = /^(https:\/\/[^/]+\/?|http:\/\/127\.0\.0\.1:\d+)$/
 
 /** A relayed request did not reach its node. */
 export class RelayError extends Error {

@@ -1,11 +1,13 @@
 // `shardglass dev` and `shardglass/testing` as built, with a temporary folder of their own.
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { Clerk } from 'shardglass'
 import { startCluster } from 'shardglass/testing'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -58,6 +60,24 @@ test('its output sets up a shell for shardctl, and Ctrl-C leaves nothing', async
   assert.is(execFileSync('sh', ['-c', script, shardctl], { cwd: folder, encoding: 'utf8' }), 'blue')
   child.kill('SIGINT')
   assert.equal([await closed, readdirSync(folder)], [[0, null], []])
+})
+
+test('--listen serves keys, the shardmasters and each node at one address', async () => {
+  const { child, lines } = await launch([...DEV, '--json', '--listen', '127.0.0.2:0'], folder)
+  const access = JSON.parse(lines[0])
+  const { url, token, shardmasters } = access
+  assert.equal([await add(access), shardmasters], ['1', [url]])
+  const clerk = new Clerk({ shardmasters, token })
+  const hosts = []
+  const onRequest = ({ request }) => request.method === 'POST' && hosts.push(request.host)
+  subscribe('http.client.request.start', onRequest)
+  const { value } = await clerk.add('count').finally(() => clerk.close())
+  unsubscribe('http.client.request.start', onRequest)
+  assert.equal([value, hosts[0]], [2, '127.0.0.2'])
+  const taken = spawnSync(DEV[0], ['dev', '--listen', new URL(url).host], { env, encoding: 'utf8' })
+  assert.is(taken.status, 78)
+  assert.match(taken.stderr, /^shardglass dev: cannot listen on 127.0.0.2:\d+: .*in use/)
+  child.kill()
 })
 
 test('--json prints one line, and even SIGKILL leaves nothing', async () => {
