@@ -3,7 +3,7 @@
 
 import { once } from 'node:events'
 import { parseFlags } from '../server/process/flags.ts'
-import { Refusal, type Running, runProcess } from '../server/process/lifecycle.ts'
+import { Refusal, type Running, runProcess, STOP_MS_MAX } from '../server/process/lifecycle.ts'
 import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { urlAt } from '../server/shardmaster/fleet/ports.ts'
@@ -13,6 +13,9 @@ import { FILES, readMachineFile } from './agent/folder.ts'
 import { MachineApi } from './host/api-start.ts'
 import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './host/protocol.ts'
 import { ReplicaHost } from './host/replica-host.ts'
+
+/** With the replicas' own time to stop, this stays below the 5 s after which the agent kills. */
+const DRAIN_MS = 1_000
 
 /** The agent may have gone, which the `disconnect` event handles. */
 function send(message: HostMessage): void {
@@ -36,7 +39,13 @@ async function start(run: NodeRun): Promise<Running> {
     host.obey(order)
   })
   send({ type: 'hello', protocol: HOST_PROTOCOL })
-  return { stop: async () => void (await Promise.all([api.stop(), host.stop()])) }
+  const stop = async (): Promise<void> => {
+    if (process.connected) await api.drain(DRAIN_MS)
+    await Promise.all([api.stop(), host.stop()])
+  }
+  return { stop }
 }
 
-await runProcess(nameOf(process.argv, 'host'), lifecycle => new NodeRun(lifecycle).start(start))
+await runProcess(nameOf(process.argv, 'host'), lifecycle => new NodeRun(lifecycle).start(start), {
+  stopMsMax: DRAIN_MS + STOP_MS_MAX,
+})

@@ -26,7 +26,7 @@ const RESTART_MS_BY_CODE = new Map<number | null, readonly number[]>([
   [EXIT.transient, [2_000, 5_000, 10_000]],
   [EXIT.refused, [2_000, 5_000, 15_000, 60_000]],
 ])
-/** A process ends by itself within 3 s of SIGTERM, unless it is stuck. */
+/** A process ends by itself within 4 s of SIGTERM, unless it is stuck. */
 const KILL_AFTER_MS = 5_000
 /** Log lines, as text or JSON, already have a time and the process's name. */
 const LOG_LINE = /^(?:\d{4}-\S+Z \S+ (?:error|warn|info|debug) |\{"time":)/

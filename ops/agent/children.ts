@@ -213,7 +213,9 @@ export class Children {
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
     this.isStopping = true
-    await Promise.all([this.hosts.close(), this.stopOthers({ replicas: [], services: [] })])
+    // The hosts keep their plan: they stop their replicas once the API port's clients have left.
+    const others = [this.shardmaster, ...this.services.values()]
+    await Promise.all([this.hosts.close(), ...others.map(child => child?.stop())])
     await this.connections.close()
   }
 

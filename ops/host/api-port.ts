@@ -3,6 +3,7 @@
 // A request that names its process is relayed there (api-relay.ts).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
@@ -76,6 +77,12 @@ export class ApiPort {
   /** The port number, or why the current attempt to listen has failed. */
   async opened(): Promise<number | string> {
     return (await this.opening)?.port ?? this.lastError
+  }
+
+  /** Lets the clients finish and leave while the replicas still serve, for `ms` at most. */
+  async drain(ms: number): Promise<void> {
+    const server = await this.opening
+    await Promise.race([server?.drain(), sleep(ms, null, { ref: false })])
   }
 
   async stop(): Promise<void> {

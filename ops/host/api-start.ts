@@ -57,6 +57,10 @@ export class MachineApi {
     this.port ??= this.open(plan)
   }
 
+  async drain(ms: number): Promise<void> {
+    await this.port?.drain(ms)
+  }
+
   async stop(): Promise<void> {
     await this.port?.stop()
   }

@@ -3,7 +3,7 @@
 
 import { list, object } from '../../server/base/schema.ts'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import { readProblem, ShardglassError } from '../../server/client/problem.ts'
+import { errorOf, readProblem, ShardglassError } from '../../server/client/problem.ts'
 import { escaped } from '../../server/process/log.ts'
 import { fromJson, words } from '../../server/shardmaster/config-schema.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
@@ -17,6 +17,7 @@ type Result = { readonly overridden: readonly string[]; readonly waitsFor: reado
 const REASONS_MAX = 1_000
 const reasons = list(words, REASONS_MAX)
 const RESULT = object<Result>({ overridden: reasons, waitsFor: reasons })
+const PROBE_MS = 5_000
 const HOST_AND_PORT = /^(?:[\w.-]+|\[[\da-f:.]+\]):\d{1,5}$/i
 
 /** Exits with 0 if the machine is ready afterwards. */
@@ -31,15 +32,10 @@ export async function overrideMachine(
   const { token, timeoutMs } = session
   const path = `${OVERRIDE_PATH}?for=${subjects.join()}`
   const answer = await callNode(url, { method: 'POST', path, token, timeoutMs })
-  if (answer.type === 'failed') {
-    const detail = `the agent at ${url} has not responded: ${answer.cause.message}`
-    throw new ShardglassError({ code: 'unavailable', status: null, outcome: 'unknown', detail })
-  }
+  if (answer.type === 'failed')
+    throw new Error(`the agent at ${url} has not responded: ${answer.cause.message}`)
   if (answer.status !== 200)
-    throw new ShardglassError({
-      ...readProblem(answer.status, answer.body),
-      outcome: 'not_applied',
-    })
+    throw errorOf(readProblem(answer.status, answer.body), answer.status, true)
   const { overridden, waitsFor } = fromJson(RESULT, jsonOf(answer.body))
   const isReady = waitsFor.length === 0
   const lines = [
@@ -53,8 +49,12 @@ export async function overrideMachine(
 }
 
 /** One shardmaster without a majority is enough to look a name up. */
-async function agentUrlOf({ shardmasters }: Session, machine: string): Promise<string> {
-  if (HOST_AND_PORT.test(machine)) return `https://${machine}`
+async function agentUrlOf({ shardmasters, entries }: Session, machine: string): Promise<string> {
+  if (HOST_AND_PORT.test(machine)) {
+    // An API port's response offers its relay, which may be the only way to the agent.
+    await Promise.all(entries.map(url => callNode(url, { path: '/healthz', timeoutMs: PROBE_MS })))
+    return `https://${machine}`
+  }
   const fleet = await shardmasters.machines(0, { isStale: true }).catch((error: unknown) => {
     if (!(error instanceof ShardglassError) || (error.status ?? 503) < 500) throw error
     throw new Error(`no shardmaster says where "${machine}" is: name it as HOST:BASE_PORT`)

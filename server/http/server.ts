@@ -9,7 +9,7 @@ import {
   type Server,
   type ServerResponse,
 } from 'node:http'
-import type { AddressInfo, Socket } from 'node:net'
+import { type AddressInfo, Server as NetServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { parseBoolean } from '../base/boolean.ts'
 import {
@@ -74,6 +74,11 @@ type ServerBounds = Readonly<typeof BOUNDS>
 
 export type HttpServer = {
   readonly port: number
+  /**
+   * Stops accepting connections, and ends each open one with its next response. Unlike `close`, it
+   * leaves idle connections open, on which a request may be under way. Resolves when all have ended.
+   */
+  drain(): Promise<void>
   /**
    * Stops accepting connections, ends event streams and lets requests in flight finish. Destroys
    * the connections that remain after the grace period; with none, before it returns.
@@ -143,7 +148,12 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     shared.isClosing = true
     return closed({ server, app, upgraded, kept, plain, destroyTls }, grace.graceMs)
   }
-  return { port: portOf(server), close }
+  const drain = (): Promise<void> => {
+    shared.isClosing = true
+    // The HTTP server's own method would close the idle connections.
+    return new Promise(resolve => NetServer.prototype.close.call(server, () => resolve()))
+  }
+  return { port: portOf(server), drain, close }
 }
 
 function isFastPathWanted(): boolean {

@@ -164,7 +164,8 @@ export class PlainExchange extends Exchange {
     this.hasResponded = true
     const length = byteLength(body)
     this.end(response, length)
-    const head = headOf(response, length, this.shared.isClosing)
+    // On an API port the exchange has moved to a replica, but the connection is the port's.
+    const head = headOf(response, length, this.channel.shared.isClosing)
     if (body === null) this.channel.sendSoon(head)
     else if (body instanceof Body || length > CHUNK_BYTES) this.channel.sendLarge(head, body)
     else if (length > PLAIN_TEXT_BYTES_MAX) this.channel.send(head, body)

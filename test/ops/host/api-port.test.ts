@@ -118,7 +118,7 @@ async function machine({
     void Promise.allSettled([read()]).then(() => Object.assign(state, { isOpen: false }))
     return state
   }
-  return { ask, watch, lines, add: gid => local(replicas, gid) }
+  return { api, ask, watch, lines, add: gid => local(replicas, gid) }
 }
 
 /** A key begins with its gid. Requests for a key that ends in `held` get no response. */
@@ -189,6 +189,21 @@ test('a replica that stops in order takes no new request, and finishes those tha
   await replica.leave()
   await replica.run.abort()
   assert.equal([(await answer).by, (await ask('/v1/kv/1a')).by], [1, 'other'])
+})
+
+test('a draining port answers on busy and idle connections, and says that each one ends', async () => {
+  const { api, ask, add } = await machine()
+  const replica = add(1)
+  const open = ask('/v1/kv/1held')
+  await until('it has arrived', () => replica.held.length === 1)
+  await ask('/v1/kv/1a')
+  const drained = api.drain(PATIENCE_MS)
+  const late = await ask('/v1/kv/1a')
+  replica.held[0].respond(jsonResponse({ by: 1 }))
+  for (const { by, headers } of [late, await open])
+    assert.equal([by, headers?.connection], [1, 'close'])
+  await drained
+  assert.ok((await ask('/v1/kv/1a')).isDefinite)
 })
 
 test('an unready replica serves as the last resort, and its clients return to the fast path', async () => {
