@@ -24,6 +24,7 @@ import { ROOT } from '../local/foreman.ts'
 import { Child, type ChildOptions } from './child.ts'
 import { replicaName } from './directories.ts'
 import type { MachineFile } from './folder.ts'
+import { heapOptions } from './heaps.ts'
 import { HOSTS_VARIABLE, hostCount } from './host-count.ts'
 import type { HostHandlers } from './host-link.ts'
 import { Hosts } from './hosts.ts'
@@ -63,6 +64,7 @@ export class Children {
   /** When each service last responded, in ms of the monotonic clock. */
   private readonly servedAt = new Map<Service, number>()
   private readonly hosts: Hosts
+  private readonly heaps: ReturnType<typeof heapOptions>
   private shardmaster: Child | null = null
   private polling: Promise<void> | null = null
   private probing: Promise<void> | null = null
@@ -71,9 +73,11 @@ export class Children {
   constructor(options: ChildrenOptions) {
     const { tls, machine } = options
     this.options = options
+    const count = hostCount(process.env[HOSTS_VARIABLE])
+    this.heaps = heapOptions(count)
     this.hosts = new Hosts({
       ...options,
-      count: hostCount(process.env[HOSTS_VARIABLE]),
+      count,
       start: (name, handlers) => this.startHost(name, handlers),
     })
     // A child is polled where it listens. The machine's address may lead through a NAT, or
@@ -231,18 +235,21 @@ export class Children {
   private startHost(name: string, handlers: HostHandlers): Child {
     const files = ['ops/node.sh', 'dist/ops/start-host.js'].map(file => join(ROOT, file))
     const command = () => ['/bin/sh', ...files, '--name', name]
-    return this.spawn({ name, command, ...handlers }, { UV_THREADPOOL_SIZE: `${HOST_THREADS}` })
+    return this.spawn({ name, command, ...handlers }, this.heaps.host, {
+      UV_THREADPOOL_SIZE: `${HOST_THREADS}`,
+    })
   }
 
   private start(name: string, program: (surroundings: Surroundings) => Program): Child {
     const { surroundings, onExit } = this.options
     const script = join(ROOT, 'ops/shardglass.sh')
     const command = () => ['/bin/sh', script, ...argumentsOf(program(surroundings()))]
-    return this.spawn({ name, command, onExit })
+    return this.spawn({ name, command, onExit }, this.heaps.other)
   }
 
   private spawn(
     options: Pick<ChildOptions, 'name' | 'command' | 'onExit' | 'onMessage'>,
+    heapOption: string,
     defaults: NodeJS.ProcessEnv = {},
   ): Child {
     const { folder: cwd, log } = this.options
@@ -250,6 +257,8 @@ export class Children {
       NODE: process.execPath,
       ...defaults,
       ...process.env,
+      // The operator's own options come last, and so prevail.
+      NODE_OPTIONS: `${heapOption} ${process.env.NODE_OPTIONS ?? ''}`.trim(),
       SHARDGLASS_ENV_APPLIED: 'yes',
       // A child watches this pid, and so ends even if the agent is killed.
       SHARDGLASS_SUPERVISOR: String(process.pid),

@@ -6,7 +6,9 @@ import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { hostCount, usableCores } from '../../../ops/agent/host-count.ts'
+import { memoryLimit, usableCores } from '../../../ops/agent/cgroup.ts'
+import { heapOptions } from '../../../ops/agent/heaps.ts'
+import { hostCount } from '../../../ops/agent/host-count.ts'
 import { Hosts } from '../../../ops/agent/hosts.ts'
 import { HOST_PROTOCOL } from '../../../ops/host/protocol.ts'
 
@@ -107,18 +109,30 @@ test('the API port counts as closed while an empty host 0 is silent, or cannot l
 
 test('the number of hosts is half of the cores, unless it is set', () => {
   assert.equal(
-    [0.5, 1, 3, 4, 17].map(cores => hostCount(undefined, cores)),
+    [0.5, 1, 3, 4, 17].map(cores => hostCount(undefined, cores, Infinity)),
     [1, 1, 1, 2, 8],
   )
   assert.equal(
-    ['', ' 3 ', 'Each'].map(text => hostCount(text, 4)),
+    ['', ' 3 ', 'Each'].map(text => hostCount(text, 4, Infinity)),
     [2, 3, Infinity],
   )
   for (const text of ['0', '-1', '1.5', 'a,b', '1000'])
     assert.throws(() => hostCount(text, 4), /SHARDGLASS_HOSTS must be a number/)
 })
 
-test('the tightest CPU quota of any enclosing cgroup limits the cores', () => {
+test('a memory limit bounds the number of hosts, and is divided among the heaps', () => {
+  const sized = (limitMib, hosts = hostCount(undefined, 16, limitMib)) => {
+    const { host, other } = heapOptions(hosts, { limitMib, defaultHeapMib: 4_096 })
+    return [hosts, host, other].join().replaceAll('--max-old-space-size=', '')
+  }
+  assert.equal(
+    [512, 1_024, 4_096, 65_536, Infinity].map(limit => sized(limit)),
+    ['1,256,128', '1,384,128', '4,384,512', '8,3072,', '8,,'],
+  )
+  assert.is(sized(8_192, Infinity), 'Infinity,1024,1024')
+})
+
+test('the tightest limits of any enclosing cgroup bound the cores and the memory', () => {
   const root = mkdtempSync(join(tmpdir(), 'shardglass-'))
   const coresWith = (path, text) => {
     mkdirSync(dirname(join(root, path)), { recursive: true })
@@ -132,6 +146,14 @@ test('the tightest CPU quota of any enclosing cgroup limits the cores', () => {
     assert.is(coresWith('sys/fs/cgroup/cpu/cpu.cfs_period_us', '100000'), 4)
     assert.is(coresWith('sys/fs/cgroup/cpu/cpu.cfs_quota_us', '-1'), 4)
     assert.is(coresWith('sys/fs/cgroup/cpu/cpu.cfs_quota_us', '150000'), 1.5)
+    const memoryWith = (path, text) => coresWith(path, text) && memoryLimit(root)
+    const v1 = 'sys/fs/cgroup/memory'
+    assert.is(memoryWith('sys/fs/cgroup/slice/unit/memory.max', 'max'), Infinity)
+    assert.is(memoryWith(`${v1}/memory.limit_in_bytes`, '9223372036854771712'), Infinity)
+    assert.is(memoryWith('sys/fs/cgroup/slice/memory.max', 2 ** 32), 4_096)
+    assert.is(memoryWith('proc/self/cgroup', '4:memory:/pod/one'), Infinity)
+    assert.is(memoryWith(`${v1}/memory.limit_in_bytes`, 2 ** 31), 2_048)
+    assert.is(memoryWith(`${v1}/pod/memory.limit_in_bytes`, 2 ** 30), 1_024)
   } finally {
     rmSync(root, { recursive: true })
   }

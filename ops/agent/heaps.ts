@@ -1,0 +1,35 @@
+// Divides a machine's memory limit among the heaps of its processes. By itself each would allow its
+// heap half of the limit, and the kernel would kill one before any had collected its garbage.
+
+import { getHeapStatistics } from 'node:v8'
+import { memoryLimit } from './cgroup.ts'
+
+/** Of all hosts together. Their buffers and threads lie outside the heap, and take as much again. */
+const HOSTS_SHARE = 3 / 8
+/** Of the shardmaster, and of each service. */
+const OTHER_SHARE = 1 / 8
+/** A smaller heap would end a busy process that the machine still has room for. */
+const HOST_MIB_MIN = 256
+const OTHER_MIB_MIN = 128
+
+export type Memory = { readonly limitMib: number; readonly defaultHeapMib: number }
+
+/** The Node option for each kind of process; '' where Node's default is small enough. */
+export function heapOptions(
+  hosts: number,
+  { limitMib, defaultHeapMib }: Memory = ownMemory(),
+): { readonly host: string; readonly other: string } {
+  if (!Number.isFinite(limitMib)) return { host: '', other: '' }
+  const option = (mib: number): string =>
+    mib < defaultHeapMib ? `--max-old-space-size=${Math.floor(mib)}` : ''
+  // With a host for each replica their number is unknown, and each gets the share of a service.
+  const hostShare = Number.isFinite(hosts) ? HOSTS_SHARE / hosts : OTHER_SHARE
+  return {
+    host: option(Math.max(HOST_MIB_MIN, limitMib * hostShare)),
+    other: option(Math.max(OTHER_MIB_MIN, limitMib * OTHER_SHARE)),
+  }
+}
+
+function ownMemory(): Memory {
+  return { limitMib: memoryLimit(), defaultHeapMib: getHeapStatistics().heap_size_limit / 2 ** 20 }
+}
