@@ -6,6 +6,7 @@ import { Exits } from '../../../ops/agent/exits.ts'
 import { replicaProblem } from '../../../ops/agent/readiness/decision.ts'
 import { parseSubjects } from '../../../ops/agent/readiness/override.ts'
 import { Readiness } from '../../../ops/agent/readiness/readiness.ts'
+import { readinessRoutes } from '../../../ops/agent/readiness/routes.ts'
 import { currentProblem, SILENT_MS } from '../../../ops/agent/running-replica.ts'
 
 const test = suite('readiness for rollouts')
@@ -166,6 +167,20 @@ test('an old status, or one of an earlier run, proves nothing', () => {
 test('an override names groups and services, and nothing else', () => {
   assert.equal(parseSubjects('0,12,archive'), [0, 12, 'archive'])
   for (const list of ['', '1,', '-1', 'all', '1.5']) assert.is(parseSubjects(list), null, list)
+})
+
+test('anyone may probe, and only an admin may override', () => {
+  const { readiness, sees } = startMachine()
+  const [probe, override] = readinessRoutes(readiness)
+  assert.equal([probe.role, override.role, override.isForPeers], ['public', 'admin', undefined])
+  sees({ down: [2] })
+  const post = query =>
+    override.handle({ query: new URLSearchParams(query), grant: { name: 'ada' } })
+  assert.is(post('').code, 'bad-request')
+  const reason = 'its replica of group 2 has no leader'
+  assert.is(probe.handle().detail, reason)
+  assert.equal(JSON.parse(post('for=2').body), { overridden: [reason], waitsFor: [] })
+  assert.equal(JSON.parse(probe.handle().body), { status: 'ready', overridden: [reason] })
 })
 
 test.run()

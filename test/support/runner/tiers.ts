@@ -217,7 +217,11 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/ops/local-machines.test.ts',
     'test/server/tls/migration.test.ts',
   ],
-  containers: ['test/cluster/served/founding.test.ts', 'test/cluster/served/scaling.test.ts'],
+  containers: [
+    'test/cluster/machines/rollout.test.ts',
+    'test/cluster/served/founding.test.ts',
+    'test/cluster/served/scaling.test.ts',
+  ],
   upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',
     'test/releases/machines.test.ts',
