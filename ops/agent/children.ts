@@ -2,6 +2,7 @@
 // each service have a process of their own, so that no crash of a shardkv replica can take them.
 
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { isRecord } from '../../server/base/json.ts'
 import { callNode, jsonOf } from '../../server/client/call-node.ts'
@@ -53,6 +54,8 @@ export type ChildrenOptions = {
 /** Log syncs run in this pool, and those of a host's replicas should not wait for each other. */
 const HOST_THREADS = 16
 const STATUS_TIMEOUT_MS = 5_000
+/** A stop keeps the services up to this long, so that the archive gets the replicas' last spans. */
+const SERVICES_STAY_MS = 2_000
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
 
 export class Children {
@@ -218,8 +221,9 @@ export class Children {
   async stop(): Promise<void> {
     this.isStopping = true
     // The hosts keep their plan: they stop their replicas once the API port's clients have left.
-    const others = [this.shardmaster, ...this.services.values()]
-    await Promise.all([this.hosts.close(), ...others.map(child => child?.stop())])
+    const replicas = Promise.all([this.hosts.close(), this.shardmaster?.stop()])
+    await Promise.race([replicas, sleep(SERVICES_STAY_MS, null, { ref: false })])
+    await Promise.all([replicas, ...[...this.services.values()].map(child => child.stop())])
     await this.connections.close()
   }
 
