@@ -10,7 +10,7 @@ const HOSTS_SHARE = 3 / 8
 const OTHER_SHARE = 1 / 8
 /** A smaller heap would end a busy process that the machine still has room for. */
 const HOST_MIB_MIN = 256
-const OTHER_MIB_MIN = 128
+const OTHER_MIB_MIN = 192
 
 export type Memory = { readonly limitMib: number; readonly defaultHeapMib: number }
 

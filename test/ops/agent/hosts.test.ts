@@ -127,7 +127,7 @@ test('a memory limit bounds the number of hosts, and is divided among the heaps'
   }
   assert.equal(
     [512, 1_024, 4_096, 65_536, Infinity].map(limit => sized(limit)),
-    ['1,256,128', '1,384,128', '4,384,512', '8,3072,', '8,,'],
+    ['1,256,192', '1,384,192', '4,384,512', '8,3072,', '8,,'],
   )
   assert.is(sized(8_192, Infinity), 'Infinity,1024,1024')
 })
