@@ -38,6 +38,8 @@ export const REFOUNDING_STATE = z.object({
   hasGroupData: z.boolean(),
   /** The shardmasters' leader has responded to its last report. */
   isHeard: z.boolean(),
+  /** Absent before release 0.5.0. */
+  zone: z.string().optional(),
 })
 
 export type RefoundingState = z.infer<typeof REFOUNDING_STATE>
@@ -53,6 +55,7 @@ export function refoundingRoutes({ file, machine, log }: AgentOptions, agent: Ag
       isFounder: refoundedEntry(state) !== undefined,
       hasGroupData: standing.directories.some(({ gid }) => gid !== 0),
       isHeard: standing.isHeard,
+      zone: machine.zone,
     }
   }
   return [

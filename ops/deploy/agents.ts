@@ -9,16 +9,17 @@ import type * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
 import { jsonOf } from '../../server/client/call-node.ts'
 import { Connections } from '../../server/client/connections.ts'
+import type { Relays } from '../../server/client/relay/relays.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
-import { readBundle } from './authority.ts'
+import { readCertificates, toPem } from '../../server/tls/certificates.ts'
 import type { DeploymentFolder } from './folder.ts'
 import { type Machine, portIndexesOn } from './plan.ts'
 
-/** An admin token, and the trusted CAs in PEM format. */
-export type Access = { readonly token: string; readonly ca: string }
+/** An admin token, and the trusted CAs in PEM format. `relays` lead to agents behind one address. */
+export type Access = { readonly token: string; readonly ca: string; readonly relays?: Relays }
 
 type Place = Pick<Machine, 'host' | 'basePort'>
 
@@ -34,7 +35,11 @@ const UNKNOWN_TOKEN = [401, 429]
 
 /** As the admin folder has them at present. */
 export function adminAccess({ admin }: DeploymentFolder): Access {
-  return { token: readSecret(join(admin, 'admin.token')), ca: readBundle(admin) }
+  return readAccess({ tokenFile: join(admin, 'admin.token'), tlsCa: join(admin, 'ca.crt') })
+}
+
+export function readAccess(files: { readonly tokenFile: string; readonly tlsCa: string }): Access {
+  return { token: readSecret(files.tokenFile), ca: toPem(readCertificates(files.tlsCa)) }
 }
 
 /** Takes a step on all machines at once. Refuses, with each cause, unless all have finished it. */
@@ -94,10 +99,10 @@ export async function untilToken(
 /** A GET, or with `body` a PUT. Rejects with the cause. */
 export async function callAgent<T>(
   machine: Place,
-  { token, ca }: Access,
+  { token, ca, relays }: Access,
   { path, body, schema }: { path: string; body?: object; schema: z.ZodType<T> },
 ): Promise<T> {
-  const connections = new Connections({ perNode: 1, tls: { ca } })
+  const connections = new Connections({ perNode: 1, tls: { ca }, ...(relays && { relays }) })
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
   const request =
     body === undefined

@@ -89,7 +89,7 @@ export async function replaceOwnTokens(
  */
 export async function revokeOthers(
   client: ShardmasterClient,
-  machines: readonly Machine[],
+  machines: readonly Pick<Machine, 'name'>[],
   { own, kept }: { readonly own: readonly string[]; readonly kept: readonly string[] },
 ): Promise<readonly string[]> {
   const tokens = await client.tokens.list(PATIENT)

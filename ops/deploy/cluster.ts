@@ -49,6 +49,15 @@ export async function withCluster<Result>(
     endpoints: endpointUrls(plan),
     ...adminAccess(folder),
   })
+  return await withClient(client, purpose, work)
+}
+
+/** As `withCluster`, for a given client, which it closes. */
+export async function withClient<Result>(
+  client: ShardmasterClient,
+  purpose: string,
+  work: (client: ShardmasterClient) => Promise<Result>,
+): Promise<Result> {
   try {
     return await work(client)
   } catch (error) {

@@ -8,12 +8,14 @@ import {
   integer,
   listKind,
   oneOf,
+  parseBaseUrl,
   path,
   valueKind,
 } from '../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated, toggle } from '../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
+import { aliases, BASE_PORT, basePort, host, joinNames } from './flag-kinds.ts'
 import { isFolderName, parseHost, REPLICAS_MAX } from './plan.ts'
 import { CA_DAYS } from './x509.ts'
 
@@ -21,7 +23,6 @@ import { CA_DAYS } from './x509.ts'
 export type HostInZone = { readonly host: string; readonly zone: string }
 
 const ZONE = `an optional @ZONE of up to ${ZONE_CHARS_MAX} characters of A-Z a-z 0-9 . _ -`
-export const host = valueKind('a host name or IP address, without a port', parseHost)
 const hostInZone = valueKind(
   `a host name or IP address, without a port and with ${ZONE}`,
   parseHostInZone,
@@ -31,20 +32,12 @@ const hosts = listKind(
   parseHostInZone,
   items => areDistinct(items.map(({ host }) => host)),
 )
-const ALIASES_MAX = 32
-export const aliases = listKind(
-  `a list of up to ${ALIASES_MAX} host names or IP addresses, without ports`,
-  parseHost,
-  items => items.length <= ALIASES_MAX,
-)
 const gids = listKind(
   'a list of different group ids',
   item => (/^\d+$/.test(item) ? Number(item) : null),
   areDistinct,
 )
 const groupCount = integer(1, GROUP_PORTS).optional()
-export const basePort = integer(1024, 65_200)
-export const BASE_PORT = 4100
 const days = integer(1, CA_DAYS)
 /** The default validity of certificates. */
 export const DAYS = 365
@@ -94,10 +87,6 @@ export const INIT_FLAGS = {
   },
 }
 
-export const SECRET_FLAGS = {
-  out: flag('<dir>', 'folder for cluster.secret, admin.token and ca.crt', path),
-}
-
 export const ADD_FLAGS = {
   machines,
   out,
@@ -131,7 +120,17 @@ export const REFRESH_FLAGS = { out }
 export const CONVERT_FLAGS = { out }
 
 export const REFOUND_FLAGS = {
-  out,
+  out: flag('<dir>', "the deployment's folder, for a cluster from init", path.optional()),
+  join: repeated('all', {
+    ...flag(
+      '<list>',
+      'or all machines of shardglass serve, each as HOST or HOST:BASE_PORT',
+      joinNames.optional(),
+    ),
+    hasVariable: false,
+  }),
+  tokenFile: flag('<path>', 'with --join: file with an admin token', path.optional()),
+  tlsCa: flag('<path>', "with --join: the CA's certificate", path.optional()),
   machines: repeated('all', {
     ...flag(
       '<list>',
@@ -206,6 +205,42 @@ export const EVICT_FLAGS = {
     hasVariable: false,
   }),
   yes: REFOUND_FLAGS.yes,
+}
+
+export const SECRET_FLAGS = {
+  out: flag('<dir>', 'folder for cluster.secret, admin.token and ca.crt', path),
+  rotate: repeated('refused', {
+    ...flag(
+      '<step>',
+      'replace the secret, its CA and the admin token: steps 1 to 6',
+      integer(1, 6).optional(),
+    ),
+    hasVariable: false,
+  }),
+  shardmasters: flag(
+    '<list>',
+    "the cluster's address, to check that all machines have the step before",
+    listKind('a list of URLs', parseBaseUrl).optional(),
+  ),
+  tlsCa: {
+    ...flag(
+      '<path>',
+      'the CAs of machines with --tls-dir (default: ca.crt in --out)',
+      path.optional(),
+    ),
+    hasVariable: false,
+  },
+  without: {
+    ...EVICT_FLAGS.machines,
+    help: 'stolen or dead machines, which are not checked',
+    schema: EVICT_FLAGS.machines.schema.default([]),
+  },
+  filesOnly: { ...toggle('take one of steps 1 to 5 without any check'), hasVariable: false },
+  revokeTokens: {
+    ...toggle('in step 6, revoke all tokens but the new admin token'),
+    hasVariable: false,
+  },
+  keepTokens: EVICT_FLAGS.keepTokens,
 }
 
 function parseHostInZone(text: string): HostInZone | null {

@@ -53,7 +53,9 @@ export const TOKENS = [
   { name: 'prometheus', role: 'monitor', file: 'admin/prometheus/reader.token' },
   { name: 'backup', role: 'backup', file: BACKUP_TOKEN_FILE },
 ] as const
-const SECRET = /\.key$|\.secret$|\.token(\.retired)?$|tokens\.json$|\.env$/
+const SECRET = /\.key$|\.token(\.retired)?$|tokens\.json$|\.env$/
+const SERVED =
+  '--out is a folder of shardglass secret, not of init: docs/operate/deploy.md lists what takes the place of this command under shardglass serve'
 const ENV =
   '# Settings for all processes of this machine, one per line.\nSHARDGLASS_LOG_LEVEL=info\n'
 
@@ -73,6 +75,8 @@ export class DeploymentFolder {
 
   readPlan(): Plan {
     const file = join(this.path, PLAN_FILE)
+    if (!existsSync(file) && existsSync(join(this.path, 'cluster.secret')))
+      throw new Refusal(SERVED)
     if (!existsSync(file))
       throw new Refusal(`${file} does not exist: --out must be the folder that init wrote`)
     this.knownPlan = this.read(PLAN_FILE)

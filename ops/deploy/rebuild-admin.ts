@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
-import { parseKey, readCertificates, toPem } from '../../server/tls/certificates.ts'
+import { parseKey, readCertificates } from '../../server/tls/certificates.ts'
 import { SETTINGS, SETTINGS_PATH, TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import type { MachineFile } from '../agent/folder.ts'
-import { callAgent } from './agents.ts'
+import { callAgent, readAccess } from './agents.ts'
 import { askCluster } from './cluster.ts'
 import { DAYS, REBUILD_ADMIN_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
@@ -22,7 +22,7 @@ import { altNamesOf } from './x509.ts'
 export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
   const { out, from: host, basePort, caKey } = flags
-  const access = { token: readSecret(flags.tokenFile), ca: toPem(readCertificates(flags.tlsCa)) }
+  const access = readAccess(flags)
   if (caKey !== undefined) checkKey(caKey, flags.tlsCa)
   const call = { path: SETTINGS_PATH, schema: SETTINGS }
   const settings = await callAgent({ host, basePort }, access, call).catch(error => {

@@ -1,17 +1,16 @@
 // `shardglass refound`: starts empty shardmasters after all of them have lost their data, so that
 // `shardctl recover` can rebuild them from the groups. It is safe to repeat until then.
 
-import { join } from 'node:path'
-import { readSecret } from '../../server/credentials/secrets.ts'
-import { parseFlags } from '../../server/process/flags.ts'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
+import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { withReplica } from '../../server/shardmaster/member-changes.ts'
 import { REFOUNDING_PATH, REFOUNDING_STATE, type RefoundingState } from '../agent/refounding.ts'
+import { joinPlaces, machineName } from '../agent/served/own-address.ts'
 import { poll } from '../recovery/group-recovery.ts'
-import { type Access, callAgent } from './agents.ts'
-import { readBundle } from './authority.ts'
-import { withCluster } from './cluster.ts'
+import { type Access, adminAccess, callAgent, readAccess } from './agents.ts'
+import { withClient } from './cluster.ts'
 import { REFOUND_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
@@ -20,18 +19,21 @@ import { groupUrls, type Machine, type ManagedPlan, machineOf, REPLICAS_MAX } fr
 /** A machine whose agent responds. */
 export type Reached = RefoundingState & { readonly machine: Machine }
 
+/** The machines, from an admin folder or from --join. */
+type Source = {
+  readonly folder: DeploymentFolder | null
+  readonly previous: ManagedPlan
+  readonly access: Access
+}
+type Flags = OptionsOf<typeof REFOUND_FLAGS>
+
 const START_MS = 120_000
 const GROUPS_MS = 45_000
 
 export async function refound(argv: Lines): Promise<Lines> {
-  const { out, machines, yes } = parseFlags('shardglass refound', REFOUND_FLAGS, argv)
-  const folder = new DeploymentFolder(out)
-  const previous = folder.readPlan()
-  if (previous.format === 1) {
-    throw new Refusal('this cluster has no agents: start all shardmasters with empty directories')
-  }
-  const token = readSecret(join(folder.admin, 'admin.token'))
-  const access = { token, ca: readBundle(folder.admin) }
+  const flags = parseFlags('shardglass refound', REFOUND_FLAGS, argv)
+  const { machines, yes } = flags
+  const { folder, previous, access } = sourceOf(flags)
   const reached: Reached[] = []
   const silent: string[] = []
   for (const found of await Promise.allSettled(previous.machines.map(one => call(one, access)))) {
@@ -39,6 +41,7 @@ export async function refound(argv: Lines): Promise<Lines> {
     else silent.push(`  ${describe(found.reason)}`)
   }
   if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent].join('\n'))
+  if (folder === null) refuseUnlisted(previous, reached)
   const named = machines?.map(({ host }) => machineOf(previous, host))
   const urls = chooseShardmasters(previous, reached, named)
   const founders = reached.map(one => one.machine).filter(one => urls.includes(urlAt(one, 0)))
@@ -52,22 +55,58 @@ export async function refound(argv: Lines): Promise<Lines> {
   }
   const plan = withShardmasters(previous, founders)
   for (const one of founders) await call(one, access, { shardmasters: urls, restart: false })
-  folder.update(previous, plan)
+  folder?.update(previous, plan)
   // A restarted node looks for the new shardmasters at once, and then only every 30 s.
   const states = () => Promise.all(founders.map(one => call(one, access)))
   if (!(await poll(async () => (await states()).every(one => one.isHeard), Boolean, START_MS)))
     throw new Refusal(`the shardmasters have not started: see the logs of ${names}, then repeat`)
   for (const { machine } of reached)
     await call(machine, access, { shardmasters: urls, restart: true })
-  if (!(await hearAllGroups(folder, plan)))
-    folder.warnings.add('not all groups have reported yet: the preview of recover names them')
+  const isComplete = await hearAllGroups(urls.filter(Boolean), access)
   return [
     `Empty shardmasters run on ${names}. Make no other change before you rebuild them:`,
-    `  ${shardctl(folder)} recover`,
-    ...changeLines(folder),
+    `  ${folder === null ? 'shardctl' : shardctl(folder)} recover`,
+    ...(isComplete ? [] : [`warning: ${INCOMPLETE}`]),
+    ...(folder === null ? [] : changeLines(folder)),
   ]
 }
 
+function sourceOf({ out, join, tokenFile, tlsCa }: Flags): Source {
+  if (join === undefined && out !== undefined) {
+    const folder = new DeploymentFolder(out)
+    const previous = folder.readPlan()
+    if (previous.format === 2) return { folder, previous, access: adminAccess(folder) }
+    throw new Refusal('this cluster has no agents: start all shardmasters with empty directories')
+  }
+  if (join === undefined || tokenFile === undefined || tlsCa === undefined)
+    throw new Refusal('--out is required, or else --join, --token-file and --tls-ca')
+  const machines = joinPlaces({ join, basePort: undefined }).map((place, _, all) => {
+    const name = machineName(place, all)
+    return { ...place, name, zone: '', isFilled: true, gids: [], services: [], since: 0 }
+  })
+  // Only the machines of this plan are read, and it is never written.
+  const unused = {
+    cluster: '',
+    basePort: 0,
+    shards: 0,
+    days: 0,
+    bind: null,
+    lastGid: 0,
+    revision: 0,
+  }
+  const previous: ManagedPlan = { format: 2, ...unused, machines }
+  return { folder: null, previous, access: readAccess({ tokenFile, tlsCa }) }
+}
+
+/** A machine that is not asked cannot object, although it may have a shardmaster's data. */
+function refuseUnlisted({ machines }: ManagedPlan, reached: readonly Reached[]): void {
+  const listed = ['', ...machines.map(one => urlAt(one, 0))]
+  const unlisted = reached.flatMap(one => one.shardmasters).find(url => !listed.includes(url))
+  if (unlisted === undefined) return
+  throw new Refusal(`--join must name all machines, also that of the shardmaster ${unlisted}`)
+}
+
+const INCOMPLETE = 'not all groups have reported yet: the preview of recover names them'
 const SWITCH_OFF =
   "These machines do not respond. If one has a shardmaster's data, start it instead; otherwise switch off for good those that had one:"
 
@@ -84,7 +123,7 @@ export function chooseShardmasters(
   if (objector) throw new Refusal(`${objector.machine.name} objects: ${objector.objection}`)
   if (!reached.some(({ hasGroupData }) => hasGroupData)) {
     throw new Refusal(
-      "no machine that responds has a group's data: start one that has, or run shardglass init --reuse and restore a backup",
+      "no machine that responds has a group's data: start one that has, or run shardglass init --reuse and restore a backup (under serve: empty all volumes, run shardctl create and restore)",
     )
   }
   const [newest] = reached
@@ -96,7 +135,10 @@ export function chooseShardmasters(
   if (unusable) throw new Refusal(`${unusable.name} does not respond, or is not admitted`)
   if (named && named.length > REPLICAS_MAX)
     throw new Refusal(`there are at most ${REPLICAS_MAX} shardmasters`)
-  const founders = (named ?? chooseMachines(usable, former)).map(one => urlAt(one, 0))
+  const zoned = reached
+    .filter(one => one.canFound)
+    .map(({ machine, zone }) => ({ ...machine, zone: zone ?? machine.zone }))
+  const founders = (named ?? chooseMachines(zoned, former)).map(one => urlAt(one, 0))
   let urls: readonly string[] = former.map(url => (founders.includes(url) ? url : ''))
   for (const url of founders.filter(one => !former.includes(one))) {
     const vacated = former.findIndex((old, id) => old !== '' && urls[id] === '')
@@ -110,7 +152,7 @@ function chooseMachines(usable: readonly Machine[], former: readonly string[]): 
   const count = former.filter(Boolean).length
   if (usable.length < count) {
     throw new Refusal(
-      `${count} shardmasters need ${count} running machines: start more from shardglass add --spare, or name fewer with --machines`,
+      `${count} shardmasters need ${count} running machines: start more from shardglass add --spare, or name fewer with --machines, which is the way under serve`,
     )
   }
   const chosen = usable.filter(one => former.includes(urlAt(one, 0)))
@@ -132,8 +174,9 @@ function withShardmasters(plan: ManagedPlan, founders: readonly Machine[]): Mana
   return { ...plan, machines }
 }
 
-function hearAllGroups(folder: DeploymentFolder, plan: ManagedPlan): Promise<boolean> {
-  return withCluster(folder, plan, 'ask the new shardmasters', client => {
+function hearAllGroups(shardmasters: readonly string[], access: Access): Promise<boolean> {
+  const client = new ShardmasterClient({ shardmasters, ...access })
+  return withClient(client, 'ask the new shardmasters', () => {
     const hasAll = async (): Promise<boolean> => {
       const found = await client.recovery.planRebuild().catch(() => null)
       return found !== null && found.need !== null && found.absent.length === 0

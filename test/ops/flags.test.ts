@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { suite } from 'uvu'
 import { DASHBOARD_FLAGS } from '../../dashboard/options.ts'
+import { SERVE_FLAGS } from '../../ops/agent/served/serve-flags.ts'
 import { ARCHIVE_FLAGS } from '../../ops/archive/archive-options.ts'
 import * as deploy from '../../ops/deploy/deploy-flags.ts'
 import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../ops/local/flags.ts'
@@ -19,6 +20,7 @@ const test = suite('flags')
 
 const TABLES = {
   ...deploy,
+  SERVE_FLAGS,
   DASHBOARD_FLAGS,
   ARCHIVE_FLAGS,
   LOCAL_CLUSTER_FLAGS,
@@ -31,6 +33,8 @@ const ADDING_UP = [
   '--extend <gids>',
   '--keep-tokens <list>',
   '--aliases <list>',
+  '--join <list>',
+  '--without <list>',
 ]
 const NOT_PATHS = ['', '~/x', '$HOME/x']
 
@@ -54,7 +58,7 @@ test('a repeated flag of a process adds up, is refused, or overrides with a warn
   for (const { flag, placeholder, read, label } of FLAGS) {
     assert.deepEqual(read(flag, 'a', flag, 'a').warnings, [], label)
     const twice = () => read(flag, 'a', `${flag}=b`)
-    if (['--machine', '--with', '--ca', '--local'].includes(flag)) {
+    if (['--machine', '--with', '--ca', '--rotate', '--local'].includes(flag)) {
       assert.throws(twice, /can be given only once/, label)
     } else if (ADDING_UP.includes(`${flag} ${placeholder}`)) {
       assert.equal(twice().text, 'a b', label)

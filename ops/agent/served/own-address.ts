@@ -6,7 +6,7 @@ import { hostname, networkInterfaces } from 'node:os'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { transient } from '../../../server/process/transient.ts'
-import { BASE_PORT } from '../../deploy/deploy-flags.ts'
+import { BASE_PORT } from '../../deploy/flag-kinds.ts'
 import type { MachineFile } from '../folder.ts'
 import type { ServeOptions } from './serve-flags.ts'
 
@@ -31,14 +31,17 @@ const SYSTEM: Network = {
 }
 
 /** The machines of --join. Refuses a list that has one twice. */
-export function joinPlaces({ join, basePort = BASE_PORT }: Options): readonly Place[] {
+export function joinPlaces({
+  join,
+  basePort = BASE_PORT,
+}: Omit<Options, 'host'>): readonly Place[] {
   const places = join.map(one => ({ host: one.host, basePort: one.basePort ?? basePort }))
   const twice = places.map(placeText).find((text, at, all) => all.indexOf(text) !== at)
   if (twice !== undefined) throw new Refusal(`--join names ${twice} twice`)
   return places
 }
 
-/** A machine's name is its host, with the base port if --join has another machine on that host. */
+/** Refuses unless the flags and the system name exactly one machine. */
 export async function findOwnAddress(options: Options, network = SYSTEM): Promise<OwnAddress> {
   const places = joinPlaces(options)
   const host = options.host ?? (await findHost([...new Set(places.map(one => one.host))], network))
@@ -46,8 +49,13 @@ export async function findOwnAddress(options: Options, network = SYSTEM): Promis
   if (options.basePort === undefined && ports.length > 1)
     throw new Refusal(`--base-port is required: --join has ${ports.length} machines on ${host}`)
   const basePort = options.basePort ?? ports[0] ?? BASE_PORT
-  const isShared = ports.some(port => port !== basePort)
-  return { name: isShared ? `${host}-${basePort}` : host, host, basePort }
+  return { name: machineName({ host, basePort }, places), host, basePort }
+}
+
+/** A machine's name is its host, with the base port if --join has another machine on that host. */
+export function machineName({ host, basePort }: Place, places: readonly Place[]): string {
+  const isShared = places.some(one => one.host === host && one.basePort !== basePort)
+  return isShared ? `${host}-${basePort}` : host
 }
 
 export function placeText({ host, basePort }: Place): string {

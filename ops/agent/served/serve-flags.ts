@@ -1,16 +1,10 @@
 // The flags of `shardglass serve`.
 
-import { listKind, path, valueKind } from '../../../server/process/flag-values.ts'
+import { path, valueKind } from '../../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated } from '../../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
-import { aliases, basePort, host, INIT_FLAGS } from '../../deploy/deploy-flags.ts'
-import { parseHost } from '../../deploy/plan.ts'
-
-/** An item of --join. Without a port it has that of --base-port. */
-export type JoinName = { readonly host: string; readonly basePort: number | null }
-
-/** A machine without a cluster keeps asking all of them. Later machines need not be listed. */
-const JOIN_NAMES_MAX = 99
+import { INIT_FLAGS } from '../../deploy/deploy-flags.ts'
+import { aliases, basePort, host, joinNames } from '../../deploy/flag-kinds.ts'
 
 export const SERVE_FLAGS = {
   join: repeated(
@@ -18,11 +12,7 @@ export const SERVE_FLAGS = {
     flag(
       '<list>',
       'the machines on which shardctl create founds the cluster, each as HOST or HOST:BASE_PORT',
-      listKind(
-        `a list of up to ${JOIN_NAMES_MAX} host names or IP addresses, each with an optional :BASE_PORT`,
-        parseJoinName,
-        names => names.length <= JOIN_NAMES_MAX,
-      ),
+      joinNames,
     ),
   ),
   data: flag('<dir>', 'the only folder that is written; created if missing', path),
@@ -61,10 +51,3 @@ export const SERVE_FLAGS = {
 }
 
 export type ServeOptions = OptionsOf<typeof SERVE_FLAGS>
-
-function parseJoinName(text: string): JoinName | null {
-  const [, name = text, port] = /^(\[.*\]|[^:]*):(\d+)$/.exec(text) ?? []
-  const host = parseHost(name)
-  const parsed = port === undefined ? null : basePort.safeParse(port).data
-  return host === null || parsed === undefined ? null : { host, basePort: parsed }
-}

@@ -2,6 +2,7 @@
 
 import type { Command, Option } from 'commander'
 import { DASHBOARD_FLAGS } from '../../../dashboard/options.ts'
+import { SERVE_FLAGS } from '../../../ops/agent/served/serve-flags.ts'
 import { ARCHIVE_FLAGS } from '../../../ops/archive/archive-options.ts'
 import * as deploy from '../../../ops/deploy/deploy-flags.ts'
 import { DEV_FLAGS } from '../../../ops/dev/flags.ts'
@@ -23,6 +24,8 @@ export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   dev: DEV_FLAGS,
   reset: LOCAL_CLUSTER_FLAGS,
   observe: 'Takes no flags. `SHARDGLASS_DATA` names the folder of the local cluster.',
+  secret: deploy.SECRET_FLAGS,
+  serve: SERVE_FLAGS,
   init: deploy.INIT_FLAGS,
   run: "Its one argument is the machine's folder. `--agent-only` is for supervisors: it refuses a folder without `machine.json`, and waits while the folder or its port is in use.",
   add: deploy.ADD_FLAGS,

@@ -104,7 +104,7 @@ async function sh(script, expected = 0) {
   return child.output
 }
 
-function startMachine(number, command = `exec ${blocks('Create the cluster')[1]}`) {
+function startMachine(number, command = `exec ${blocks('Create the cluster from folders')[1]}`) {
   running.set(number, start(command, join(folder, 'homes', NET + number)))
 }
 
@@ -171,7 +171,7 @@ step('the tarball installs, and three machines serve a key', async () => {
   await sh('cd tree; npm pack --silent --pack-destination ..')
   await sh(blocks('Install', { page: 'install.md' })[0])
   cpSync(join(ROOT, NATIVE), join(folder, 'global/lib/node_modules/shardglass', NATIVE))
-  const [create, , use] = blocks('Create the cluster')
+  const [create, , use] = blocks('Create the cluster from folders')
   await sh(create)
   for (const number of [1, 2, 3]) startMachine(number)
   startMonitoring()

@@ -1,0 +1,121 @@
+// The folder of `shardglass secret`, and the steps that rotate the secret in it.
+//
+// Machines that are one step apart work together. The CA is replaced before the key: a machine sends
+// its peer token to any holder of a trusted certificate, and a thief can issue those of the old CA.
+
+import { randomBytes } from 'node:crypto'
+import { chmodSync, existsSync, mkdirSync, renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
+import { createOnce, readSecret } from '../../../server/credentials/secrets.ts'
+import { hashToken, newToken } from '../../../server/http/gate/auth.ts'
+import { Refusal } from '../../../server/process/lifecycle.ts'
+import { syncFolder, writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import {
+  bundleOf,
+  type ClusterSecret,
+  readClusterSecret,
+} from '../../agent/served/cluster-secret.ts'
+import { createCa } from '../x509.ts'
+
+type Key = ClusterSecret['keys'][0]
+
+const NAMES = {
+  secret: 'cluster.secret',
+  token: 'admin.token',
+  nextToken: 'next-admin.token',
+  ca: 'ca.crt',
+} as const
+
+/** The steps that change the secret. */
+export const STEPS = 5
+const NEW_KEY_STEP = 3
+
+/** The last step that was taken; 0 if the secret was never rotated. */
+export function stepOf({ revision }: ClusterSecret): number {
+  return revision === 0 ? 0 : ((revision - 1) % STEPS) + 1
+}
+
+export class SecretFolder {
+  private readonly path: string
+
+  constructor(path: string) {
+    this.path = path
+  }
+
+  at(file: keyof typeof NAMES): string {
+    return join(this.path, NAMES[file])
+  }
+
+  read(): ClusterSecret {
+    return readClusterSecret(this.at('secret'))
+  }
+
+  /** Refuses to replace any file. */
+  create(): void {
+    const refusal = (path: string): Refusal =>
+      new Refusal(`${path} exists already: nothing was written`)
+    const taken = [this.at('secret'), this.at('token'), this.at('ca')].find(one => existsSync(one))
+    if (taken !== undefined) throw refusal(taken)
+    mkdirSync(this.path, { recursive: true, mode: 0o700 })
+    const token = newToken()
+    // Of two concurrent runs, only one gets past this line.
+    if (createOnce(this.at('token'), () => token) !== token) throw refusal(this.at('token'))
+    this.write({
+      format: 1,
+      revision: 0,
+      cas: [createCa()],
+      keys: [keyOf(token)],
+      retiredSeeds: [],
+    })
+  }
+
+  /** Writes the step that follows `secret`. */
+  advance(secret: ClusterSecret): void {
+    const next = { ...secret, revision: secret.revision + 1 }
+    this.write({ ...next, ...this.changeAt(stepOf(next), secret) })
+  }
+
+  /** Finishes the last step after a crash, and replaces an unused admin token that was lost. */
+  repeat(secret: ClusterSecret): void {
+    const isLost = stepOf(secret) === NEW_KEY_STEP && !this.isNextToken(secret.keys[1])
+    this.write({ ...secret, ...(isLost && this.changeAt(NEW_KEY_STEP, secret)) })
+  }
+
+  private changeAt(step: number, secret: ClusterSecret): Partial<ClusterSecret> {
+    const [[ca, otherCa = ca], [key, otherKey = key]] = [secret.cas, secret.keys]
+    if (step === 1) return { cas: [ca, createCa()] }
+    if (step === 2) return { cas: [otherCa, ca] }
+    if (step === NEW_KEY_STEP) {
+      const token = newToken()
+      writeFileAtomically(this.path, NAMES.nextToken, `${token}\n`)
+      return { cas: [ca], keys: [key, keyOf(token)] }
+    }
+    if (step === 4) {
+      if (this.isNextToken(otherKey)) return { keys: [otherKey, key] }
+      throw new Refusal(`${this.at('nextToken')} is missing or outdated: repeat --rotate 3`)
+    }
+    const retiredSeeds = [otherKey.seed, ...secret.retiredSeeds].slice(0, RETIRED_TOKENS_MAX)
+    return { keys: [key], retiredSeeds }
+  }
+
+  private write(secret: ClusterSecret): void {
+    writeFileAtomically(this.path, NAMES.secret, `${JSON.stringify(secret)}\n`)
+    writeFileAtomically(this.path, NAMES.ca, bundleOf(secret))
+    chmodSync(this.at('ca'), 0o644)
+    if (!this.isNextToken(secret.keys[0])) return
+    renameSync(this.at('nextToken'), this.at('token'))
+    syncFolder(this.path)
+  }
+
+  private isNextToken(key: Key | undefined): boolean {
+    const path = this.at('nextToken')
+    return existsSync(path) && hashToken(readSecret(path)) === key?.admin.hash
+  }
+}
+
+/** The name is unique, since a revoked name stays revoked, even in a cluster restored from a backup. */
+function keyOf(adminToken: string): Key {
+  const name = `admin-${randomBytes(4).toString('hex')}`
+  return { seed: newToken(), admin: { name, hash: hashToken(adminToken) } }
+}
