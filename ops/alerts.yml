@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} uses a certificate ({{ $labels.certificate }}) that has expired"
           description: "Open connections still work, but no client or peer can connect, and the process cannot restart."
-          action: "Run shardglass renew --out DIR --files-only, and copy DIR/MACHINE/tls into each machine's folder. Restart nothing: processes reload it within 5 s."
+          action: "Run shardglass renew --out DIR --files-only, and copy DIR/MACHINE/tls into each machine's folder; under serve, renew the files in --tls-dir. Restart nothing: processes reload it within 5 s."
           panel: "runtime-and-tracing: Certificate expiry"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpired"
       - alert: ShardglassCertificateExpiring
@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}"
           description: "Once it has expired, no client or peer can connect, and the process cannot restart."
-          action: "Run shardglass renew --out DIR, or replace the files; no restart is needed."
+          action: "Run shardglass renew --out DIR, or replace the files; no restart is needed. Under serve, renew --tls-dir, or the CA with shardglass secret --rotate."
           panel: "runtime-and-tracing: Certificate expiry"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpiring"
   - name: shardglass-quorum

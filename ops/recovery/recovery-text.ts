@@ -58,7 +58,9 @@ export function strengthLines(
   const lost = lostMachines(previews)
   const steps = [
     ...(lost.length > 0
-      ? [`start ${plural(lost.length, 'new machine')} from shardglass add --machines HOSTS --spare`]
+      ? [
+          `start ${plural(lost.length, 'new machine')} from shardglass add --machines HOSTS --spare, or with shardglass serve`,
+        ]
       : []),
     ...(isPaused ? ['shardctl repair resume, as the recovery has paused repair'] : []),
     ...lost.map(name => `shardctl machine decommission ${name}, which also locks it out`),

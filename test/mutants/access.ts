@@ -478,9 +478,24 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/dashboard/live.test.ts', test: 'a stream ends with its token' },
   },
   {
- name: "served-agent-reveals-its-peer-token", file: "ops/agent/served/secret-routes.ts", find: "route.role === 'admin'", replace: "route.method === 'PUT'", by: { file: 'test/ops/agent/served/credentials.test.ts', test: "no route of a served agent" } },
+    name: 'served-agent-reveals-its-peer-token',
+    file: 'ops/agent/served/secret-routes.ts',
+    find: "route.role === 'admin'",
+    replace: "route.method === 'PUT'",
+    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'no route of a served agent' },
+  },
   {
- name: "rotation-keeps-the-old-ca", file: "ops/deploy/served/secret-folder.ts", find: "cas: [ca], keys", replace: "keys", by: { file: 'test/ops/agent/served/credentials.test.ts', test: "machines one step apart" } },
+    name: 'rotation-keeps-the-old-ca',
+    file: 'ops/deploy/served/secret-folder.ts',
+    find: 'cas: [ca], keys',
+    replace: 'keys',
+    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'machines one step apart' },
+  },
   {
- name: "volume-takes-any-secret", file: "ops/agent/served/derived-credentials.ts", find: "!inUse || derived.includes(inUse)", replace: "true", by: { file: 'test/ops/agent/served/credentials.test.ts', test: "a volume that missed" } },
+    name: 'volume-takes-any-secret',
+    file: 'ops/agent/served/derived-credentials.ts',
+    find: '!inUse || derived.includes(inUse)',
+    replace: 'true',
+    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'a volume that missed' },
+  },
 ]

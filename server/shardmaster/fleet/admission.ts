@@ -201,7 +201,7 @@ export class Admission {
       return `machine ${old.name}, which ${report.name} is to replace, still responds: switch it off, or run shardctl machine decommission ${old.name}`
     }
     if (isElsewhere && silentMs < MACHINE_SILENT_MS) {
-      return `the machine at ${urlAt(old, 'agent')} is called ${old.name} too: change the name in machine.json`
+      return `the machine at ${urlAt(old, 'agent')} is called ${old.name} too: change the name in machine.json, or --host`
     }
     const { repairAfterMs } = this.fleet.settings
     const waitedMs = Math.min(silentMs, (now.micros - verifiedAt) / 1000)
@@ -223,7 +223,7 @@ function mismatchOf(
     // A copy stays refused while its original is down.
     if (before?.state === 'refused') return refused(before.reason)
     return waiting(
-      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host in machine.json, the firewall and the certificates`,
+      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host (--host, or machine.json), the firewall and the certificates`,
     )
   }
   const { id, boot, name } = verification
@@ -231,7 +231,7 @@ function mismatchOf(
   return refused(
     id === report.id
       ? `machine ${name} is running at ${url}, and this is a copy of its folder: stop the copy`
-      : `another machine responds at ${url} (${name}, ${id}): stop this one, or correct the address in its machine.json`,
+      : `another machine responds at ${url} (${name}, ${id}): stop this one, or correct the address (--host, or machine.json)`,
   )
 }
 

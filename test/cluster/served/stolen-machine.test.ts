@@ -49,7 +49,11 @@ async function accepted(token: string, holder: number): Promise<boolean[]> {
   const headers = { authorization: `Bearer ${token}` }
   const answers = await Promise.all(
     ['agent', 0, 1].map(port => {
-      const request = { method: 'GET', path: port === 'agent' ? '/v1/agent' : '/v1/members', headers }
+      const request = {
+        method: 'GET',
+        path: port === 'agent' ? '/v1/agent' : '/v1/members',
+        headers,
+      }
       return connections.exchange(cluster.url(1, port), request, { timeoutMs: PATIENCE_MS })
     }),
   )
@@ -69,7 +73,8 @@ prepare(test, async () => {
 test.after(() => cluster?.stop())
 
 test('a rotation fails no write, and afterwards nothing of the old secret is accepted', async () => {
-  const create = async (name, role) => (await cluster.shardmasters.tokens.create({ name, role })).token
+  const create = async (name, role) =>
+    (await cluster.shardmasters.tokens.create({ name, role })).token
   const peerToken = fileOf(3, 'peer.token')
   const old = [peerToken, dashboardToken(peerToken), cluster.token, await create('added', 'admin')]
   for (const token of old) assert.deepEqual(await accepted(token, 3), [true, true, true])
@@ -109,7 +114,8 @@ test('shardmasters without data are founded again from --join, the token and the
   }
   for (const number of cluster.founders) await cluster.untilLive(number)
   const names = cluster.founders.map(number => `${cluster.host(number)}:${cluster.basePort}`)
-  const run = (all: string[]) => refound(['--join', all.join(), ...cluster.access.slice(2), '--yes'])
+  const run = (all: string[]) =>
+    refound(['--join', all.join(), ...cluster.access.slice(2), '--yes'])
   await assert.rejects(run(names.slice(1)), /must name all machines/)
   assert.match((await run(names)).join('\n'), /Empty shardmasters run/)
   assert.match(await cluster.shardctl('recover', '--yes'), /available again/)

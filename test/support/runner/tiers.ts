@@ -70,6 +70,7 @@ export const CI: readonly string[] = [
   'test/dashboard/routine.test.ts',
   'test/dashboard/slow-requests.test.ts',
   'test/ops/agent/child.test.ts',
+  'test/ops/agent/served/command.test.ts',
   'test/ops/agent/start.test.ts',
   'test/ops/archive/archive-routes.test.ts',
   'test/ops/archive/retention.test.ts',
