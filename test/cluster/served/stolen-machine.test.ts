@@ -78,6 +78,7 @@ test('a rotation fails no write, and afterwards nothing of the old secret is acc
   const peerToken = fileOf(3, 'peer.token')
   const old = [peerToken, dashboardToken(peerToken), cluster.token, await create('added', 'admin')]
   for (const token of old) assert.deepEqual(await accepted(token, 3), [true, true, true])
+  await cluster.shardctl('machine', 'drain', cluster.host(3))
   const writers = new Writers(cluster.clerk({ token: await create('app', 'writer') }), 1)
   try {
     for (const step of [1, 2, 3, 4, 5]) {

@@ -66,10 +66,10 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
   shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
-  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh`
+  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh, shardglass secret`
 /** Their output is a log, or that of another program. */
 const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
-  shardglass shardkv, shardglass archive, shardglass dashboard, shardglass dev, shardglass help`
+  shardglass shardkv, shardglass archive, shardglass dashboard, shardglass dev, shardglass serve, shardglass help`
 
 const KEY = await age.generateX25519Identity()
 const PUBLIC = await age.identityToRecipient(KEY)

@@ -71,6 +71,7 @@ export const CI: readonly string[] = [
   'test/dashboard/slow-requests.test.ts',
   'test/ops/agent/child.test.ts',
   'test/ops/agent/served/command.test.ts',
+  'test/ops/agent/served/credentials.test.ts',
   'test/ops/agent/start.test.ts',
   'test/ops/archive/archive-routes.test.ts',
   'test/ops/archive/retention.test.ts',
@@ -222,6 +223,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/machines/rollout.test.ts',
     'test/cluster/served/founding.test.ts',
     'test/cluster/served/scaling.test.ts',
+    'test/cluster/served/stolen-machine.test.ts',
   ],
   upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',
